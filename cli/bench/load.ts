@@ -110,7 +110,10 @@ async function runWorkers(
   const errors: unknown[] = []
   let next = 0
   const worker = async () => {
-    while (errors.length === 0 && hasMore(next)) await work(next++)
+    while (errors.length === 0 && hasMore(next)) {
+      const index = next++
+      await work(index)
+    }
   }
   await Promise.all(Array.from({ length: concurrency }, () => worker().catch((error) => errors.push(error))))
   if (errors.length > 0) throw errors[0]

@@ -52,7 +52,8 @@ commits that a consumer could not handle, see \`holdfast consumer list\`.`,
         let remaining = options.limit || Number.POSITIVE_INFINITY
         for (const sender of await findTypes(db, options, 'any', name)) {
           for await (const letter of readDeadLetters(db, sender)) {
-            if (remaining-- === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
+            if (remaining === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
+            remaining--
             await writeLine(terminal, options.json ? jsonOf({ app: sender.app, ...letter }) : describe(letter))
           }
         }

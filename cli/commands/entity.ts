@@ -69,7 +69,8 @@ function listCommand(context: Context): Command {
         for (const entityType of await findTypes(db, options, options.suspended ? 'any' : 'entity', name)) {
           const { app, type } = entityType
           for await (const id of entityIds(db, entityType, options.suspended ? 'suspended' : 'all')) {
-            if (remaining-- === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
+            if (remaining === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
+            remaining--
             await writeLine(terminal, options.json ? JSON.stringify({ app, type, id }) : printable(`${type}/${id}`))
           }
         }

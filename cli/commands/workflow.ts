@@ -72,7 +72,8 @@ async function printRuns(terminal: Terminal, db: Holdfast, workflow: StoredEntit
   const { status, since, until, limit, json } = options
   let remaining = limit || Number.POSITIVE_INFINITY
   for await (const run of searchRuns(db, workflow, status === undefined ? RUN_STATUSES : [status], { since, until })) {
-    if (remaining-- === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
+    if (remaining === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
+    remaining--
     if (json) {
       await writeLine(terminal, JSON.stringify({ workflow: workflow.type, ...run }))
       continue

@@ -47,7 +47,8 @@ export async function readLog(input: AsyncIterable<Uint8Array>): Promise<{ omitt
   for await (const text of createInterface({ input: Readable.from(input), crlfDelay: Number.POSITIVE_INFINITY })) {
     total++
     const line = redactLine(text)
-    if (line !== null && lines.push(line) > LOG_LINES_MAX) lines.shift()
+    if (line !== null) lines.push(line)
+    if (lines.length > LOG_LINES_MAX) lines.shift()
   }
   return { omitted: total - lines.length, lines }
 }

@@ -35,9 +35,11 @@ export function currentHandlerScope(): HandlerScope | undefined {
  * function that undoes this, which must be called only once.
  */
 export function containRejections(): () => void {
-  if (shared.users++ === 0) process.prependListener('unhandledRejection', shared.onUnhandledRejection)
+  shared.users++
+  if (shared.users === 1) process.prependListener('unhandledRejection', shared.onUnhandledRejection)
   return () => {
-    if (--shared.users === 0) process.off('unhandledRejection', shared.onUnhandledRejection)
+    shared.users--
+    if (shared.users === 0) process.off('unhandledRejection', shared.onUnhandledRejection)
   }
 }
 

@@ -166,7 +166,8 @@ class ConsoleHandler {
       return new Response(text, { status, headers })
     }
     try {
-      if (++this.#activeRequests > REQUESTS_MAX)
+      this.#activeRequests++
+      if (this.#activeRequests > REQUESTS_MAX)
         throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
       rejectCrossOrigin(env.incoming)
       if (route === undefined) throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such page')

@@ -89,10 +89,11 @@ async function layOut(widths: readonly number[], edges: readonly { from: number;
   if (edges.reduce((sum, { from, to }) => sum + columns[to]! - columns[from]!, widths.length) > LAYOUT_SIZE_MAX) {
     const pitch = Math.max(...widths) + GAP.x
     const rows = widths.map(() => 0)
-    const boxes = columns.map((column) => ({
-      x: (column + 0.5) * pitch,
-      y: (rows[column]!++ + 0.5) * (BOX.height + GAP.y),
-    }))
+    const boxes = columns.map((column) => {
+      const row = rows[column]!
+      rows[column] = row + 1
+      return { x: (column + 0.5) * pitch, y: (row + 0.5) * (BOX.height + GAP.y) }
+    })
     return { boxes, bends: () => [] }
   }
   const { graphlib, layout } = await import('@dagrejs/dagre')

@@ -81,7 +81,8 @@ export async function trimLogs(db: Holdfast, app: string, nowMs: number, retenti
       if (excess <= 0 && timeMs >= nowMs - retention.ageMs) break
       excess -= bytes
       freed += bytes
-      if (deletes.push({ delete: key, ifVersion: version }) === TRIM_PAGE_ROWS) await commit()
+      deletes.push({ delete: key, ifVersion: version })
+      if (deletes.length === TRIM_PAGE_ROWS) await commit()
     }
     if (deletes.length > 0) await commit()
   } catch (error) {

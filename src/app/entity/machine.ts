@@ -579,7 +579,8 @@ export class EntityMachine {
         rows.push({ key: keys.index(key.shard, 'timers', ms, key.id), value, dedupKey: `${ms} ${key.id}` })
     }
     write(pending.wakeAt, null)
-    commit.wakeAt = pending.wakeAt = pending.requiredWakeAt(limits.timerIndexPeriodMs)
+    pending.wakeAt = pending.requiredWakeAt(limits.timerIndexPeriodMs)
+    commit.wakeAt = pending.wakeAt
     write(pending.wakeAt, NO_VALUE)
   }
 

@@ -40,9 +40,14 @@ function assignRows(sends: readonly PendingMessage[], pending: PendingWork, limi
   let shared = { row: 0, bytes: ROW_BYTES_TARGET }
   for (const message of sends) {
     // A large message gets its own row, so that it is not rewritten whenever a small neighbor is settled.
-    if (message.bytes >= ROW_BYTES_TARGET) message.overflowRow = firsts.push(message)
-    else {
-      if (shared.bytes >= ROW_BYTES_TARGET) shared = { row: firsts.push(message), bytes: 0 }
+    if (message.bytes >= ROW_BYTES_TARGET) {
+      firsts.push(message)
+      message.overflowRow = firsts.length
+    } else {
+      if (shared.bytes >= ROW_BYTES_TARGET) {
+        firsts.push(message)
+        shared = { row: firsts.length, bytes: 0 }
+      }
       shared.bytes += message.bytes
       message.overflowRow = shared.row
     }

@@ -76,7 +76,10 @@ export class PendingWork {
     if (fired !== undefined) this.#setTimer(fired, null)
     if (settled !== undefined) this.#removeMessage(settled)
     for (const [name, dueMs] of timers) this.#setTimer(name, dueMs)
-    if (deleted) this.#timers = this.#firstTimerMs = null
+    if (deleted) {
+      this.#timers = null
+      this.#firstTimerMs = null
+    }
     for (const message of sends) this.#addMessage(message)
     if (wakeAt !== undefined) this.wakeAt = wakeAt
   }

@@ -145,7 +145,10 @@ class AppImpl implements App {
       polls: new Set(),
       isClosed: false,
       nowMs: () => this.nowMs(),
-      newCallId: () => prefix + ++calls,
+      newCallId: () => {
+        calls++
+        return prefix + calls
+      },
     }
   }
 

@@ -44,7 +44,8 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
     let count = 0
     for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, raw: true })) {
       yield rowOf(key as RowKey, value, version)
-      if (++count === limit) start = [...(key as RowKey), null]
+      count++
+      if (count === limit) start = [...(key as RowKey), null]
     }
     if (count < limit) return
   }

@@ -41,7 +41,8 @@ export class DueTracker {
   /** Discards what is known, including the result of a read in progress. */
   invalidate(): void {
     this.#epoch++
-    this.due = this.#vacancy = null
+    this.due = null
+    this.#vacancy = null
     this.nextReadMs = 0
   }
 
@@ -56,7 +57,8 @@ export class DueTracker {
       this.#failures = 0
     } catch (error) {
       this.#vacancy = null
-      if (++this.#failures >= FAILURES_MAX)
+      this.#failures++
+      if (this.#failures >= FAILURES_MAX)
         this.due = { atMs: 0, reason: "possible work that its runner cannot read; see the runner's log" }
       throw error
     } finally {

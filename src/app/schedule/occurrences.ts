@@ -17,7 +17,8 @@ export function onDue(ctx: SchedulerContext, name: string): void {
   const due: number[] = []
   let { nextAt } = schedule
   for (; nextAt !== null && nextAt <= ctx.nowMs; nextAt = nextAfter(nextAt)) {
-    if (due.push(nextAt) < BATCH.size) continue
+    due.push(nextAt)
+    if (due.length < BATCH.size) continue
     skip(ctx, name, due.length - QUEUED_MAX, MISSED)
     return plan(ctx, name, due.at(-QUEUED_MAX)!)
   }

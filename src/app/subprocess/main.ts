@@ -94,7 +94,8 @@ function progressSender() {
   const flush = () => {
     clearTimeout(timer)
     send({ kind: 'progress', value })
-    value = timer = undefined
+    value = undefined
+    timer = undefined
     sentMs = performance.now()
   }
   return {

@@ -61,7 +61,8 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
   const inputOf = (value: unknown): NodeInput => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
   const add: AddNode = (spec, ...inputs) => {
     if (nodes.length === NODES_MAX) throw tooMany()
-    return new Ref(nodes, { node: nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) })) - 1 })
+    nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) }))
+    return new Ref(nodes, { node: nodes.length - 1 })
   }
   const builder = Object.assign(stepBuilder(add), {
     replay: (target: string) => add({ type: 'replay', target }),

@@ -114,7 +114,9 @@ export function checkGraph({ nodes, result }: Graph): void {
 function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonly string[]): void {
   const uses = new Uint8Array(names.length)
   for (const { node, after } of inputs.filter(isEdge)) {
-    if (!after && ++uses[node]! > REPEATS_MAX) {
+    if (after) continue
+    uses[node]!++
+    if (uses[node]! > REPEATS_MAX) {
       throw invalid(`${name} takes ${names[node]} more than ${REPEATS_MAX} times; pass it once`)
     }
   }

@@ -102,7 +102,8 @@ export class CallTracker {
   fork(call: Call, body: CallBody): Call {
     const part = this.#create(body, call.deadlineAtMs, call.completion)
     part.admitted = true
-    part.parts = call.parts ??= [call]
+    call.parts ??= [call]
+    part.parts = call.parts
     part.parts.push(part)
     this.#admission.adopt(part)
     return part
@@ -163,8 +164,12 @@ export class CallTracker {
    * writes to its keys no longer need to guard against it (see `CallOrder`).
    */
   onLateReply(call: Call, reply: Reply): void {
-    if (reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED') this.order.markSettled(call, true)
-    else if (isDefinite(reply.error.code) && --call.unanswered === 0) this.order.markSettled(call, false)
+    if (reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED') {
+      this.order.markSettled(call, true)
+    } else if (isDefinite(reply.error.code)) {
+      call.unanswered--
+      if (call.unanswered === 0) this.order.markSettled(call, false)
+    }
   }
 
   /** Ends the call with `error`, or with OUTCOME_UNKNOWN if an earlier attempt may have been executed. */

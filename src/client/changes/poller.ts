@@ -92,7 +92,10 @@ export class ChangePoller {
     let firstPolls = 0
     for (const segment of segments) {
       const source = this.#polls.get(segment) ?? { abort: new AbortController(), rotation: null, isInFlight: false }
-      if (source.rotation === null && segment.bytes === 0 && ++firstPolls > FIRST_POLLS_MAX) continue
+      if (source.rotation === null && segment.bytes === 0) {
+        firstPolls++
+        if (firstPolls > FIRST_POLLS_MAX) continue
+      }
       this.#polls.set(segment, source)
       if (!source.isInFlight && (isFilling || segment.bytes < share)) void this.#read(segment, source, share)
     }

@@ -92,7 +92,8 @@ class EncodableVisitor {
 
   visit(value: unknown): unknown {
     const { hasExtendedTypes, negativeZero } = this.#capabilities
-    if (++this.#parts > PARTS_MAX) this.#reject(`more than ${PARTS_MAX} parts`, 'TOO_LARGE')
+    this.#parts++
+    if (this.#parts > PARTS_MAX) this.#reject(`more than ${PARTS_MAX} parts`, 'TOO_LARGE')
     switch (typeof value) {
       case 'boolean':
         return value

@@ -79,7 +79,8 @@ export class AuthConnection implements AuthPort {
   #connection(): Channel {
     if (this.#channel !== null) return this.#channel
     const addresses = this.#addresses()
-    const address = addresses[this.#rotation++ % addresses.length]!
+    const address = addresses[this.#rotation % addresses.length]!
+    this.#rotation++
     this.#channel = { address, client: this.#dialer.client(address), sinceMs: performance.now() }
     return this.#channel
   }

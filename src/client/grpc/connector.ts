@@ -177,8 +177,10 @@ class GrpcConnection implements PausableConnection {
       const message = this.#isOpen ? `nothing came ${waited}` : `no answer to the connection attempt ${waited}`
       return this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: ${message}`))
     }
-    if (this.#isOpen && this.#keepalive.shouldPing)
-      this.#writer?.writeAlone(encodePing(++this.#pings), this.#keepalive.onPingQueued())
+    if (this.#isOpen && this.#keepalive.shouldPing && this.#writer !== null) {
+      this.#pings++
+      this.#writer.writeAlone(encodePing(this.#pings), this.#keepalive.onPingQueued())
+    }
     this.#cancelKeepalive = this.#timers.setTimer(PING_EVERY_MS, () => this.#onKeepaliveTimer())
   }
 

@@ -314,7 +314,8 @@ export class NodeLink extends WheelTimer implements CallLink {
     this.#silent = false
     this.lastError = asHoldfastError(error)
     this.#closedAtMs = clock.monotonicMs()
-    const pauseMs = Math.min(RECONNECT_MS_MAX, RECONNECT_MS_MIN * 2 ** Math.min(this.#failures++, 10))
+    const pauseMs = Math.min(RECONNECT_MS_MAX, RECONNECT_MS_MIN * 2 ** Math.min(this.#failures, 10))
+    this.#failures++
     this.#retryAtMs = this.#closedAtMs + pauseMs * (0.5 + random.next() / 2)
     wheel.disarm(this)
     const lost = this.#inFlight.values()

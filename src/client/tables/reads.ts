@@ -114,6 +114,9 @@ export function checkQuery(query: AnyQuery): void {
 /** Groups items into arrays of `size`. The last one is shorter, and may be empty. */
 export async function* inChunks<T>(items: AsyncIterable<T>, size: number): AsyncGenerator<T[]> {
   const chunk: T[] = []
-  for await (const item of items) if (chunk.push(item) === size) yield chunk.splice(0)
+  for await (const item of items) {
+    chunk.push(item)
+    if (chunk.length === size) yield chunk.splice(0)
+  }
   yield chunk
 }

@@ -97,7 +97,8 @@ export class ReadSet {
 
   async page(request: PageRequest): Promise<CoveredPage> {
     const round = this.#joinRound()
-    const index = round.pages.push(request) - 1
+    const index = round.pages.length
+    round.pages.push(request)
     return (await round.done)[index]!
   }
 

@@ -52,7 +52,8 @@ export class WriteProgress {
     if (queue === null || queue.writeQueueSize === 0) this.#pollsLeft = 0
     else if (queue.bytesWritten === previous?.bytesWritten && queue.writeQueueSize < previous.writeQueueSize)
       this.#pollsLeft = WRITE_STEP_POLLS_MAX
-    return this.#pollsLeft-- > 0
+    this.#pollsLeft--
+    return this.#pollsLeft >= 0
   }
 }
 

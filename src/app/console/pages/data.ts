@@ -38,7 +38,9 @@ async function readEntries(db: Holdfast, prefix?: KeyInput, start?: KeyInput): P
   const entries: Entry[] = []
   for (const scan of scans) {
     for await (const entry of db.scan({ ...scan, limit: PAGE_ROWS + 1 })) {
-      if (encodeBound(entry.key) >= span.end || entries.push(entry) > PAGE_ROWS) return entries
+      if (encodeBound(entry.key) >= span.end) return entries
+      entries.push(entry)
+      if (entries.length > PAGE_ROWS) return entries
     }
   }
   return entries

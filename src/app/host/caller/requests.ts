@@ -159,7 +159,8 @@ export class RequestTracker {
   readonly #onRequestEnd = (pending: PendingRequest): void => {
     this.#wheel.disarm(pending)
     this.#bytes -= pending.bytes
-    if (--this.#count === 0) this.#onDrained?.()
+    this.#count--
+    if (this.#count === 0) this.#onDrained?.()
   }
 
   #attempt(request: HostRequest, pending: PendingRequest, attempt: number): void {
@@ -177,7 +178,8 @@ export class RequestTracker {
 
   /** Sends in a microtask, so that callers that just got their replies can add their next calls to the same request. */
   #sendSoon(queue: CallQueue): void {
-    if (this.#readyQueues.push(queue) > 1) return
+    this.#readyQueues.push(queue)
+    if (this.#readyQueues.length > 1) return
     void Promise.resolve().then(() => {
       const queues = this.#readyQueues
       this.#readyQueues = []
@@ -213,7 +215,10 @@ export class RequestTracker {
         pending.lastFailure = reply
         if (!isRetryable(reply)) pending.fail(reply)
       }
-      if (isRetryable(reply)) return this.#retryLater(queue.attempt++, () => this.#send(queue))
+      if (isRetryable(reply)) {
+        const attempt = queue.attempt++
+        return this.#retryLater(attempt, () => this.#send(queue))
+      }
     }
     queue.attempt = 0
     this.#sendSoon(queue)

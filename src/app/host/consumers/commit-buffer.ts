@@ -97,7 +97,8 @@ export class CommitBuffer {
       this.#isScanning = item.watchCursor === null
     }
     if (item.commit === undefined) return
-    if (this.#commits++ % this.#limits.maxSize === 0) this.#firstMs = this.#ports.clock.monotonicMs()
+    if (this.#commits % this.#limits.maxSize === 0) this.#firstMs = this.#ports.clock.monotonicMs()
+    this.#commits++
     this.#bytes += item.commit.bytes.length
   }
 }

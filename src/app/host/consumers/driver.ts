@@ -204,8 +204,11 @@ export class PartitionDriver implements ShardDriver {
     }
     while (retry.remaining.length > 0 && this.#nowMs() < startMs + DEAD_LETTER_TIME_SLICE_MS)
       await this.#redeliver(retry.remaining.shift()!)
-    const minPauseMs =
-      retry.remaining.length > 0 ? 0 : backoffMs(this.#ports.random, retry.rounds++, DEAD_LETTER_BACKOFF)
+    let minPauseMs = 0
+    if (retry.remaining.length === 0) {
+      minPauseMs = backoffMs(this.#ports.random, retry.rounds, DEAD_LETTER_BACKOFF)
+      retry.rounds++
+    }
     // Spend at most a fifth of the time on dead letters, even if they hang until their timeout.
     const pauseMs = Math.max(minPauseMs, 4 * (this.#nowMs() - startMs))
     retry.atMs = (await this.#state()).deadLetters.length === 0 ? Number.POSITIVE_INFINITY : this.#nowMs() + pauseMs

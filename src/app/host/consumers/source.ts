@@ -190,7 +190,8 @@ export class SourceReader {
           items.push(this.#commitItem(shard[2], { ...name, bytes: value }, start.after, bound))
         end = key as RowKey
         bytes += value.length
-        hasMore = ++rows === PAGE_ROWS || limits.exceeds('messageBytesTarget', bytes)
+        rows++
+        hasMore = rows === PAGE_ROWS || limits.exceeds('messageBytesTarget', bytes)
         if (hasMore) break
       }
       yield items

@@ -130,7 +130,10 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   shard?.finish()
   // The links are checked by loading runs, which needs intact logs.
   if (result.problems.length > 0) return result
-  for await (const problem of links.finish()) if (result.problems.push(problem) === LINES_MAX) break
+  for await (const problem of links.finish()) {
+    result.problems.push(problem)
+    if (result.problems.length === LINES_MAX) break
+  }
   return result
 }
 

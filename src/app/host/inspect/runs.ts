@@ -48,8 +48,10 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
     if (rowType === 'snapshot' && revision > folded.n + 1)
       folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
-    if (rowType === 'commit' && revision === folded.n + 1)
-      entries.push(...historyOf(folded.state, ++folded.n, decode<Commit>(bytes)))
+    if (rowType === 'commit' && revision === folded.n + 1) {
+      folded.n = revision
+      entries.push(...historyOf(folded.state, revision, decode<Commit>(bytes)))
+    }
   }
   if (folded.n === 0) throw runNotFound(key.id)
   return entries

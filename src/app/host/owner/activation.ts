@@ -322,7 +322,8 @@ export class Activation implements ActiveEntity {
     const wasUsed = this.usedMs > nowMs
     if (wasUsed) this.usedMs = nowMs
     // Forget call ids more slowly during a log search. Otherwise a slow search would have to be repeated forever.
-    if (machine !== null && (this.#searches === null || ++this.#sweepsInSearch % SEARCH_SWEEPS === 0)) {
+    if (machine !== null && this.#searches !== null) this.#sweepsInSearch++
+    if (machine !== null && (this.#searches === null || this.#sweepsInSearch % SEARCH_SWEEPS === 0)) {
       if (this.#recent!.rotate(machine)) machine.limits.onHit('recentCallsMs')
     }
     if (this.#watchers?.sweep(nowMs, retained) === false) this.#watchers = null

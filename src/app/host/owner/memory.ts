@@ -115,7 +115,8 @@ export class MemoryManager {
     for (const activation of this.#justUnpacked) {
       const isFull = this.#ports.limits.exceeds('unpackedBytesMax', this.#unpackedBytes + activation.bytes)
       this.#isOverBudget ||= isFull
-      activation.staysUnpacked = !isFull || ++activation.uses > USES_MAX
+      if (isFull) activation.uses++
+      activation.staysUnpacked = !isFull || activation.uses > USES_MAX
       if (activation.staysUnpacked) this.#unpackedBytes += activation.bytes
       else activation.pack()
     }

@@ -43,7 +43,8 @@ export class EntityOutbox {
       const name = `${message.type}/${message.to}`
       const nextSendAtMs = this.#receivers.get(name)?.nextSendAtMs ?? 0
       if (nextSendAtMs > nowMs) nextMs = Math.min(nextMs, nextSendAtMs)
-      else if (due.get(name)?.push(message) === undefined) due.set(name, [message])
+      else if (due.has(name)) due.get(name)!.push(message)
+      else due.set(name, [message])
     }
     for (const [name, messages] of due) this.#send(name, messages, pending.messageBytes)
     return nextMs

@@ -158,7 +158,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     const nowMs = clock.monotonicMs()
     if (nowMs - slot.lostMs > LOSS_REMEMBERED_MS) slot.losses = 0
     slot.lostMs = nowMs
-    slot.claimableMs = nowMs + backoffMs(random, slot.losses++, CLAIM_BACKOFF)
+    slot.claimableMs = nowMs + backoffMs(random, slot.losses, CLAIM_BACKOFF)
+    slot.losses++
     // If two hosts cannot reach each other, only the top-ranked one reclaims the shard just to fire its timers.
     if (!(error instanceof FencedError) || this.router.ranking(type, index)[0] === this) this.#unchecked.add(slot)
     this.router.directory.refresh().catch(() => {})
@@ -186,7 +187,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     slot.incoming ??= new IncomingHandover(this, slot.key, () => {
       slot.incoming = null
       if (this.router.hostOf(slot.key[1], slot.key[2]) !== this) return null
-      slot.shard = new Shard(this, slot.definition, slot.key, `${this.name}.${++this.#claims}`)
+      this.#claims++
+      slot.shard = new Shard(this, slot.definition, slot.key, `${this.name}.${this.#claims}`)
       slot.shard.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
       this.shards.add(slot.shard)
       return slot.shard

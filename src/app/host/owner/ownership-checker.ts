@@ -41,7 +41,9 @@ export class OwnershipChecker {
    */
   confirm(shard: ShardServices, action: () => void): void {
     if (this.#waiting.size === 0) this.#ports.clock.defer(() => void this.#runRound())
-    if (this.#waiting.get(shard)?.push(action) === undefined) this.#waiting.set(shard, [action])
+    const actions = this.#waiting.get(shard)
+    if (actions === undefined) this.#waiting.set(shard, [action])
+    else actions.push(action)
   }
 
   /** Reads the record of each shard. A range without a leader delays the other results only briefly. */

@@ -46,7 +46,8 @@ export class Channel implements HostConnectionEvents {
   send(envelope: Envelope, bytes = 0): void {
     if (this.#isClosed) return
     if (this.#ports.limits.exceeds('messageBytesTarget', this.#unsentBytes + bytes)) this.#flush()
-    if (this.#unsent.push(envelope) === 1) this.#ports.clock.defer(() => this.#flush())
+    this.#unsent.push(envelope)
+    if (this.#unsent.length === 1) this.#ports.clock.defer(() => this.#flush())
     this.#unsentBytes += bytes
   }
 

@@ -151,7 +151,8 @@ export class Directory {
       this.#sampledMs = nowMs
       await this.syncTime().catch(() => {})
     }
-    const name = [...this.hosts.keys()][this.#polls++ % this.hosts.size]
+    const name = [...this.hosts.keys()][this.#polls % this.hosts.size]
+    this.#polls++
     if (name === undefined) return
     this.#sampleIfNewer((await this.#ports.db.getEntry(keys.heartbeat(this.app, name)))?.version ?? 0)
   }
@@ -164,7 +165,8 @@ export class Directory {
   #sampleTime(ms: number): void {
     this.#sampledMs = this.#ports.clock.monotonicMs()
     this.#newestMs = Math.max(this.#newestMs, ms)
-    if (this.#offsetsMs.push(ms - this.#ports.clock.monotonicMs()) > TIME_SAMPLES) this.#offsetsMs.shift()
+    this.#offsetsMs.push(ms - this.#ports.clock.monotonicMs())
+    if (this.#offsetsMs.length > TIME_SAMPLES) this.#offsetsMs.shift()
     this.#offsetMs = Math.max(...this.#offsetsMs)
   }
 

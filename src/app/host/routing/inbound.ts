@@ -46,7 +46,10 @@ export class InboundConnections {
   }
 
   tick(): void {
-    for (const channel of this.#channels.keys()) if (++channel.silentTicks > SILENT_TICKS_MAX) channel.close('silent')
+    for (const channel of this.#channels.keys()) {
+      channel.silentTicks++
+      if (channel.silentTicks > SILENT_TICKS_MAX) channel.close('silent')
+    }
   }
 
   close(): void {

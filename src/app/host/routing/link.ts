@@ -72,7 +72,7 @@ export class HostLink {
   }
 
   send(request: HostRequest, minVersion: number | 'owned', respond: Respond): void {
-    this.#request(['request', ++this.#lastRequestId, request, minVersion], requestBytes(request), respond)
+    this.#request(['request', this.#newRequestId(), request, minVersion], requestBytes(request), respond)
   }
 
   /**
@@ -81,13 +81,17 @@ export class HostLink {
    */
   sendToWorker(failures: number, request: WorkerRequest, respond: Respond): void {
     if (failures === this.failures)
-      this.#request(['worker', ++this.#lastRequestId, request], workerRequestBytes(request), respond)
+      this.#request(['worker', this.#newRequestId(), request], workerRequestBytes(request), respond)
     else this.#ports.clock.defer(() => respond(unavailable(this.downReason)))
   }
 
   /** Asks the host to release a shard. Calls `done` once it has, or if the link fails. */
   requestRelease([, type, shard]: ShardKey, done: () => void): void {
-    this.#request(['release', ++this.#lastRequestId, type, shard], 2 * type.length, done)
+    this.#request(['release', this.#newRequestId(), type, shard], 2 * type.length, done)
+  }
+
+  #newRequestId(): number {
+    return ++this.#lastRequestId
   }
 
   tick(): void {
@@ -95,7 +99,8 @@ export class HostLink {
     const channel = this.#channel
     if (channel === null) return this.#dial()
     channel.send(['ping'])
-    if (++channel.silentTicks >= RECONNECT_AFTER_TICKS) channel.close(NO_ANSWER)
+    channel.silentTicks++
+    if (channel.silentTicks >= RECONNECT_AFTER_TICKS) channel.close(NO_ANSWER)
     else if (channel.silentTicks >= SILENT_TICKS_MAX) this.#fail(NO_ANSWER)
   }
 

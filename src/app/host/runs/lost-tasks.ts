@@ -35,7 +35,8 @@ export class LostTasks {
     const silent = queued.isOpen ? workers.find((name) => this.#owner.isUnaccountedFor(name)) : undefined
     queued.holds++
     if (silent === undefined) {
-      if (this.#released.push(queued) === 1) void this.#requeue()
+      this.#released.push(queued)
+      if (this.#released.length === 1) void this.#requeue()
     } else if (this.#held.has(silent)) this.#held.get(silent)!.push([queued, workers])
     else this.#held.set(silent, [[queued, workers]])
   }

@@ -23,8 +23,10 @@ export class ResultWaiters {
 
   serve(activation: Activation, respond: Respond): void {
     const { id } = activation.key
-    if (this.#maybeRespond(activation, [respond]) || this.#waiting.get(id)?.callers.push(respond)) return
-    this.#waiting.set(id, { sinceMs: this.#shard.host.ports.clock.monotonicMs(), callers: [respond] })
+    if (this.#maybeRespond(activation, [respond])) return
+    const waiting = this.#waiting.get(id)
+    if (waiting !== undefined) waiting.callers.push(respond)
+    else this.#waiting.set(id, { sinceMs: this.#shard.host.ports.clock.monotonicMs(), callers: [respond] })
   }
 
   onChange(activation: Activation): void {

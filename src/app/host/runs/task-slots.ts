@@ -34,7 +34,10 @@ export class TaskSlots {
   maybeTake(owner: object): boolean {
     const reservation = this.#reservations.get(owner)
     if (reservation === undefined && (this.#requests.size > 0 || this.#free() <= 0)) return false
-    if (reservation !== undefined && --reservation.count === 0) this.#reservations.delete(owner)
+    if (reservation !== undefined) {
+      reservation.count--
+      if (reservation.count === 0) this.#reservations.delete(owner)
+    }
     this.used++
     return true
   }
@@ -50,8 +53,10 @@ export class TaskSlots {
   }
 
   tick(): void {
-    for (const [owner, reservation] of this.#reservations)
-      if (++reservation.ticks > RESERVATION_TICKS) this.#reservations.delete(owner)
+    for (const [owner, reservation] of this.#reservations) {
+      reservation.ticks++
+      if (reservation.ticks > RESERVATION_TICKS) this.#reservations.delete(owner)
+    }
     this.grantSoon()
   }
 

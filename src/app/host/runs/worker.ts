@@ -216,7 +216,8 @@ export class Worker implements ExecutionHost {
   }
 
   #startSoon(execution: JobExecution): void {
-    if (this.#unstarted.push(execution) === 1) void Promise.resolve().then(() => this.#startSome())
+    this.#unstarted.push(execution)
+    if (this.#unstarted.length === 1) void Promise.resolve().then(() => this.#startSome())
   }
 
   /**

@@ -17,7 +17,8 @@ export class LogStore {
   }
 
   async append(app: string, lines: readonly LogLine[]): Promise<void> {
-    const size = await appendLogs(this.#deps.db, app, `${this.#writerId}${this.#batches++}`, lines)
+    const batch = this.#batches++
+    const size = await appendLogs(this.#deps.db, app, `${this.#writerId}${batch}`, lines)
     if (size > LOG_RETENTION.bytes) void this.trim([app])
   }
 

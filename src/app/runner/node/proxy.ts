@@ -74,8 +74,11 @@ export class HttpProxy {
         .map((address) => parseAddress('the address of a host', address))
         // A gateway on loopback accepts plain HTTP, so it must not get connections from outside.
         .filter(({ host }) => this.#isLoopback || !isLoopback(host))
-      const socket = addresses.length > 0 ? await dial(addresses[this.#turn++ % addresses.length]!) : null
-      if (socket !== null) return socket
+      if (addresses.length > 0) {
+        const turn = this.#turn++
+        const socket = await dial(addresses[turn % addresses.length]!)
+        if (socket !== null) return socket
+      }
       await sleep(RETRY_DELAY_MS)
     }
     return null

@@ -41,8 +41,9 @@ export class LazyHostMetrics implements HostMetrics {
   }
 
   #record(event: MetricEvent): void {
-    if (this.#loaded !== undefined) event(this.#loaded)
-    else if (this.#buffered.push(event) === LOAD_AT_EVENTS) void this.#load()
+    if (this.#loaded !== undefined) return event(this.#loaded)
+    this.#buffered.push(event)
+    if (this.#buffered.length === LOAD_AT_EVENTS) void this.#load()
   }
 
   #load(): Promise<PrometheusHostMetrics> {

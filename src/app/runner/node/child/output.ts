@@ -12,7 +12,8 @@ let dropped = 0
 export function writeRecord(level: LogLevel, text: string): void {
   const { stdout } = process
   if (stdout.writableLength > BUFFERED_BYTES_MAX) {
-    if (dropped++ === 0) stdout.once('drain', reportDropped)
+    dropped++
+    if (dropped === 1) stdout.once('drain', reportDropped)
     return
   }
   // The runner truncates the text again after it has masked secrets, one of which may straddle that limit.
