@@ -5,7 +5,7 @@ import { decode } from '../../src/app/entity/values.js'
 import { readApps, readEntityTypes } from '../../src/app/host/inspect/lists.js'
 import { type App, createApp } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument, notFound } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
@@ -36,14 +36,15 @@ export async function selectApps(db: Holdfast, app: string | undefined): Promise
   const apps = await readApps(db)
   if (app === undefined) return apps
   if (apps.includes(app)) return [app]
-  throw invalidArgument('the app', app, apps.join(', ') || 'an app that a host has run, but there is none yet')
+  throw notFound('the app', app, apps.join(', ') || 'an app that a host has run, but there is none yet')
 }
 
 /**
  * Looks up the entity types that hosts have registered. Workflows and consumers are entity types too, of their own
  * `category`. Without `name` it returns all types of the category, and with `name` exactly one.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if `name` is unknown, or exists in several apps and --app is not given.
+ * @throws HoldfastError `NOT_FOUND` if `name` is unknown, or `INVALID_ARGUMENT` if it exists in several apps and --app
+ * is not given.
  */
 export async function findTypes(
   db: Holdfast,
@@ -62,7 +63,7 @@ export async function findTypes(
   }
   const noun = category === 'any' || category === 'entity' ? 'entity type' : category
   const names = [...new Set(candidates.map(({ type }) => type))].join(', ')
-  throw invalidArgument(`the ${noun}`, name, names || 'one that a host has run, but there is none yet')
+  throw notFound(`the ${noun}`, name, names || 'one that a host has run, but there is none yet')
 }
 
 /** Runs `action` with a client of the app `name`, which hosts nothing itself, and always closes that client. */

@@ -76,7 +76,7 @@ async function loadOrCreateCa(path: string, cluster: string | undefined, mayCrea
   }
   if (cert === undefined || key === undefined) {
     throw new HoldfastError(
-      'INVALID_ARGUMENT',
+      'FAILED_PRECONDITION',
       `${path} lacks ${CERTIFICATE_FILES.ca} or ${CA_KEY_FILE}: restore these files, or create a new CA in a new folder`,
     )
   }

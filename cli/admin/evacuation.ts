@@ -67,7 +67,7 @@ async function checkCancelMatches({ verb }: Evacuation, db: Holdfast, node: numb
   const startedBy = membership === 'draining' ? 'drain' : 'decommission'
   if (membership === 'active' || startedBy === verb) return
   const undo = `holdfast node ${startedBy} ${node} --cancel`
-  throw new HoldfastError('PERMISSION_DENIED', `node ${node} is ${membership}: \`${undo}\` undoes that`)
+  throw new HoldfastError('FAILED_PRECONDITION', `node ${node} is ${membership}: \`${undo}\` undoes that`)
 }
 
 /** Prints progress until nothing remains on the node, and returns the node's final membership. */

@@ -161,7 +161,7 @@ async function forkAll(directory: DevDirectory, nodes: readonly DevNode[]): Prom
 function checkNodeCount(saved: DevState, options: DevOptions, directory: DevDirectory): void {
   if (options.nodes === undefined || options.nodes === saved.nodes.length) return
   throw new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `the cluster in ${directory.folder} has ${saved.nodes.length} nodes, not ${options.nodes}: omit --nodes to start it, add --reset to delete it first, or use another directory with --data-dir`,
   )
 }

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { readSchedules } from '../../src/app/host/inspect/schedules.js'
 import type { ScheduledRun, ScheduleStatus } from '../../src/app/schedule/types.js'
 import type { Holdfast } from '../../src/client/types.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
+import { invalidArgument, notFound } from '../../src/common/base/arguments.js'
 import { type AppCommandOptions, appOption, findTypes, withApp } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
@@ -79,7 +79,7 @@ async function findSchedules(db: Holdfast, options: AppCommandOptions) {
 
 async function findSchedule(db: Holdfast, options: AppCommandOptions, name: string) {
   const found = (await findSchedules(db, options)).filter((each) => each.name === name)
-  if (found.length === 0) throw invalidArgument('the schedule', name, 'one that `holdfast schedule list` shows')
+  if (found.length === 0) throw notFound('the schedule', name, 'one that `holdfast schedule list` shows')
   if (found.length > 1) throw invalidArgument('--app', options.app, `one of ${found.map(({ app }) => app).join(', ')}`)
   return found[0]!
 }

@@ -59,7 +59,7 @@ export class DevDirectory {
     const state = this.#parse(readFileSync(this.stateFile, 'utf8'))
     if (state.format === FORMAT) return state
     throw new HoldfastError(
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       `${this.stateFile} has format ${state.format}, this version supports ${FORMAT}`,
     )
   }
@@ -72,7 +72,7 @@ export class DevDirectory {
     } catch (error) {
       const reason = (error as Error).message
       throw new HoldfastError(
-        'INVALID_ARGUMENT',
+        'FAILED_PRECONDITION',
         `${this.stateFile} is corrupt (${reason}): repair the file, or start over with --reset, which deletes the data`,
       )
     }

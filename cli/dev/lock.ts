@@ -26,7 +26,7 @@ interface Holder {
 
 function lockedError(holder: Holder | null, directory: DevDirectory): HoldfastError {
   return new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `process ${holder?.pid ?? '?'} already runs a dev cluster in ${directory.folder}: stop it with Ctrl-C, or use another directory with --data-dir and free ports with --port 0`,
   )
 }

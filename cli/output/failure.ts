@@ -39,7 +39,7 @@ function reportRejection(terminal: Terminal, rejection: RejectedError, json: boo
   const details = rejection.details === undefined ? undefined : valueToJson(rejection.details)
   const text = rejectionText(rejection, details)
   terminal.note(`${json ? JSON.stringify({ rejected: { code, details } }) : `rejected: ${text}`}\n`)
-  return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.PERMISSION_DENIED.exit
+  return code === 'NOT_FOUND' ? EXIT_NOT_FOUND : errorCatalogue.FAILED_PRECONDITION.exit
 }
 
 function rejectionText({ code, message }: RejectedError, details: unknown): string {

@@ -149,9 +149,10 @@ const consoleLogger: Logger = {
  * On SIGTERM, a host hands its shards over to other hosts and exits. A program with its own SIGTERM handler must call
  * `close()` there instead.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong, or a type is stored with a different shard count.
- * @throws HoldfastError `PERMISSION_DENIED` if the user lacks permissions, if a non-loopback address is used without
- * TLS, or if a host is started for an app that was restored from a backup and not yet resumed.
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong, or a non-loopback address is used without TLS.
+ * @throws HoldfastError `FAILED_PRECONDITION` if a type is stored with a different shard count, or a host is started for
+ * an app that was restored from a backup and not yet resumed.
+ * @throws HoldfastError `PERMISSION_DENIED` if the user lacks permissions.
  * @throws HoldfastError `UNAVAILABLE` if the cluster cannot be reached.
  * @example
  * ```ts
@@ -273,7 +274,7 @@ function resolveMetricsAddress(options: CreateAppOptions, hasTls: boolean) {
   const address = parseAddress('metrics', metrics)
   if (isLoopback(address.host) || hasTls || insecure === true) return address
   const advice = 'connect with certs, or set insecure: true if you trust the network'
-  throw new HoldfastError('PERMISSION_DENIED', `metrics ${metrics} is outside loopback; ${advice}`)
+  throw new HoldfastError('INVALID_ARGUMENT', `metrics ${metrics} is outside loopback; ${advice}`)
 }
 
 function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: CreateAppOptions, hasTls: boolean) {
@@ -281,7 +282,7 @@ function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: C
   if (!isLoopback(host) && !hasTls && insecure !== true) {
     const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
     throw new HoldfastError(
-      'PERMISSION_DENIED',
+      'INVALID_ARGUMENT',
       `${problem}; connect with certs, or set insecure: true if you trust the network`,
     )
   }

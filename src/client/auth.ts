@@ -38,8 +38,8 @@ export interface UserSettings {
  * Manages users, roles and tokens; available as `db.auth`. See docs/guides/security.md.
  *
  * Changes require the `admin` permission. They resolve after about a second, once they are in effect on every node and
- * host, and report in `changed` whether anything differed. They can fail with `INVALID_ARGUMENT`, `PERMISSION_DENIED`,
- * `UNAVAILABLE` or `OUTCOME_UNKNOWN`.
+ * host, and report in `changed` whether anything differed. They can fail with `INVALID_ARGUMENT`, `NOT_FOUND` (an
+ * unknown role), `PERMISSION_DENIED`, `UNAVAILABLE` or `OUTCOME_UNKNOWN`.
  *
  * @example
  * ```ts
@@ -69,7 +69,7 @@ export interface AuthApi {
   /**
    * Deletes a role.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` if a user still has the role.
+   * @throws HoldfastError `FAILED_PRECONDITION` if a user still has the role.
    */
   deleteRole(name: string): Promise<{ changed: boolean }>
   /** Exports all users and roles as UTF-8 JSON, including password hashes. Requires the `backup` permission. */
@@ -143,7 +143,7 @@ export class AuthClient implements AuthApi {
 
   async #call<Name extends AuthMethod>(name: Name, request: AuthRequest<Name> & object): Promise<AuthResponse<Name>> {
     if ('name' in request) expectArgument('the name', request.name, 'a string')
-    if (this.#port === null) throw new HoldfastError('PERMISSION_DENIED', 'a simulated cluster has no users')
+    if (this.#port === null) throw new HoldfastError('FAILED_PRECONDITION', 'a simulated cluster has no users')
     return this.#port.call(name, request, Math.max(TIMEOUT_MS_MIN, this.#core.defaultTimeoutMs))
   }
 }

@@ -1,5 +1,5 @@
 import { onAbort } from '../common/base/abort.js'
-import { invalidArgument } from '../common/base/arguments.js'
+import { notFound } from '../common/base/arguments.js'
 import type { NodeInfo, Span } from '../common/base/descriptor.js'
 import { parseDuration } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -379,7 +379,7 @@ export class ClientCore {
     for (let start = true; ; start = false) {
       const link = this.#dispatcher.links.forNode(node)
       if (link === undefined)
-        throw invalidArgument('the node', node, `one of ${nodes.map((each) => each.node).join(', ')}`)
+        throw notFound('the node', node, `one of ${nodes.map((each) => each.node).join(', ')}`)
       const { bytes } = await this.#call({ kind: 'compact', start, link }, call, extract, 'compacting')
       if (bytes !== null) return bytes
       await new Promise<void>((resolve) => this.clock.setTimer(COMPACT_POLL_MS, resolve))

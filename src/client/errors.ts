@@ -44,7 +44,7 @@ export function conflictOn(key: Key, what = formatKey(key)): ConflictError {
 }
 
 export function unknownRange(range: RangeId): HoldfastError {
-  return new HoldfastError('INVALID_ARGUMENT', `there is no range ${range}`)
+  return new HoldfastError('NOT_FOUND', `there is no range ${range}`)
 }
 
 /** The error for a range that no responding node knows, but that may exist. `nodes` describes each connection. */

@@ -275,8 +275,9 @@ export interface ClusterApi {
    * wait for at most half a second. The allocator leaves the leadership there until the range's next election, unless
    * the node is drained or its replica has to move.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` if the range does not exist or has no voter on that node. `UNAVAILABLE` if
-   * the voter lags or is unreachable. `OUTCOME_UNKNOWN` if it did not become leader within half a second, but still may.
+   * @throws HoldfastError `NOT_FOUND` if the range does not exist. `FAILED_PRECONDITION` if it has no voter on that node.
+   * `UNAVAILABLE` if the voter lags or is unreachable. `OUTCOME_UNKNOWN` if it did not become leader within half a
+   * second, but still may.
    */
   transferLeader(target: { readonly range: number; readonly to: number }, options?: CallOptions): Promise<void>
   /**
@@ -291,13 +292,13 @@ export interface ClusterApi {
   /**
    * Explains in sentences where a range's replicas are, where they will move, and why other nodes were not chosen.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` if the range does not exist.
+   * @throws HoldfastError `NOT_FOUND` if the range does not exist.
    */
   explain(range: number, options?: CallOptions): Promise<readonly string[]>
   /**
    * Durably changes cluster-wide settings.
    *
-   * @throws HoldfastError `PERMISSION_DENIED` if the cluster has fewer nodes than `replicas`.
+   * @throws HoldfastError `FAILED_PRECONDITION` if the cluster has fewer nodes than `replicas`.
    * @example
    * ```ts
    * await db.cluster.configure({ replicas: 5, deadAfter: '10m' })
@@ -308,7 +309,7 @@ export interface ClusterApi {
    * Completes a rolling upgrade by activating the new release's replicated data format. Afterwards no node can be
    * downgraded. Does nothing if the format has not changed. Requires the `admin` permission.
    *
-   * @throws HoldfastError `PERMISSION_DENIED` if a node still runs an older release, or its release is unknown because
+   * @throws HoldfastError `FAILED_PRECONDITION` if a node still runs an older release, or its release is unknown because
    * it is down.
    */
   finalizeUpgrade(options?: CallOptions): Promise<void>
@@ -316,7 +317,7 @@ export interface ClusterApi {
    * Keeps all leaderships off a node, across restarts, until `recommission` is called. Resolves once the request is
    * stored; `placement` shows the progress.
    *
-   * @throws HoldfastError `PERMISSION_DENIED` if a range has no other voter that could lead. `INVALID_ARGUMENT` if the
+   * @throws HoldfastError `FAILED_PRECONDITION` if a range has no other voter that could lead. `NOT_FOUND` if the
    * node does not exist.
    */
   drain(node: number, options?: CallOptions): Promise<void>
@@ -324,8 +325,8 @@ export interface ClusterApi {
    * Moves all replicas off a node, which may be down. Resolves once the request is stored. Shut the node down when
    * `placement` shows its membership as `'decommissioned'`.
    *
-   * @throws HoldfastError `PERMISSION_DENIED` if some replica has nowhere to go; the message lists the ranges.
-   * `INVALID_ARGUMENT` if the node does not exist.
+   * @throws HoldfastError `FAILED_PRECONDITION` if some replica has nowhere to go; the message lists the ranges.
+   * `NOT_FOUND` if the node does not exist.
    */
   decommission(node: number, options?: CallOptions): Promise<void>
   /** Cancels a running or finished `drain` or `decommission`, so that the node gets replicas and leaderships again. */
@@ -336,7 +337,7 @@ export interface ClusterApi {
    * The timeout applies to each poll for the result.
    *
    * @returns The size of the node's data files afterwards, in bytes and without its WAL.
-   * @throws HoldfastError `INVALID_ARGUMENT` if the node does not exist. `UNAVAILABLE` if it is down. `DISK_FULL` if even
+   * @throws HoldfastError `NOT_FOUND` if the node does not exist. `UNAVAILABLE` if it is down. `DISK_FULL` if even
    * its disk reserve is used up.
    */
   compact(node: number, options?: CallOptions): Promise<{ bytes: number }>
@@ -344,7 +345,7 @@ export interface ClusterApi {
    * Reports what `recover` would do if the unreachable nodes were permanently lost. It changes nothing. The timeout
    * applies to each request that it makes.
    *
-   * @throws HoldfastError `PERMISSION_DENIED` if another node can still reach one of those nodes. `DEADLINE_EXCEEDED` if a
+   * @throws HoldfastError `FAILED_PRECONDITION` if another node can still reach one of those nodes. `DEADLINE_EXCEEDED` if a
    * range that has a quorum had no leader for a minute.
    */
   planRecovery(options?: CallOptions): Promise<RecoveryPlan>
@@ -354,8 +355,8 @@ export interface ClusterApi {
    *
    * Resolves once every range is serving, and is safe to repeat after any failure. The timeout applies to each request.
    *
-   * @throws HoldfastError `PERMISSION_DENIED` if no range needs recovery, or a `lost` node is still alive. `UNAVAILABLE` if
-   * a node that is not in `lost` is unreachable. `INVALID_ARGUMENT` if a node does not exist. `DEADLINE_EXCEEDED` after a
+   * @throws HoldfastError `FAILED_PRECONDITION` if no range needs recovery, or a `lost` node is still alive. `UNAVAILABLE` if
+   * a node that is not in `lost` is unreachable. `NOT_FOUND` if a node does not exist. `DEADLINE_EXCEEDED` after a
    * minute without progress.
    */
   recover(target: { readonly lost: readonly number[] }, options?: CallOptions): Promise<RecoveryPlan>
@@ -604,7 +605,7 @@ export interface Holdfast {
    * Acquires the lock stored under `key`, and renews it until it is released. It waits for the current holder, and
    * through outages. Locks are not reentrant, and only the waiters of one client are served in order.
    *
-   * @throws HoldfastError `DEADLINE_EXCEEDED` after `timeout`. `INVALID_ARGUMENT` if the key holds other data.
+   * @throws HoldfastError `DEADLINE_EXCEEDED` after `timeout`. `FAILED_PRECONDITION` if the key holds other data.
    * @example
    * ```ts
    * const lock = await db.lock(['lock', 'report'])

@@ -104,7 +104,7 @@ export interface ConsoleSecurity {
 /**
  * Starts the console on `listen` (host:port).
  *
- * @throws HoldfastError `PERMISSION_DENIED` for a non-loopback address without TLS, or `UNAVAILABLE` if the address is
+ * @throws HoldfastError `INVALID_ARGUMENT` for a non-loopback address without TLS, or `UNAVAILABLE` if the address is
  * in use.
  */
 export async function startConsole(
@@ -116,7 +116,7 @@ export async function startConsole(
   if (!isLoopback(address.host) && !security?.tls) {
     const problem = `${listen} is outside loopback, and whoever reaches the console can read all data and change runs`
     throw new HoldfastError(
-      'PERMISSION_DENIED',
+      'INVALID_ARGUMENT',
       `${problem}; use 127.0.0.1, and an SSH tunnel from elsewhere, or --certs with the certificate of a host`,
     )
   }
@@ -170,7 +170,7 @@ class ConsoleHandler {
       if (this.#activeRequests > REQUESTS_MAX)
         throw new HoldfastError('OVERLOADED', 'too many pages are loading; try again')
       rejectCrossOrigin(env.incoming)
-      if (route === undefined) throw new HttpError(404, 'INVALID_ARGUMENT', 'there is no such page')
+      if (route === undefined) throw new HoldfastError('NOT_FOUND', 'there is no such page')
       if (req.method === 'GET' || req.method === 'HEAD') return respond(200, await this.#asUser(req, route.get, form))
       if (req.method === 'POST' && route.post !== undefined) return await this.#submit(context, route.post)
       throw new HttpError(405, 'INVALID_ARGUMENT', 'expected GET')

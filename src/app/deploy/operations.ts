@@ -27,7 +27,8 @@ const ENV_BYTES_MAX = 64 * 1024
  * Stores a bundle as a new release, has a runner load it, and activates it. Resolves once no host of an earlier release
  * takes new work. Of two concurrent deploys, the one that started later wins.
  *
- * @throws HoldfastError `TOO_LARGE`; `INVALID_ARGUMENT` if the release does not load or is incompatible;
+ * @throws HoldfastError `TOO_LARGE`; `INVALID_ARGUMENT` if the release does not load; `FAILED_PRECONDITION` if it is
+ * incompatible;
  * `CONDITION_FAILED` if another deploy has started since; `UNAVAILABLE` if there is no runner or the hosts do not start.
  */
 export async function deploy(context: DeployContext, bundle: Bundle, options: DeployOptions = {}): Promise<Activated> {
@@ -56,14 +57,15 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
  * Activates an earlier release, by default the older one that was active most recently, which skips those that were
  * rolled back before. The environment does not change.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if there is no such release, or it is incompatible with the stored data.
+ * @throws HoldfastError `NOT_FOUND` if `to` does not exist. `FAILED_PRECONDITION` if there is no earlier release, or it
+ * is incompatible with the stored data.
  */
 export async function rollback(context: DeployContext, to?: number, options: ActivateOptions = {}): Promise<Activated> {
   const { app } = context
   const { history, release: active } = await readSpec(context)
   const release = to ?? history.find((each) => each < active!)
   if (release === undefined)
-    throw new HoldfastError('INVALID_ARGUMENT', `the app ${app} has no earlier release; deploy a fix instead`)
+    throw new HoldfastError('FAILED_PRECONDITION', `the app ${app} has no earlier release; deploy a fix instead`)
   const manifest = (await readManifests(context, [release])).get(release)
   if (manifest === undefined) throw noSuchRelease(app, release)
   const spec = await activate(context, { release, manifest }, options, (current) => {
@@ -186,7 +188,7 @@ function activate(
     const problems = incompatibilities(manifest, baseline, options)
     if (problems.length > 0)
       throw new HoldfastError(
-        'INVALID_ARGUMENT',
+        'FAILED_PRECONDITION',
         `release ${release} of ${app} was not activated: ${problems.join('. Also, ')}`,
       )
     return {

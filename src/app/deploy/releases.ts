@@ -75,13 +75,14 @@ export async function listReleases(context: AppStore): Promise<ReleaseInfo[]> {
 /**
  * Deletes a release.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if it does not exist, is active, or provides a task that an open run needs.
+ * @throws HoldfastError `NOT_FOUND` if it does not exist. `FAILED_PRECONDITION` if it is active, or provides a task
+ * that an open run needs.
  */
 export async function deleteRelease(context: DeployContext, release: number): Promise<void> {
   const { db, app } = context
   if ((await db.get(deployKeys.release(app, release))) === undefined) throw noSuchRelease(app, release)
   await updateSpec(context, async ({ release: active, history, lastReserved }) => {
-    const refuse = (why: string) => new HoldfastError('INVALID_ARGUMENT', `release ${release} of ${app} ${why}`)
+    const refuse = (why: string) => new HoldfastError('FAILED_PRECONDITION', `release ${release} of ${app} ${why}`)
     if (release === active) throw refuse('is active; deploy another release or roll back first')
     const provided = taskProviders(await readManifests(context, history)).get(release) ?? []
     const needed = (await readRequiredTasks(context)).filter((id) => provided.includes(id))
@@ -112,7 +113,7 @@ export async function eraseRelease({ db, app }: AppStore, stored: StoredCode): P
 
 export function noSuchRelease(app: string, release: number): HoldfastError {
   const advice = `see \`holdfast release list ${app}\``
-  return new HoldfastError('INVALID_ARGUMENT', `the app ${app} has no release ${release}; ${advice}`)
+  return new HoldfastError('NOT_FOUND', `the app ${app} has no release ${release}; ${advice}`)
 }
 
 function partKeys(app: string, { release, bytes }: StoredCode): RowKey[] {

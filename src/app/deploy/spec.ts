@@ -19,14 +19,14 @@ const EMPTY_SPEC: AppSpec = {
 /**
  * Reads the desired state of an app.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if the app has neither a release nor an environment.
+ * @throws HoldfastError `NOT_FOUND` if the app has neither a release nor an environment.
  */
 export async function readSpec({ db, app }: Pick<DeployContext, 'db' | 'app'>): Promise<AppSpec> {
   expectName('the app', app)
   const spec = await db.get<AppSpec>(deployKeys.spec(app))
   if (spec !== undefined) return spec
   const advice = `deploy it with \`holdfast deploy FILE --app ${app}\``
-  throw new HoldfastError('INVALID_ARGUMENT', `the app ${app} has never been deployed; ${advice}`)
+  throw new HoldfastError('NOT_FOUND', `the app ${app} has never been deployed; ${advice}`)
 }
 
 /**

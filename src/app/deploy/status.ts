@@ -43,7 +43,7 @@ export async function readDeployedApps(db: Holdfast): Promise<string[]> {
 /**
  * Reads the state of an app, and the reason for it.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if the app has never been deployed.
+ * @throws HoldfastError `NOT_FOUND` if the app has never been deployed.
  */
 export async function readAppStatus(db: Holdfast, app: string, nowMs: number): Promise<AppStatus> {
   const [spec, plan = EMPTY_PLAN, restored, runners] = await Promise.all([

@@ -28,12 +28,12 @@ export async function registerEntityType(
   if (stored.category !== category || stored.source !== current.source) {
     const what = (row: EntityTypeRow) => (row.source === undefined ? row.category : `${row.category} of ${row.source}`)
     const problem = `${type} of the app ${app} is stored as ${what(stored)}, not as ${what(current)}`
-    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; give it another name`)
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; give it another name`)
   }
   if (stored.shards !== shards) {
     const advice = `set ${isConsumer(definition) ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
-    throw new HoldfastError('INVALID_ARGUMENT', `${problem}; ${advice}`)
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
   const added = current.members.filter((member) => !stored.members.includes(member))
   if (stored.schemaVersion === schemaVersion && added.length > 0) {
@@ -89,14 +89,14 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
   }
 }
 
-/** Throws `PERMISSION_DENIED` if the app was restored from a backup and an operator has not resumed it yet. */
+/** Throws `FAILED_PRECONDITION` if the app was restored from a backup and an operator has not resumed it yet. */
 export async function rejectIfRestored({ db }: Pick<AppPorts, 'db'>, app: string): Promise<void> {
   const restored = await db.get<RestoredRow>(keys.restored(app))
   if (restored === undefined) return
   const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
   const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
   throw new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `${what}, and ${why}. If you intend that, run \`holdfast app resume ${app}\``,
   )
 }

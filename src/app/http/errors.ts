@@ -15,9 +15,8 @@ export class HttpError extends HoldfastError {
 
 export async function notFound(): Promise<never> {
   const routes = 'POST /TYPE/ID/COMMAND, GET /TYPE/ID/VIEW or POST /-/runs/NAME'
-  throw new HttpError(
-    404,
-    'INVALID_ARGUMENT',
+  throw new HoldfastError(
+    'NOT_FOUND',
     `there is no such route; only what the expose option lists is served, at routes such as ${routes}`,
   )
 }
@@ -29,8 +28,10 @@ export interface ErrorResponse {
 
 const statuses: Partial<Record<ErrorCode, number>> = {
   INVALID_ARGUMENT: 400,
+  FAILED_PRECONDITION: 400,
   UNAUTHENTICATED: 401,
   PERMISSION_DENIED: 403,
+  NOT_FOUND: 404,
   TOO_LARGE: 413,
   OUTCOME_UNKNOWN: 504,
 }

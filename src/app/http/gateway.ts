@@ -24,7 +24,7 @@ export function gatewayAddress(options: HttpOptions, hasTls = false): HostPort |
   const address = parseAddress('http', http)
   if (hasTls || isLoopback(address.host)) return address
   const problem = `http ${http} is outside loopback, and connections are neither encrypted nor authenticated`
-  throw new HoldfastError('PERMISSION_DENIED', `${problem}; use 127.0.0.1, or connect with certs`)
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; use 127.0.0.1, or connect with certs`)
 }
 
 /** The HTTP gateway: runs the HTTP service on a server of its own, with the cluster's TLS and permissions. */

@@ -108,7 +108,7 @@ function decodeRecord(row: Pick<Row, 'key' | 'value' | 'codec'>): LockRecord {
 
 function notALock(key: Key): HoldfastError {
   const message = `the key ${formatKey(key)} holds a value that is not a lock; give the lock a key of its own`
-  return new HoldfastError('INVALID_ARGUMENT', message)
+  return new HoldfastError('FAILED_PRECONDITION', message)
 }
 
 export function isTransient(error: unknown): error is HoldfastError {

@@ -69,7 +69,7 @@ export class RecoveryCoordinator {
     const first = await this.#stableView(lost)
     if (first.plan.losses.length === 0) {
       throw new HoldfastError(
-        'PERMISSION_DENIED',
+        'FAILED_PRECONDITION',
         'there is nothing to recover: every range has a majority of its replicas',
       )
     }
@@ -165,11 +165,11 @@ function checkLostNodes(
   lost: readonly NodeId[],
 ): HoldfastError | null {
   const answers = (node: NodeId) => inventories.some((inventory) => inventory.node === node)
-  const rejection = (reason: string) => new HoldfastError('PERMISSION_DENIED', reason)
+  const rejection = (reason: string) => new HoldfastError('FAILED_PRECONDITION', reason)
   for (const node of lost.filter((each) => !unreachable.includes(each))) {
     if (answers(node)) return rejection(`node ${node} is not lost: it answers`)
     const expected = `expected nodes that do not answer: ${unreachable.join(', ') || 'there are none'}`
-    return new HoldfastError('INVALID_ARGUMENT', `lost: the cluster has no node ${node}, or it has left; ${expected}`)
+    return new HoldfastError('NOT_FOUND', `lost: the cluster has no node ${node}, or it has left; ${expected}`)
   }
   const missing = unfenced.find((node) => !lost.includes(node))
   if (missing !== undefined) {

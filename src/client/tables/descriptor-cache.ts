@@ -51,7 +51,7 @@ export class DescriptorCache {
     const missing = missingFrom(await this.get(call)) && missingFrom(await this.#fetchLatest(call))
     if (missing === undefined) return
     const message = `the unique index ${missing.name} of table ${this.#layout.name} does not exist; await the table's migrate() before adding rows`
-    throw new HoldfastError('INVALID_ARGUMENT', message)
+    throw new HoldfastError('FAILED_PRECONDITION', message)
   }
 
   /** Something may be reported as missing only after a linearizable read, because a migration may just have ended. */

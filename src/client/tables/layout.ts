@@ -107,7 +107,7 @@ export class TableLayout {
   /** Checks that the table exists, and has the primary key of this definition. */
   expectStored<Stored extends TableDescriptor>(stored: Stored | undefined): Stored {
     if (stored === undefined)
-      throw new HoldfastError('INVALID_ARGUMENT', `table ${this.name} does not exist; call its migrate() first`)
+      throw new HoldfastError('FAILED_PRECONDITION', `table ${this.name} does not exist; call its migrate() first`)
     if (isSameTuple(stored.key, this.key)) return stored
     throw invalidArgument(
       `the key of table ${this.name}`,
@@ -129,7 +129,7 @@ export class TableLayout {
     if (index?.state === 'ready') return index
     const problem = index === undefined ? 'does not exist' : 'is not completely built'
     throw new HoldfastError(
-      'INVALID_ARGUMENT',
+      'FAILED_PRECONDITION',
       `the index ${defined.name} of table ${this.name} ${problem}; await the table's migrate() first`,
     )
   }

@@ -96,7 +96,7 @@ export interface UniqueIndex<Row, Values extends readonly unknown[]> extends Row
   get(values: Values): Promise<Row | undefined>
 }
 
-/** The reads of a table. They fail with `INVALID_ARGUMENT` if {@link Table.migrate} has not created what they need. */
+/** The reads of a table. They fail with `FAILED_PRECONDITION` if {@link Table.migrate} has not created what they need. */
 export interface TableReader<Row, Key extends readonly unknown[], Indexes extends IndexDefinitions<Row>>
   extends UniqueIndex<Row, ValuesOf<Row, Key>> {
   /** The secondary indexes by name. */

@@ -1,4 +1,4 @@
-import { expectOptions, invalidArgument } from '../base/arguments.js'
+import { expectOptions, invalidArgument, notFound } from '../base/arguments.js'
 import { HoldfastError } from '../base/errors.js'
 import { Permissions } from './permissions.js'
 
@@ -65,7 +65,7 @@ export function checkPolicy({ users, roles }: Policy): void {
       )
     const missing = user.roles.find((role) => !known.has(role))
     if (missing !== undefined) {
-      throw invalidArgument(
+      throw notFound(
         `a role of ${user.name}`,
         missing,
         [...known].join(', ') || 'one made by `holdfast role put`',
@@ -98,12 +98,12 @@ export function replaceByName<Item extends User | Role>(
 /**
  * Returns the policy without a role.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if a user still has the role.
+ * @throws HoldfastError `FAILED_PRECONDITION` if a user still has the role.
  */
 export function withoutRole({ users, roles }: Policy, name: string): Policy {
   const holders = users.filter((user) => user.roles.includes(name)).map((user) => user.name)
   if (holders.length > 0)
-    throw invalid(`the role ${name} is still assigned to ${holders.join(', ')}; remove it from these users first`)
+    throw new HoldfastError('FAILED_PRECONDITION', `the role ${name} is still assigned to ${holders.join(', ')}; remove it from these users first`)
   return { users, roles: replaceByName(roles, name, null) }
 }
 

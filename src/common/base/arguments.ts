@@ -64,6 +64,11 @@ export function invalidArgument(name: string, value: unknown, expected: string):
   return new HoldfastError('INVALID_ARGUMENT', `${name} is ${formatArgument(value)}; expected ${expected}`)
 }
 
+/** Like {@link invalidArgument}, for a well-formed value that names something that does not exist. */
+export function notFound(name: string, value: unknown, expected: string): HoldfastError {
+  return new HoldfastError('NOT_FOUND', `${name} is ${formatArgument(value)}; expected ${expected}`)
+}
+
 /** Formats any value for an error message, truncated. */
 export function formatArgument(value: unknown): string {
   if (typeof value === 'function') return 'a function'

@@ -221,3 +221,9 @@ export class HoldfastError extends Error {
   }
 }
 brandClass(HoldfastError, 'HoldfastError')
+
+/** The code for a path that the operating system refused to use. `error` is the error of the system call. */
+export function codeForUnusablePath(error: unknown): ErrorCode {
+  const { code } = error as { code?: unknown }
+  return code === 'EACCES' || code === 'EPERM' ? 'PERMISSION_DENIED' : 'FAILED_PRECONDITION'
+}

@@ -19,10 +19,10 @@ export const RANGE_VERSION = 1
  * Checks that this binary supports a range's version. Otherwise it would apply entries differently from the other
  * replicas.
  *
- * @throws HoldfastError `PERMISSION_DENIED` if the range's version is newer than `known`.
+ * @throws HoldfastError `FAILED_PRECONDITION` if the range's version is newer than `known`.
  */
 export function checkRangeVersion(rangeVersion: number, { known, range }: { known: number; range: number }): void {
   if (rangeVersion <= known) return
   const what = `range ${range} is at range version ${rangeVersion}, and this binary supports up to ${known}`
-  throw new HoldfastError('PERMISSION_DENIED', `${what}: start a newer version on this node. No data is lost`)
+  throw new HoldfastError('FAILED_PRECONDITION', `${what}: start a newer version on this node. No data is lost`)
 }

@@ -63,7 +63,7 @@ export function formatAddress({ host, port }: HostPort): string {
 export function checkLoopbackOnly(name: string, { host, port }: HostPort, isAllowed: boolean): void {
   if (isLoopback(host) || isAllowed) return
   throw new HoldfastError(
-    'PERMISSION_DENIED',
+    'INVALID_ARGUMENT',
     `${name} ${formatAddress({ host, port })} is outside loopback: connections are neither encrypted nor authenticated, ` +
       'so anyone who reaches it can read and change everything. Use --certs (see `holdfast cert --help`), or --insecure if you trust the network.',
   )

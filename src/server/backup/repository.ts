@@ -94,12 +94,12 @@ export class BackupRepository {
     throw new HoldfastError('WRONG_CLUSTER', `${problem}: each cluster needs a location of its own`)
   }
 
-  /** Like `catalog`, but throws INVALID_ARGUMENT if there are no backups. */
+  /** Like `catalog`, but throws NOT_FOUND if there are no backups. */
   async nonEmptyCatalog(): Promise<BackupCatalog> {
     const catalog = await this.catalog()
     if (catalog.backups.length > 0) return catalog
     const expected = 'expected a location to which `holdfast backup create` has written'
-    throw new HoldfastError('INVALID_ARGUMENT', `there is no backup in ${this.location}; ${expected}`)
+    throw new HoldfastError('NOT_FOUND', `there is no backup in ${this.location}; ${expected}`)
   }
 
   /** Lists the backups that end between two versions, inclusive, without listing the whole location. */
@@ -268,7 +268,7 @@ export class BackupRepository {
       format > FORMAT
         ? 'Use a newer version'
         : 'Restore them with the version that wrote them, and write new backups to another location'
-    return new HoldfastError('INVALID_ARGUMENT', `${problem}. ${advice}`)
+    return new HoldfastError('FAILED_PRECONDITION', `${problem}. ${advice}`)
   }
 
   async #readColumn(backup: BackupInfo, chunk: ChunkInfo, column: Column): Promise<Uint8Array> {

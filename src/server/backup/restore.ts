@@ -67,7 +67,7 @@ function versionFor({ restorable, newest }: BackupCatalog, point: RestorePoint):
   const nearest = [before, restorable.find(({ from }) => from > highest)?.from].flatMap((each) => each ?? [])
   const requested = 'ms' in point ? new Date(point.ms).toISOString() : `version ${point.version}`
   throw new HoldfastError(
-    'INVALID_ARGUMENT',
+    'NOT_FOUND',
     `${requested} is not covered by any backup; nearest restorable times: ${nearest.map(formatVersionTime).join(' and ')}`,
   )
 }

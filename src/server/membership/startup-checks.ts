@@ -52,7 +52,7 @@ export interface AddressCheck {
  * copied, and its contents do not tell which. If a copy runs while the original is down, the peers afterwards reject
  * the original as outdated. So the operator must confirm a move.
  *
- * @throws HoldfastError PERMISSION_DENIED without that confirmation, or if the node still answers at its old address.
+ * @throws HoldfastError FAILED_PRECONDITION without that confirmation, or if the node still answers at its old address.
  */
 export async function checkNotACopy(
   { address, cluster, node }: NodeIdentity,
@@ -65,7 +65,7 @@ export async function checkNotACopy(
   const forkAdvice = `To turn copies of all nodes into a new cluster, run \`holdfast node fork --data-dir ${dataDir} --name NAME\` on each`
   if (!hasMoved) {
     throw new HoldfastError(
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       `${problem}. If it is a copy, it must not replace the node at ${address}. ${forkAdvice}. If the node was moved here and no longer runs ` +
         'there, start it with --moved',
     )
@@ -73,7 +73,7 @@ export async function checkNotACopy(
   const response = await callIdentify(address, { timeoutMs: IDENTIFY_TIMEOUT_MS, dialer }).catch(() => null)
   if (response?.node !== node || response.cluster !== cluster || response.incarnation === incarnation) return
   throw new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `${problem}, although the node still runs at its old address: this is a copy. ${forkAdvice}`,
   )
 }

@@ -31,7 +31,7 @@ export class RejectionHandler {
     if (this.#isStopping) return
     this.#isStopping = true
     const error = new HoldfastError(
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       `${rejection.message}. This node is stopping. If it runs nowhere else, \`holdfast node rejoin --data-dir ${this.#dataDir}\` lets it rejoin: ` +
         'its old data is moved aside, and it gets new replicas from the other nodes. If this is a copy of a node, do not use it',
       { cause: rejection },

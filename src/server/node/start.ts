@@ -195,9 +195,9 @@ interface Addresses {
  * Starts a node in this process, like `holdfast start`. The node serves requests once it belongs to a cluster, either
  * through `initCluster` or by joining one. If the start fails, nothing is left open.
  *
- * @throws HoldfastError INVALID_ARGUMENT if an option or the data directory is invalid; PERMISSION_DENIED if the
- * directory is in use or may be a copy, or for an unprotected listener outside loopback; WRONG_CLUSTER if `join` and
- * the data directory belong to different clusters; DISK_FULL.
+ * @throws HoldfastError INVALID_ARGUMENT if an option is invalid, or for an unprotected listener outside loopback;
+ * FAILED_PRECONDITION if the data directory is in use, is unusable or may be a copy; PERMISSION_DENIED if it belongs to
+ * another user; WRONG_CLUSTER if `join` and the data directory belong to different clusters; DISK_FULL.
  * @throws The system's error, such as EADDRINUSE, if a port cannot be opened.
  * @example
  * ```ts

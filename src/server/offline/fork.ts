@@ -36,8 +36,8 @@ const NAME_CHARACTERS_MAX = 100
  * The nodes keep their records of each other, so they still detect inconsistent copies that were taken from running
  * nodes at different times.
  *
- * @throws HoldfastError PERMISSION_DENIED if the directory is in use; INVALID_ARGUMENT if the name is invalid or the
- * directory belongs to no cluster.
+ * @throws HoldfastError FAILED_PRECONDITION if the directory is in use or belongs to no cluster; INVALID_ARGUMENT if
+ * the name is invalid.
  * @example
  * ```ts
  * for (const dataDir of ['copy/1', 'copy/2', 'copy/3']) await forkNode({ dataDir, name: 'staging' })
@@ -51,7 +51,7 @@ export async function forkNode(options: ForkOptions): Promise<ForkResult> {
   try {
     const identity = await readIdentity(directory.files)
     if (identity === null || identity.cluster === null) {
-      throw new HoldfastError('INVALID_ARGUMENT', `the data directory ${dataDir} belongs to no cluster yet`)
+      throw new HoldfastError('FAILED_PRECONDITION', `the data directory ${dataDir} belongs to no cluster yet`)
     }
     const node = identity.node!
     const { fork, address } = identity
@@ -61,7 +61,7 @@ export async function forkNode(options: ForkOptions): Promise<ForkResult> {
       // Repeating the call before the first start is a no-op.
       if (!hasServed) return { node, cluster: identity.cluster, from: fork.from }
       const problem = `the node in ${dataDir} already belongs to the copy ${JSON.stringify(name)}, and has run as part of it`
-      throw new HoldfastError('INVALID_ARGUMENT', `${problem}: start it, or use another name to fork it again`)
+      throw new HoldfastError('FAILED_PRECONDITION', `${problem}: start it, or use another name to fork it again`)
     }
     // Before the first start, a different name replaces the earlier one, so that a typo can be corrected.
     const from = fork !== null && !hasServed ? fork.from : identity.cluster

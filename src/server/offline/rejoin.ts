@@ -54,9 +54,9 @@ const IDENTIFY_TIMEOUT_MS = 2_000
  * rejoin`. The node keeps its id but not its replicas. Its WAL and state are moved to a subdirectory, and on its next
  * start it tells the other nodes, which give it new replicas.
  *
- * @throws HoldfastError PERMISSION_DENIED if the directory is in use, or if the node is running elsewhere or holds the
- * only replicas of its cluster; INVALID_ARGUMENT if neither the directory nor the options identify the node;
- * UNAVAILABLE if no member answers at `from.join`.
+ * @throws HoldfastError FAILED_PRECONDITION if the directory is in use, if neither it nor the options identify the
+ * node, or if the node is running elsewhere or holds the only replicas of its cluster; NOT_FOUND if the directory or
+ * the node does not exist; UNAVAILABLE if no member answers at `from.join`.
  * @example
  * ```ts
  * // Node 3 has a new, empty disk.
@@ -69,7 +69,7 @@ export async function rejoinNode(options: RejoinOptions): Promise<RejoinResult> 
   if (from !== undefined) expectOptions(from, { node: 'a positive integer', join: 'a string' })
   if (from === undefined && (await isMissing(dataDir))) {
     const problem = `the data directory ${dataDir} does not exist: check the path`
-    throw new HoldfastError('INVALID_ARGUMENT', `${problem}. If the node's disk was lost, use --node and --join`)
+    throw new HoldfastError('NOT_FOUND', `${problem}. If the node's disk was lost, use --node and --join`)
   }
   const certificates = certs === undefined ? null : await Certificates.open(certs, { kinds: ['node'], hosts: [] })
   const dialer = new Dialer({ certificates })
@@ -109,14 +109,14 @@ async function resolveIdentity(
   if (stored !== null && stored.cluster !== null) {
     if (from === undefined || from.node === stored.node) return stored
     throw new HoldfastError(
-      'INVALID_ARGUMENT',
+      'FAILED_PRECONDITION',
       `the data directory ${dataDir} belongs to node ${stored.node}, not to node ${from.node}: omit --node and --join, ` +
         'or use another directory',
     )
   }
   if (from !== undefined) return identityFromPeers(from, dialer)
   throw new HoldfastError(
-    'INVALID_ARGUMENT',
+    'FAILED_PRECONDITION',
     `the data directory ${dataDir} belongs to no cluster. For a node whose disk was lost, use --node with its id, and ` +
       '--join with the peer address of another node. To add a new node, use `holdfast start --join` instead',
   )
@@ -133,7 +133,7 @@ async function identityFromPeers(
   const lost = nodes.find((each) => each.node === node)
   if (lost === undefined) {
     const known = nodes.map((each) => each.node).sort((a, b) => a - b)
-    throw new HoldfastError('INVALID_ARGUMENT', `cluster ${cluster} has no node ${node}, only ${known.join(', ')}`)
+    throw new HoldfastError('NOT_FOUND', `cluster ${cluster} has no node ${node}, only ${known.join(', ')}`)
   }
   if (response.node === node) throw stillRunningError(node, join)
   await checkNotRunning(lost, cluster, dialer)
@@ -159,7 +159,7 @@ function onlyReplicasError(
     ? 'The file FORMAT was recreated: if that was the only problem, start the node. Otherwise restore the directory from a backup'
     : 'Restore the directory from a backup'
   return new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `node ${node} holds the only replicas of cluster ${cluster}: without the data in ${dataDir}, no other node could give it ` +
       `new ones. Nothing was moved aside. ${advice}`,
   )
@@ -167,7 +167,7 @@ function onlyReplicasError(
 
 function stillRunningError(node: number, address: string): HoldfastError {
   return new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `node ${node} runs at ${address}: stop it before it rejoins. If this is a copy of its data, do not use it, or see \`holdfast node fork --help\``,
   )
 }

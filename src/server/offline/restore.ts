@@ -92,9 +92,9 @@ const DESCRIPTOR_BYTES = 64 + 32 * REPLICAS_MAX
  * `holdfast backup restore`. Call it once per node, with the same options except for `node` and `dataDir`, and then
  * start the nodes. If the call fails, no node can start on the directory until it has been repeated successfully.
  *
- * @throws HoldfastError INVALID_ARGUMENT if an option is invalid, the backups do not cover `at` or have an unsupported
- * format, or the directory is not empty; DATA_LOSS if a backup is corrupt; DISK_FULL; PERMISSION_DENIED or UNAVAILABLE
- * if the location cannot be read.
+ * @throws HoldfastError INVALID_ARGUMENT if an option is invalid; NOT_FOUND if no backup covers `at`;
+ * FAILED_PRECONDITION if the backups have an unsupported format, or the directory is not empty; DATA_LOSS if a backup
+ * is corrupt; DISK_FULL; PERMISSION_DENIED or UNAVAILABLE if the location cannot be read.
  * @example
  * ```ts
  * await restoreNode({ location: './backups', dataDir: './restored', peers: ['127.0.0.1:7500'] })

@@ -1,6 +1,6 @@
 import { chmod, mkdir, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { HoldfastError } from '../../common/base/errors.js'
+import { codeForUnusablePath, HoldfastError } from '../../common/base/errors.js'
 import type { Metrics } from '../../common/base/ports.js'
 import type { Files } from './files.js'
 import { openNodeFiles } from './files-node.js'
@@ -41,8 +41,9 @@ export interface DataDirectory {
  * Locks a node's data directory for this process, creating it (mode 0700) if necessary. Only the holder of the lock may
  * touch its files.
  *
- * @throws INVALID_ARGUMENT if `path` is not a directory, contains unrelated files, or has an older or newer format.
- * @throws PERMISSION_DENIED if a running process holds the lock or the operating system denies access.
+ * @throws INVALID_ARGUMENT if `path` is not a directory.
+ * @throws FAILED_PRECONDITION if it is in use, contains unrelated files, or has an older or newer format.
+ * @throws PERMISSION_DENIED if the operating system denies access.
  */
 export async function openDataDirectory(path: string, options: OpenOptions = {}): Promise<DataDirectory> {
   const directory = await openLocked(path, options)
@@ -146,7 +147,7 @@ async function openUnlocked(directory: string, repair: boolean, metrics?: Metric
     if (error instanceof HoldfastError) throw error
     if (code === 'EEXIST' || code === 'ENOTDIR') throw notADirectory(directory)
     const problem = `the data directory ${directory} cannot be created or opened: ${message}`
-    throw new HoldfastError('PERMISSION_DENIED', `${problem}. Use a directory that belongs to this user`, {
+    throw new HoldfastError(codeForUnusablePath(error), `${problem}. Use a directory that belongs to this user`, {
       cause: error,
     })
   }
@@ -172,7 +173,7 @@ function notADirectory(directory: string): HoldfastError {
 }
 
 /**
- * Checks the FORMAT file without writing anything. Returns false if the caller must write it. Throws INVALID_ARGUMENT
+ * Checks the FORMAT file without writing anything. Returns false if the caller must write it. Throws FAILED_PRECONDITION
  * if the directory cannot be used.
  */
 async function checkFormat(directory: string, files: Files, repair: boolean): Promise<boolean> {
@@ -238,5 +239,5 @@ function rejoinCommand(directory: string): string {
 }
 
 function unusableError(directory: string, reason: string): HoldfastError {
-  return new HoldfastError('INVALID_ARGUMENT', `the data directory ${directory} cannot be used: ${reason}`)
+  return new HoldfastError('FAILED_PRECONDITION', `the data directory ${directory} cannot be used: ${reason}`)
 }

@@ -201,7 +201,7 @@ function corruptIdentity(reason: string): CorruptIdentityError {
   return new CorruptIdentityError(reason, 'DIRECTORY --node ID --join PEER')
 }
 
-/** node.json cannot be read, so the node's identity is unknown. The code is INVALID_ARGUMENT. */
+/** node.json cannot be read, so the node's identity is unknown. The code is FAILED_PRECONDITION. */
 export class CorruptIdentityError extends HoldfastError {
   override readonly name = 'CorruptIdentityError'
   readonly reason: string
@@ -209,7 +209,7 @@ export class CorruptIdentityError extends HoldfastError {
   /** `rejoinArguments` is what follows --data-dir in the suggested `holdfast node rejoin` command. */
   constructor(reason: string, rejoinArguments: string) {
     super(
-      'INVALID_ARGUMENT',
+      'FAILED_PRECONDITION',
       `${FILE} in the data directory is corrupt, missing or unsupported: ${reason}. ` +
         'It contains the identity of this node, so the node does not start without it: restore the file, or run ' +
         `\`holdfast node rejoin --data-dir ${rejoinArguments}\` with the id of the node and the peer address of another one`,

@@ -2,7 +2,7 @@ import { closeSync, fstatSync, openSync, readdirSync } from 'node:fs'
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
-import { HoldfastError } from '../../common/base/errors.js'
+import { codeForUnusablePath, HoldfastError } from '../../common/base/errors.js'
 
 const NAME = 'LOCK'
 /**
@@ -19,7 +19,8 @@ const OPEN_FILES = '/dev/fd'
  * opens an empty database in `lock.db/`. The file `LOCK` only shows who holds the lock, by process id and start time.
  * Returns the function that releases the lock.
  *
- * Throws PERMISSION_DENIED if a running process holds the lock or the operating system denies access.
+ * Throws FAILED_PRECONDITION if a running process holds the lock, and PERMISSION_DENIED if the operating system
+ * denies access.
  */
 export async function takeLock(directory: string): Promise<() => Promise<void>> {
   const name = join(directory, NAME)
@@ -150,11 +151,11 @@ async function readOrNull(path: string): Promise<string | null> {
 
 function inUseError(directory: string, holder: string): HoldfastError {
   const problem = `the data directory ${directory} is in use by ${holder}`
-  return new HoldfastError('PERMISSION_DENIED', `${problem}: stop that process, or use another directory`)
+  return new HoldfastError('FAILED_PRECONDITION', `${problem}: stop that process, or use another directory`)
 }
 
 function cannotLockError(directory: string, cause: Error): HoldfastError {
   const problem = `the data directory ${directory} cannot be written or locked: ${cause.message}`
   const advice = 'Use a directory that belongs to this user, on a file system that supports locks'
-  return new HoldfastError('PERMISSION_DENIED', `${problem}. ${advice}`, { cause })
+  return new HoldfastError(codeForUnusablePath(cause), `${problem}. ${advice}`, { cause })
 }

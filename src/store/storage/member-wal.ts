@@ -49,9 +49,9 @@ export interface MemberWalDeps {
  * have forgotten votes and acknowledgements and must not reuse its replica ids. Its old data is then moved aside, it
  * starts with an empty WAL, and its ranges assign it new replica ids.
  *
- * @throws PERMISSION_DENIED if the WAL belongs to another directory or is newer than node.json. Files were probably mixed
+ * @throws FAILED_PRECONDITION if the WAL belongs to another directory or is newer than node.json. Files were probably mixed
  * up and the right ones may still exist, so the operator must decide.
- * @throws PERMISSION_DENIED if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
+ * @throws FAILED_PRECONDITION if the WAL has lost data of which no other node has a copy. Nothing is moved in that case.
  */
 export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; identity: NodeIdentity }> {
   const opened = await openVerified(deps)
@@ -134,7 +134,7 @@ function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
     `, or run \`holdfast node rejoin --data-dir ${dataDir}\`: its data is moved aside, and it gets new ` +
     'replicas from the other nodes'
   return new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `the data directory ${dataDir} has inconsistent contents: ${problem}. Restore the original files` +
       (holdsOnlyCopy(deps) ? '. No other node has a copy of its data' : command),
   )
@@ -142,7 +142,7 @@ function mismatchError(deps: MemberWalDeps, problem: string): HoldfastError {
 
 function onlyCopyLostError({ dataDir, identity }: MemberWalDeps, reason: string): HoldfastError {
   return new HoldfastError(
-    'PERMISSION_DENIED',
+    'FAILED_PRECONDITION',
     `node ${identity.node} holds the only replicas of its cluster, and its WAL has lost acknowledged writes: ${reason}. ` +
       'No other node could restore them, so this one does not start. Nothing was moved or deleted: all remaining data is ' +
       `in ${dataDir}. Restore the whole directory from a backup`,

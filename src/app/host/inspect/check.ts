@@ -1,6 +1,6 @@
 import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
-import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { expectOptions, notFound } from '../../../common/base/arguments.js'
 import {
   DEFINITION_OPTION_TYPES,
   definitionsIn,
@@ -100,7 +100,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   const definitions = new Map(definitionsIn(listedDefinitions(options))).set(scheduler.type, scheduler)
   const { entityTypes, hosts } = await readAppRegistry(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
-  if (entityTypes.size === 0) throw invalidArgument('app', app, 'the name of an app that a host has opened')
+  if (entityTypes.size === 0) throw notFound('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   const links = new RunLinkCheck(db, app, entityTypes)
   let shard = null as ShardCheck | null

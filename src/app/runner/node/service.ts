@@ -44,7 +44,7 @@ export function defaultMemoryMb(): number {
   return Math.floor((Math.min(totalmem(), process.constrainedMemory() || totalmem()) * HOSTS_MEMORY_RATIO) / 2 ** 20)
 }
 
-/** @throws HoldfastError `INVALID_ARGUMENT` or `PERMISSION_DENIED` for unsafe options, `UNAVAILABLE` for a port in use. */
+/** @throws HoldfastError `INVALID_ARGUMENT` for unsafe options, `UNAVAILABLE` for a port in use. */
 export async function startRunnerService(db: Holdfast, options: RunnerServiceOptions): Promise<RunnerService> {
   const { apps, memoryMb, maxGraceMs, logger } = options
   const hasTls = connectionOf(db).credentials.certs !== undefined
@@ -107,7 +107,7 @@ function checkOptions(
     throw new HoldfastError('INVALID_ARGUMENT', `pass both --certs and --app-certs, or neither: ${why}`)
   }
   if (http.size > 0 && !hasTls && !isLoopback(listen)) {
-    throw new HoldfastError('PERMISSION_DENIED', `--http on ${listen} is outside loopback, and so needs --certs`)
+    throw new HoldfastError('INVALID_ARGUMENT', `--http on ${listen} is outside loopback, and so needs --certs`)
   }
   const unknown = [...http.keys()].find((app) => apps !== null && !apps.includes(app))
   if (unknown !== undefined) throw invalidArgument('the app of --http', unknown, `one of --apps ${apps}`)

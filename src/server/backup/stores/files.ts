@@ -1,4 +1,4 @@
-import { HoldfastError } from '../../../common/base/errors.js'
+import { codeForUnusablePath, HoldfastError } from '../../../common/base/errors.js'
 import { isDiskFull } from '../../../store/storage/disk-full.js'
 import type { Files } from '../../../store/storage/files.js'
 import type { BackupStore } from '../store.js'
@@ -14,7 +14,7 @@ export function filesStore(files: Files, { root, location }: { root: string; loc
     foldersCreated = null
     const { code = '' } = error as NodeJS.ErrnoException
     const isWrongPath = ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST'].includes(code)
-    const kind = isDiskFull(error) ? 'DISK_FULL' : isWrongPath ? 'PERMISSION_DENIED' : 'UNAVAILABLE'
+    const kind = isDiskFull(error) ? 'DISK_FULL' : isWrongPath ? codeForUnusablePath(error) : 'UNAVAILABLE'
     throw new HoldfastError(kind, `${location} can't be used: ${error.message}`, { cause: error })
   }
   return {

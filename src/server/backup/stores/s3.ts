@@ -7,15 +7,13 @@ import {
   S3Client,
 } from '@aws-sdk/client-s3'
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { HoldfastError } from '../../../common/base/errors.js'
+import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
 import { inParallel } from '../parallel.js'
 import type { BackupStore } from '../store.js'
 
 const ATTEMPTS = 8
 const TIMEOUT_MS = 60_000
 const DELETE_CONCURRENCY = 16
-/** HTTP statuses that suggest a wrong bucket, region or credentials, which a retry would not fix. */
-const MISCONFIGURATION_STATUSES = [301, 400, 401, 403, 404]
 
 /**
  * Creates a `BackupStore` under `s3://bucket/prefix`. Credentials, region and endpoint come from the standard AWS
@@ -39,13 +37,9 @@ export function s3Store(location: string): BackupStore {
   let hasWritten = false
   const rethrow = (error: Error & { $metadata?: { httpStatusCode?: number } }): never => {
     const status = error.$metadata?.httpStatusCode ?? 0
-    const isMisconfigured = error.name !== 'RequestTimeout' && MISCONFIGURATION_STATUSES.includes(status)
     // Once a write has succeeded, treat every error as transient, so that a continuous backup survives the renewal of
     // expired credentials.
-    const code =
-      !hasWritten && (isMisconfigured || error.name === 'CredentialsProviderError')
-        ? 'PERMISSION_DENIED'
-        : 'UNAVAILABLE'
+    const code = hasWritten ? 'UNAVAILABLE' : codeOf(error.name, status)
     throw new HoldfastError(code, `${location} can't be used: ${error.name}: ${error.message}`, { cause: error })
   }
   const list = async (folder: string, prefix: string) => {
@@ -77,4 +71,13 @@ export function s3Store(location: string): BackupStore {
       }),
     close: async () => client.destroy(),
   }
+}
+
+/** Tells a wrong bucket, region or credentials, which a retry would not fix, from a transient failure. */
+function codeOf(errorName: string, httpStatus: number): ErrorCode {
+  if (errorName === 'RequestTimeout') return 'UNAVAILABLE'
+  if (errorName === 'CredentialsProviderError' || httpStatus === 401) return 'UNAUTHENTICATED'
+  if (httpStatus === 403) return 'PERMISSION_DENIED'
+  if (httpStatus === 404) return 'NOT_FOUND'
+  return httpStatus === 301 || httpStatus === 400 ? 'FAILED_PRECONDITION' : 'UNAVAILABLE'
 }

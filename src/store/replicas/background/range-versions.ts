@@ -54,7 +54,7 @@ export class RangeVersions {
     done(
       failed(
         failure(
-          'PERMISSION_DENIED',
+          'FAILED_PRECONDITION',
           `node ${outdated} runs an older release, or is down or still reconnecting: upgrade all nodes, then try again`,
         ),
       ),

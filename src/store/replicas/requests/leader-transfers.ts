@@ -80,7 +80,7 @@ export class LeaderTransfers {
     if (target === undefined) {
       const nodes = voters.map((id) => replica.nodeOf(id)).join(', ')
       return failure(
-        'INVALID_ARGUMENT',
+        'FAILED_PRECONDITION',
         `node ${to} holds no voter of range ${range}; its voters are on nodes ${nodes}`,
       )
     }

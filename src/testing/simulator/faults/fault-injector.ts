@@ -229,7 +229,8 @@ export class FaultInjector {
    */
   #checkAdminError(error: unknown, mayBeInvalid: boolean): void {
     const code = error instanceof HoldfastError ? error.code : null
-    if (code !== null && (TRANSIENT_ERRORS.has(code) || (code === 'INVALID_ARGUMENT' && mayBeInvalid))) return
+    const isRefusal = code === 'INVALID_ARGUMENT' || code === 'FAILED_PRECONDITION'
+    if (code !== null && (TRANSIENT_ERRORS.has(code) || (isRefusal && mayBeInvalid))) return
     this.#cluster.report(`a split, or the leadership transfer after it, failed unexpectedly: ${error}`)
   }
 

@@ -9,7 +9,7 @@ import type { EndFault, FaultContext } from './context.js'
 
 const RETRY_MS = 500
 const EXPECTED_ERRORS: readonly string[] = [
-  'PERMISSION_DENIED',
+  'FAILED_PRECONDITION',
   'UNAVAILABLE',
   'DEADLINE_EXCEEDED',
   'OVERLOADED',

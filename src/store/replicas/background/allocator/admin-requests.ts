@@ -28,7 +28,7 @@ export function placementReply(allocator: Allocator, self: NodeId, request: Plac
     return errorReply(
       id,
       failure(
-        'INVALID_ARGUMENT',
+        'NOT_FOUND',
         `the allocator does not know range ${request.explain}. List the ranges with \`holdfast range list\``,
       ),
     )
@@ -108,7 +108,7 @@ function validateChange(view: ClusterView, { replicas, node: change }: Configure
   const members = view.nodes.filter((each) => !isBeingRemoved(each)).map(({ node }) => node)
   if (replicas !== null && replicas > members.length) {
     return failure(
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       `${replicas} replicas require ${replicas} nodes, but the cluster has ${members.length}. Add nodes first`,
     )
   }
@@ -116,13 +116,13 @@ function validateChange(view: ClusterView, { replicas, node: change }: Configure
   const { id, membership } = change
   const node = view.nodes.find((each) => each.node === id)
   if (node === undefined)
-    return failure('INVALID_ARGUMENT', `there is no node ${id}; expected one of ${members.join(', ')}`)
+    return failure('NOT_FOUND', `there is no node ${id}; expected one of ${members.join(', ')}`)
   if (membership === 'active' || membership === 'decommissioned' || membership === node.membership) return null
   if (isBeingRemoved(node)) {
     return membership === 'decommissioning'
       ? null
       : failure(
-          'PERMISSION_DENIED',
+          'FAILED_PRECONDITION',
           `node ${id} is ${node.membership}. Run \`holdfast node decommission ${id} --cancel\` first`,
         )
   }
@@ -130,7 +130,7 @@ function validateChange(view: ClusterView, { replicas, node: change }: Configure
   return reason === null
     ? null
     : failure(
-        'PERMISSION_DENIED',
+        'FAILED_PRECONDITION',
         `cannot ${membership === 'decommissioning' ? 'decommission' : 'drain'} node ${id}: ${reason}`,
       )
 }

@@ -99,9 +99,9 @@ export class RecoveryHandler {
     const alive =
       command.kind === 'record' ? command.record.lost.find(({ node }) => reachable.includes(node)) : undefined
     if (alive !== undefined)
-      return failure('PERMISSION_DENIED', `node ${alive.node} is not lost: it is reachable from node ${self.node}`)
+      return failure('FAILED_PRECONDITION', `node ${alive.node} is not lost: it is reachable from node ${self.node}`)
     if (command.kind === 'steps' && peerRegistry.records.length === 0) {
-      return failure('PERMISSION_DENIED', 'received recovery steps before the recovery record')
+      return failure('FAILED_PRECONDITION', 'received recovery steps before the recovery record')
     }
     this.#isBusy = true
     const done = (): void => {
@@ -117,7 +117,7 @@ export class RecoveryHandler {
     if (offset === 0) this.#inventory = { reader, text: JSON.stringify(this.#takeInventory()) }
     if (this.#inventory?.reader !== reader)
       return failure(
-        'PERMISSION_DENIED',
+        'FAILED_PRECONDITION',
         "another recovery is reading this node's inventory: run only one recovery at a time",
       )
     const page = this.#inventory.text.slice(offset, offset + INVENTORY_PAGE_CHARACTERS)

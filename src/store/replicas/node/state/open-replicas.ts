@@ -58,7 +58,7 @@ interface RecoveredReplica {
  *
  * `done` also gets the `broken` replicas, whose session table or meta index could not be fully rebuilt.
  *
- * @throws HoldfastError PERMISSION_DENIED, before anything is written, if a range has a newer range version than this
+ * @throws HoldfastError FAILED_PRECONDITION, before anything is written, if a range has a newer range version than this
  * binary supports.
  */
 export function openReplicas(
