@@ -9,7 +9,7 @@ import { entryToJson, showValue } from '../input/values.js'
 import { oneLine } from '../output/tables.js'
 import { writeLine } from '../output/terminal.js'
 
-interface WatchOptions extends ClusterOptions {
+interface WatchCommandOptions extends ClusterOptions {
   readonly snapshot?: true
   readonly cursor?: string
   readonly includeInternal?: true
@@ -42,10 +42,10 @@ about ten minutes.`,
     )
     .addOption(includeInternalOption())
     .addOption(rawOption())
-    .action((prefix: string | undefined, options: WatchOptions) => watch(context, prefix, options))
+    .action((prefix: string | undefined, options: WatchCommandOptions) => watch(context, prefix, options))
 }
 
-async function watch(context: Context, prefix: string | undefined, options: WatchOptions): Promise<void> {
+async function watch(context: Context, prefix: string | undefined, options: WatchCommandOptions): Promise<void> {
   const { terminal } = context
   const span = prefix === undefined ? ({ keyType: 'all' } as const) : { prefix: parseKey(prefix, options) }
   const from = options.snapshot ? { snapshot: options.snapshot } : (options.cursor ?? 'now')

@@ -131,13 +131,13 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('<value>', 'the new value, as JSON')
       .action(withValue((run, step, value) => run.override(step, value))),
     runCommand(
-      'replay',
-      'set a replay input, and rerun its task and everything that depends on it',
+      'rerun',
+      'set a rerun input, and run its task and everything that depends on it again',
       `resubmit '"new.pdf"'`,
     )
-      .argument('<input>', 'the name of the replay input')
+      .argument('<input>', 'the name of the rerun input')
       .argument('<value>', 'its value, as JSON')
-      .action(withValue((run, input, value) => run.replay(input, value))),
+      .action(withValue((run, input, value) => run.rerun(input, value))),
     runCommand('complete', 'set the result of a failed task without running it', 'notify true')
       .argument('<task>', 'the name of the task')
       .argument('[result]', 'its result, as JSON')
@@ -215,7 +215,7 @@ function formatRun({
   const traces = nodes.map(({ name, failure }) =>
     failure ? `\n${failureLines(failure, `${name} threw `).map(printable).join('\n')}\n` : '',
   )
-  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'REPLAY', 'FAILURES', 'VALUE OR ERROR'], rows)}${formatChildren(nodes)}${traces.join('')}`
+  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'RERUN', 'FAILURES', 'VALUE OR ERROR'], rows)}${formatChildren(nodes)}${traces.join('')}`
 }
 
 /** Lists the child runs that matter most for each step. The history has all of them. */

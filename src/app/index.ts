@@ -48,13 +48,13 @@ export type {
   AppDefinitions,
   AppOptions,
   DeadLetter,
+  EntityWatchOptions,
   Handle,
   HandleMethods,
   HandleOptions,
   ListDeadLettersOptions,
   ListEntitiesOptions,
   MemoryOptions,
-  WatchOptions,
 } from './host/types.js'
 export {
   type ExposeEntityOptions,

@@ -72,13 +72,13 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   override(name: string, data: unknown): Promise<void>
   /**
-   * Sets a replay input, and reruns its task and everything downstream under the next execution number. Also works on a
+   * Sets a rerun input, and reruns its task and everything downstream under the next execution number. Also works on a
    * completed run.
    *
-   * @throws RejectedError `INVALID_STATE` if the task has neither completed nor failed, or `TOO_MANY_REPLAYS` after
-   * five replays of this input.
+   * @throws RejectedError `INVALID_STATE` if the task has neither completed nor failed, or `TOO_MANY_RERUNS` after
+   * five reruns of this input.
    */
-  replay(name: string, data: unknown): Promise<void>
+  rerun(name: string, data: unknown): Promise<void>
   /**
    * Immediately retries the named task, or all failed tasks, with a fresh attempt count. Returns the number of tasks
    * retried.

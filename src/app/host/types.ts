@@ -154,7 +154,7 @@ export interface HandleOptions {
 }
 
 /** The options common to all modes of `watch`. */
-export interface WatchOptions {
+export interface EntityWatchOptions {
   /**
    * Resumes after this revision, which is normally that of the last update received.
    *
@@ -203,14 +203,14 @@ export interface HandleMethods<S, E, C, V> {
    * ```
    */
   watch<Name extends keyof V & string>(
-    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
+    options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
   ): AsyncIterable<{ revision: number; value: Result<V[Name]> }>
   /**
    * Yields the changes of a view as patches for `applyPatch`. The first patch, and any patch after skipped updates,
    * replaces the whole value.
    */
   watch<Name extends keyof V & string>(
-    options: WatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },
+    options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },
   ): AsyncIterable<{ revision: number; patch: Patch }>
   /**
    * Yields the events of every commit that has any, in order and without gaps. A commit that deletes the entity is
@@ -219,7 +219,7 @@ export interface HandleMethods<S, E, C, V> {
    * @throws HoldfastError `COMPACTED` if the next commit is no longer retained.
    */
   watch(
-    options: WatchOptions & { readonly mode: 'events' },
+    options: EntityWatchOptions & { readonly mode: 'events' },
   ): AsyncIterable<{ revision: number; events: EventOf<E>[]; deleted?: true }>
 }
 

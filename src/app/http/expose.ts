@@ -15,7 +15,7 @@ export type RunOperation =
   | 'retry'
   | 'override'
   | 'complete'
-  | 'replay'
+  | 'rerun'
 
 /** The permission that each operation requires at the gateway of a cluster with TLS. */
 export const RUN_PERMISSIONS = {
@@ -29,7 +29,7 @@ export const RUN_PERMISSIONS = {
   retry: 'repair',
   override: 'repair',
   complete: 'repair',
-  replay: 'repair',
+  rerun: 'repair',
 } as const satisfies Record<RunOperation, string>
 
 /** What an HTTP client is about to do, as passed to `authorize`. */

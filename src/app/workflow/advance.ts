@@ -6,7 +6,7 @@
  */
 import { advanceChildren, prepareChildren } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
-import { type Edge, hasChildren, isAction, isEdge, type NodeInput } from './graph.js'
+import { type Edge, hasChildren, isAction, isEdge, type NodeInput, RERUN_INPUT } from './graph.js'
 import {
   awaitDecision,
   hasValue,
@@ -30,7 +30,7 @@ export function advance(run: RunState, at: number): void {
   let isStuck = false
   for (const node of run.nodes) {
     const { type, compensates } = node.spec
-    if (compensates !== undefined || type === 'replay') continue
+    if (compensates !== undefined || type === RERUN_INPUT) continue
     if (node.status === 'pending') advancePending(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
     if (node.status === 'sidelined' && isCaught(run, node)) setStatus(node, 'failed', at)
@@ -89,7 +89,7 @@ function failsRun(run: RunState, node: NodeState): boolean {
 }
 
 function advanceStop(run: RunState, reason: Stop, at: number): void {
-  const steps = run.nodes.filter(({ spec }) => spec.compensates === undefined && spec.type !== 'replay')
+  const steps = run.nodes.filter(({ spec }) => spec.compensates === undefined && spec.type !== RERUN_INPUT)
   for (const node of steps) stopNode(run, node, at)
   if (!steps.every(isSettled)) return setRunStatus(run, steps.some(needsRepair) ? 'stuck' : 'running', at)
   const compensations = compensationsOf(run)
@@ -124,14 +124,14 @@ function needsRepair({ status, hasNoWorker }: NodeState): boolean {
 }
 
 /**
- * Whether a node with these inputs can start. Plain values are always ready, and replay inputs are ignored. The node is
+ * Whether a node with these inputs can start. Plain values are always ready, and rerun inputs are ignored. The node is
  * skipped if a required input was skipped, or if all of its inputs were.
  */
 function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
   let [ready, missing, skipped] = [0, 0, 0]
   for (const input of inputs) {
     const source = isEdge(input) ? nodes[input.node]! : null
-    if (source?.spec.type === 'replay') continue
+    if (source?.spec.type === RERUN_INPUT) continue
     if (source !== null && !isSettled(source)) missing++
     else if (source === null || hasValue(source)) ready++
     else if ('optional' in input) skipped++

@@ -149,10 +149,10 @@ export interface StepBuilder<Signals = AnySignals> {
 /** Builds the graph of a run, which can have up to 1,000 steps. */
 export interface WorkflowBuilder<Signals = AnySignals> extends StepBuilder<Signals> {
   /**
-   * Adds a replay input, to be passed to exactly one task. It is undefined until `run.replay` sets it, which reruns
+   * Adds a rerun input, to be passed to exactly one task. It is undefined until `run.rerun` sets it, which reruns
    * that task and everything downstream.
    */
-  replay<T>(name: string): Ref<T | undefined>
+  rerunInput<T>(name: string): Ref<T | undefined>
   /**
    * Makes an input optional: the task receives undefined if the input was skipped. The task is still skipped if all of
    * its inputs were.

@@ -12,6 +12,7 @@ import {
   NODES_MAX,
   type NodeInput,
   type NodeSpec,
+  RERUN_INPUT,
   type RunSettings,
   tooMany,
 } from './graph.js'
@@ -65,7 +66,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     return new Ref(nodes, { node: nodes.length - 1 })
   }
   const builder = Object.assign(stepBuilder(add), {
-    replay: (target: string) => add({ type: 'replay', target }),
+    rerunInput: (target: string) => add({ type: RERUN_INPUT, target }),
     optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
     catch: (ref: unknown) => add({ type: 'catch', target: 'catch' }, new Ref(nodes, { node: edgeOf(ref).node })),
     after(...refs: unknown[]) {

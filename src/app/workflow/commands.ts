@@ -16,7 +16,7 @@ import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
-import { checkGraph, type Edge, type Graph } from './graph.js'
+import { checkGraph, type Edge, type Graph, RERUN_INPUT } from './graph.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,
@@ -33,7 +33,7 @@ import {
 
 export type RunContext = Context<RunEntityState, typeof reducers>
 
-const REPLAYS_MAX = 5
+const RERUNS_MAX = 5
 const DEPTH_MAX = 16
 const ACTION_TYPES = ['task', 'command', 'child', 'map', 'loop'] as const
 const NAMES_SHOWN = 20
@@ -108,7 +108,7 @@ export const commands = {
   },
 
   override(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'replay', ...ACTION_TYPES])
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal', RERUN_INPUT, ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
     if (node.bytes === 0)
       throw rejection(
@@ -146,20 +146,20 @@ export const commands = {
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  replay(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, baseEvent } = findNode(ctx, name, ['replay'])
+  rerun(ctx: RunContext, name: string, value: unknown): void {
+    const { run, node, baseEvent } = findNode(ctx, name, [RERUN_INPUT])
     // The parent of a completed child has already used its result.
-    if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be replayed")
+    if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be rerun")
     const task = dependentsOf(run, baseEvent.node)[0]!
     if (task.status !== 'completed' && task.status !== 'failed' && !hasFailed(task)) {
       throw rejection(
         'INVALID_STATE',
-        `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be replayed`,
+        `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be rerun`,
       )
     }
-    if (node.count === REPLAYS_MAX)
-      throw rejection('TOO_MANY_REPLAYS', `${name} has reached the limit of ${REPLAYS_MAX} replays; start a new run`)
-    for (const each of downstreamOf(run, baseEvent.node)) expectReplayable(run, each)
+    if (node.count === RERUNS_MAX)
+      throw rejection('TOO_MANY_RERUNS', `${name} has reached the limit of ${RERUNS_MAX} reruns; start a new run`)
+    for (const each of downstreamOf(run, baseEvent.node)) expectRerunnable(run, each)
     ctx.emit('replayed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
@@ -203,8 +203,8 @@ export const commands = {
   },
 }
 
-/** A replay forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
-function expectReplayable({ nodes }: RunState, node: NodeState): void {
+/** A rerun forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
+function expectRerunnable({ nodes }: RunState, node: NodeState): void {
   if (node.status === 'running' && node.spec.type !== 'task')
     throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
   const index = nodes.indexOf(node)
@@ -284,7 +284,7 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   const node = candidates.find((each) => each.name === name)
   if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
-  const what = types.length > 1 ? 'step' : types[0]!.replace('replay', 'replay input')
+  const what = types.length > 1 ? 'step' : types[0]!.replace(RERUN_INPUT, 'rerun input')
   throw rejection(
     'UNKNOWN_NAME',
     `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`,

@@ -14,6 +14,9 @@ export const CHILDREN_MAX = 10_000
 const REPEATS_MAX = 8
 const ACTIONS = 'a task, command, child, map or loop'
 
+/** The type under which a rerun input is stored. It is the name that 0.2.0 used, and users do not see it. */
+export const RERUN_INPUT = 'replay'
+
 /** A dependency on another node. */
 export interface Edge {
   /** The index of that node in the graph. */
@@ -27,7 +30,7 @@ export interface Edge {
 export type NodeInput = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
-  readonly type: StepType
+  readonly type: Exclude<StepType, 'rerunInput'> | typeof RERUN_INPUT
   /**
    * `name@version` for a task, the entity type for a command, the workflow for a step with child runs, and otherwise
    * the name of the step.
@@ -68,7 +71,7 @@ export interface Graph extends RunSettings {
  */
 export function checkGraph({ nodes, result }: Graph): void {
   if (nodes.length > NODES_MAX) throw tooMany()
-  const replayed = new Map<number, string>()
+  const rerunTasks = new Map<number, string>()
   const names = nodeNames(nodes)
   const sourceOf = (name: string, { node }: Edge): NodeSpec => {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
@@ -76,39 +79,39 @@ export function checkGraph({ nodes, result }: Graph): void {
   }
   for (const [index, { type, target, inputs, compensates, onUnknown }] of nodes.entries()) {
     const name = names[index]!
-    if (type === 'signal' || type === 'replay') expectName('the name of a signal or replay input', target)
-    if (name !== target && (type === 'signal' || type === 'replay')) {
-      throw invalid(`the name ${target} is used twice; each signal and replay input needs a unique name`)
+    if (type === 'signal' || type === RERUN_INPUT) expectName('the name of a signal or rerun input', target)
+    if (name !== target && (type === 'signal' || type === RERUN_INPUT)) {
+      throw invalid(`the name ${target} is used twice; each signal and rerun input needs a unique name`)
     }
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
     if (compensates !== undefined && !isAction(sourceOf(name, { node: compensates })))
       throw invalid(`${name} compensates ${names[compensates]}, which has no effect; expected ${ACTIONS}`)
     if (type === 'task' && onUnknown !== undefined)
       throw invalid(`onUnknown does not apply to the task ${name}; check its last argument, the step's outcome`)
-    let ownReplayInput: number | undefined
+    let ownRerunInput: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
       if (edge.node >= index)
         throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
       if (type === 'catch' && !isAction(source))
         throw invalid(`w.catch was given ${names[edge.node]}, which cannot fail; expected ${ACTIONS}`)
-      if (source.type !== 'replay' || ownReplayInput === edge.node) continue
-      const other = replayed.get(edge.node)
+      if (source.type !== RERUN_INPUT || ownRerunInput === edge.node) continue
+      const other = rerunTasks.get(edge.node)
       const owner = compensates === undefined ? type : 'compensation'
-      if (owner !== 'task') throw invalid(`the replay input ${source.target} belongs to a ${owner}; expected a task`)
-      if (other) throw invalid(`the replay input ${source.target} belongs to ${other} and ${name}; expected one task`)
-      if (ownReplayInput !== undefined)
-        throw invalid(`${name} has the replay inputs ${names[ownReplayInput]} and ${source.target}; expected one`)
-      ownReplayInput = edge.node
-      replayed.set(ownReplayInput, name)
+      if (owner !== 'task') throw invalid(`the rerun input ${source.target} belongs to a ${owner}; expected a task`)
+      if (other) throw invalid(`the rerun input ${source.target} belongs to ${other} and ${name}; expected one task`)
+      if (ownRerunInput !== undefined)
+        throw invalid(`${name} has the rerun inputs ${names[ownRerunInput]} and ${source.target}; expected one`)
+      ownRerunInput = edge.node
+      rerunTasks.set(ownRerunInput, name)
     }
   }
   const concurrency = nodes.reduce((sum, node) => sum + (node.concurrency ?? 0), 0)
   if (concurrency > CHILDREN_MAX)
     throw invalid(`the maps of the graph have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`)
   if (isEdge(result)) sourceOf('the result', result)
-  const unused = nodes.find(({ type }, index) => type === 'replay' && !replayed.has(index))
-  if (unused !== undefined) throw invalid(`the replay input ${unused.target} belongs to no task; pass it to one`)
+  const unused = nodes.find(({ type }, index) => type === RERUN_INPUT && !rerunTasks.has(index))
+  if (unused !== undefined) throw invalid(`the rerun input ${unused.target} belongs to no task; pass it to one`)
 }
 
 function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonly string[]): void {

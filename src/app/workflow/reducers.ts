@@ -169,10 +169,10 @@ export const reducers = {
       delete each.progress
     }
   }),
-  replayed: reducer((replayInput, e: NodeEvent & SizedValue, run) => {
-    setStatus(replayInput, 'triggered', e.at, e)
-    replayInput.count++
-    replayInput.execution = ++run.replays
+  replayed: reducer((rerunInput, e: NodeEvent & SizedValue, run) => {
+    setStatus(rerunInput, 'triggered', e.at, e)
+    rerunInput.count++
+    rerunInput.execution = ++run.replays
     // The time during which the run was completed does not count toward its timeout.
     if (run.status === 'completed' && run.deadline !== undefined) run.deadline += e.at - run.updatedAt
     for (const node of downstreamOf(run, e.node)) {

@@ -4,7 +4,7 @@ import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
 import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
-import { isEdge } from './graph.js'
+import { isEdge, RERUN_INPUT } from './graph.js'
 import { noWorkerMessage } from './jobs.js'
 import { reducers } from './reducers.js'
 import { type Child, inputValue, missingResultOf, type NodeState, type RunEntityState, type RunState } from './run.js'
@@ -59,11 +59,11 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
   const node = nodes[index]!
   const { name, spec, updatedAt, execution, value, progress } = node
   const { type, compensates } = spec
-  // Unused compensations stay pending in the state, because a replay can reopen the run.
+  // Unused compensations stay pending in the state, because a rerun can reopen the run.
   const status = compensates !== undefined && run.status === 'completed' ? 'skipped' : node.status
   const entityId = type === 'command' ? inputValue(run, spec.inputs[0]!) : undefined
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
-    return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === 'replay' }
+    return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === RERUN_INPUT }
   })
   const error = node.hasNoWorker ? noWorkerMessage(node) : (node.error ?? undefined)
   const optional = omitUndefined({
@@ -80,7 +80,9 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     hasNoWorker: node.hasNoWorker || undefined,
     dueAt: node.dueAt ?? undefined,
   })
-  return { name, type, status, updatedAt, inputs, execution, failures: type === 'replay' ? 0 : node.count, ...optional }
+  if (type === RERUN_INPUT)
+    return { name, type: 'rerunInput', status, updatedAt, inputs, execution, failures: 0, ...optional }
+  return { name, type, status, updatedAt, inputs, execution, failures: node.count, ...optional }
 }
 
 function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
@@ -138,7 +140,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     yield {
       revision,
       timestamp,
-      type,
+      type: type === 'replayed' ? 'rerun' : type,
       ...optional,
       changes: Object.fromEntries(changed.map((each) => [each.name, each.status])),
     }

@@ -2,7 +2,7 @@
  * The state of a workflow run. The semantics follow Flipkart's Flux.
  *
  * A *node* is a step of the graph. A *job* is one attempt of a task. A *sidelined* task
- * has failed permanently and awaits repair. A *replay* sets a replay input, and reruns its task and everything
+ * has failed permanently and awaits repair. A *rerun* sets a rerun input, and reruns its task and everything
  * downstream, like a reset in Temporal.
  *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
@@ -35,13 +35,13 @@ export interface NodeState {
   updatedAt: number
   /** When the node's inputs became ready. */
   startedAt?: number
-  /** The number of the last replay that reset this node, or 0. */
+  /** The number of the last rerun that reset this node, or 0. */
   execution: number
   /**
    * Incremented whenever the node becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
    */
   jobNumber: number
-  /** For a task, the number of failed attempts. For a replay input, the number of replays. */
+  /** For a task, the number of failed attempts. For a rerun input, the number of reruns. */
   count: number
   /** How often the current job was lost with a host. `crashes` counts only the times that it was running as a suspect. */
   losses: number
@@ -112,6 +112,7 @@ export interface RunState {
   readonly result: NodeInput
   status: RunStatus
   updatedAt: number
+  /** The number of reruns. Like the event `replayed`, the field keeps the name under which 0.2.0 stored it. */
   replays: number
   readonly onFailure?: 'fail'
   /** When the run times out. */

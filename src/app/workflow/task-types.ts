@@ -12,12 +12,12 @@ export interface TaskContext {
   readonly runId: string
   /**
    * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
-   * on any host. Only `run.replay` changes it.
+   * on any host. Only `run.rerun` changes it.
    */
   readonly idempotencyKey: string
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
   readonly attempt: number
-  /** Aborted when the result is no longer needed: on a timeout, a replay, host shutdown, or the end of the run. */
+  /** Aborted when the result is no longer needed: on a timeout, a rerun, host shutdown, or the end of the run. */
   readonly signal: AbortSignal
   /** The store client of the host that runs this attempt. */
   readonly db: Holdfast

@@ -102,7 +102,7 @@ export type StepOutcome<T = unknown> =
   | { readonly status: 'unknown'; readonly error?: StepError; readonly completedItems?: readonly number[] }
 
 /** The kind of a step. `w.run` adds a task, `w.call` a command, `w.sleep` a timer, and `w.waitForSignal` a signal. */
-export type StepType = 'task' | 'command' | 'child' | 'map' | 'loop' | 'signal' | 'replay' | 'timer' | 'catch'
+export type StepType = 'task' | 'command' | 'child' | 'map' | 'loop' | 'signal' | 'rerunInput' | 'timer' | 'catch'
 
 /** The child runs of a step. The parent's history has the ids of all of them. */
 export interface ChildRuns {
@@ -141,7 +141,7 @@ export type TaskStatus =
   | 'sidelined'
   | 'failed'
   | 'cancelled'
-/** The status of a signal, timer, catch or replay input. A signal that times out is `skipped` by default. */
+/** The status of a signal, timer, catch or rerun input. A signal that times out is `skipped` by default. */
 export type SignalStatus = 'pending' | 'triggered' | 'skipped' | 'cancelled'
 
 /** The error that a task threw. */
@@ -182,11 +182,11 @@ export interface GraphNode {
   readonly progress?: { readonly value: unknown; readonly updatedAt: number }
   /** The steps that this one depends on, by name. */
   readonly inputs: readonly { readonly from: string; readonly isOptional: boolean }[]
-  /** The number of the last replay that reran this step, or 0 if none has. */
+  /** The number of the last rerun that reran this step, or 0 if none has. */
   readonly execution: number
   /** The number of failed attempts since the task last became ready. */
   readonly failures: number
-  /** The result of a task, or the data of a signal or replay input. */
+  /** The result of a task, or the data of a signal or rerun input. */
   readonly value?: unknown
   /** Why the last attempt failed, or why the task cannot start. */
   readonly error?: string
@@ -263,7 +263,7 @@ export interface HistoryEvent {
     | 'discarded'
     | 'retried'
     | 'overridden'
-    | 'replayed'
+    | 'rerun'
     | 'progressed'
     | 'aborted'
     | 'sent'

@@ -157,11 +157,11 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect(await text()).toMatch(/data is "{oops"; expected JSON/)
     await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Override fetch-seller')
     expect(await run.result()).toMatch(/^to v@x/)
-    await submit('Data of clause', '"no fees"', 'Replay from make-contract')
+    await submit('Data of clause', '"no fees"', 'Rerun from make-contract')
     await run.result()
     await page.reload()
-    expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*replayed/s)
-    expect((await run.history()).filter(({ type }) => type === 'replayed')).toHaveLength(1)
+    expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*rerun/s)
+    expect((await run.history()).filter(({ type }) => type === 'rerun')).toHaveLength(1)
   })
 
   it('draws every step of a run with its status', async () => {

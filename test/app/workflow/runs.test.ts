@@ -68,8 +68,8 @@ describe('a run', () => {
       w.run(double, w.run(text, n))
       // @ts-expect-error it may be undefined
       w.run(double, w.optional(w.run(double, n)))
-      // @ts-expect-error so may a replay input
-      w.run(double, w.replay<number>('again'))
+      // @ts-expect-error so may a rerun input
+      w.run(double, w.rerunInput<number>('again'))
       // @ts-expect-error an input is missing
       w.run(double)
       expectTypeOf(w.run(text, w.waitForSignal<number>('n'))).toEqualTypeOf<Ref<string>>()
@@ -233,9 +233,9 @@ describe('bad input', () => {
       const cases: [(w: WorkflowBuilder) => unknown, RegExp][] = [
         [
           (w) => {
-            foreign = w.replay('fix')
+            foreign = w.rerunInput('fix')
           },
-          /replay input fix belongs to no task/,
+          /rerun input fix belongs to no task/,
         ],
         [(w) => w.run(any, foreign), /the input fix is a Ref of another run/],
         [(w) => [w.waitForSignal('e'), w.waitForSignal('e')].length, /name e is used twice/],

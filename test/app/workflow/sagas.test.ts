@@ -162,14 +162,14 @@ describe('a compensation', () => {
     })
   })
 
-  it('keeps its step from being replayed', () => {
+  it('keeps its step from being rerun', () => {
     const step = task('step', (_, _input: unknown) => {})
-    const flow = workflow('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.replay('again'))).run(step))
+    const flow = workflow('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.rerunInput('again'))).run(step))
     return scenario({ modules: [flow, step] }, async ({ app }) => {
       const run = await app.start(flow)
       await run.result()
       expect(await statusesOf(run)).toBe('pending completed skipped')
-      expect(await errorOf(run.replay('again', 1))).toMatch(/compensated only once/)
+      expect(await errorOf(run.rerun('again', 1))).toMatch(/compensated only once/)
     })
   })
 })

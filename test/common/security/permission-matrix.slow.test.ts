@@ -211,7 +211,7 @@ const GATEWAY_ROUTES = {
   'GET /-/runs/name/id': 'inspect',
   'GET /-/runs/name/id/history': 'inspect',
   ...Object.fromEntries(
-    ['cancel', 'terminate', 'retry', 'override', 'complete', 'replay'].map((name) => [
+    ['cancel', 'terminate', 'retry', 'override', 'complete', 'rerun'].map((name) => [
       `POST /-/runs/name/id/${name}`,
       'repair',
     ]),

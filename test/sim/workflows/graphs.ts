@@ -51,7 +51,7 @@ export class GraphWorkload {
       for (const [at, { type, inputs }] of graph.entries()) {
         const args = inputs.map(({ from, isOptional }) => (isOptional ? w.optional(refs[from]!) : refs[from]!))
         if (type === 'signal') refs.push(w.waitForSignal(`e${at}`, { timeout: '2s' }))
-        else if (type === 'replay') refs.push(w.replay(`e${at}`))
+        else if (type === 'rerun') refs.push(w.rerunInput(`e${at}`))
         else refs.push(type === 'timer' ? w.after(...args).sleep('300ms') : w.run(this.tasks[type], ...args))
       }
       return refs.at(-1)!
@@ -120,10 +120,10 @@ export class GraphWorkload {
       history
         .filter(({ type }) => steps.includes(type))
         .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
-    const [signals, replays] = [valuesOf('signaled', 'overridden'), valuesOf('replayed')]
+    const [signals, reruns] = [valuesOf('signaled', 'overridden'), valuesOf('rerun')]
     for (const { node, execution, args } of this.#calls.filter((call) => call.id === id)) {
       const argsAfter = (count: number) =>
-        oracle(graph, new Map(signals.slice(0, count)), replays.slice(0, execution))[node]!.args
+        oracle(graph, new Map(signals.slice(0, count)), reruns.slice(0, execution))[node]!.args
       const isRight = [...signals.keys(), signals.length].some((count) => isEqual(argsAfter(count), args))
       if (!isRight)
         yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(signals.length))}`
@@ -132,7 +132,7 @@ export class GraphWorkload {
       .filter(({ type }) => type === 'completed')
       .map(({ node, execution }) => `${node} ${execution}`)
     if (new Set(completions).size < completions.length) yield 'a task was completed twice'
-    const ends = oracle(graph, new Map(signals), replays)
+    const ends = oracle(graph, new Map(signals), reruns)
     if (result !== (status === 'terminated' ? SKIPPED : ends.at(-1)!.value)) yield `the result is ${result}`
     for (const [at, node] of nodes.entries()) {
       if (node.type !== 'task' || (status === 'terminated' && node.status === 'skipped')) continue
@@ -144,18 +144,18 @@ export class GraphWorkload {
 
   async #randomAction(run: Run, graph: readonly NodeModel[]): Promise<unknown> {
     const random = this.#random
-    const events = [...graph.keys()].filter((at) => ['signal', 'replay'].includes(graph[at]!.type))
+    const events = [...graph.keys()].filter((at) => ['signal', 'rerun'].includes(graph[at]!.type))
     if (random.chance(0.02)) return run.terminate()
     if (events.length === 0 || random.chance(0.1)) return run.retry()
     const at = random.pick(events)
     // Override only signals with one dependent. With several, some would keep the old value, which the oracle does not
     // model.
     const hasOneDependent = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
-    const verb = graph[at]!.type === 'replay' ? 'replay' : hasOneDependent && random.chance(0.5) ? 'override' : 'signal'
+    const verb = graph[at]!.type === 'rerun' ? 'rerun' : hasOneDependent && random.chance(0.5) ? 'override' : 'signal'
     return this.#sendValue(run, verb, at)
   }
 
-  async #sendValue(run: Run, verb: 'signal' | 'override' | 'replay', at: number): Promise<unknown> {
+  async #sendValue(run: Run, verb: 'signal' | 'override' | 'rerun', at: number): Promise<unknown> {
     const value = --this.#values
     try {
       await run[verb](`e${at}`, value)
@@ -167,13 +167,13 @@ export class GraphWorkload {
   }
 
   /**
-   * Replays a run just before a task returns, so that the result is in flight before the worker learns of the replay.
+   * Reruns a run just before a task returns, so that the result is in flight before the worker learns of the rerun.
    */
-  async #raceWithReplay(id: string): Promise<void> {
+  async #raceWithRerun(id: string): Promise<void> {
     const { run, graph = [] } = this.#started.get(id) ?? {}
-    const at = graph.findIndex(({ type }) => type === 'replay')
+    const at = graph.findIndex(({ type }) => type === 'rerun')
     if (run === undefined || at < 0 || this.#world.isHealed) return
-    this.#races.push(this.#sendValue(run, 'replay', at).catch(ignoreExpectedError))
+    this.#races.push(this.#sendValue(run, 'rerun', at).catch(ignoreExpectedError))
     await this.#world.sleep(this.#random.between(0, 5))
   }
 
@@ -184,7 +184,7 @@ export class GraphWorkload {
     if (!this.#world.isHealed) {
       await this.#world.sleep(random.between(0, random.pick([5, 100, 1_000])))
       if (random.chance(0.1)) throw new (random.pick([Error, Error, NonRetryableError]))(ON_PURPOSE)
-      if (random.chance(0.3)) await this.#raceWithReplay(runId)
+      if (random.chance(0.3)) await this.#raceWithRerun(runId)
     }
     const value = compute(node, args)
     if (value === SKIPPED) throw new SkipBranch()
@@ -195,6 +195,6 @@ export class GraphWorkload {
 /** Throws unless the error is one that faults or bad timing explain. */
 export function ignoreExpectedError(error: unknown): void {
   const codes =
-    'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_REPLAYS'
+    'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_RERUNS'
   if (!codes.split(' ').includes((error as RejectedError).code)) throw error
 }

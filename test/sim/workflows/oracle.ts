@@ -3,17 +3,17 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 
 /**
  * A node of a random graph. 'near' tasks run on the owners of runs and on a separate worker, 'far' tasks only on that
- * worker. A 'replay' node is an input of the next task.
+ * worker. A 'rerun' node is an input of the next task.
  */
 export interface NodeModel {
-  readonly type: 'near' | 'far' | 'signal' | 'replay' | 'timer'
+  readonly type: 'near' | 'far' | 'signal' | 'rerun' | 'timer'
   readonly inputs: readonly { readonly from: number; readonly isOptional: boolean }[]
 }
 
 export const SKIPPED = 'skipped'
 
 /**
- * The function of every task. It hashes the arguments, so one wrong input changes all downstream values, and a replay
+ * The function of every task. It hashes the arguments, so one wrong input changes all downstream values, and a rerun
  * changes which tasks are skipped.
  */
 export function compute(node: number, args: readonly unknown[]): number | typeof SKIPPED {
@@ -21,23 +21,23 @@ export function compute(node: number, args: readonly unknown[]): number | typeof
   return value % 7 === 0 ? SKIPPED : value
 }
 
-/** The reference model: computes each node's final state from the signals that were sent and the replays, in order. */
+/** The reference model: computes each node's final state from the signals that were sent and the reruns, in order. */
 export function oracle(
   graph: readonly NodeModel[],
   signals: ReadonlyMap<number, unknown>,
-  replays: readonly [number, unknown][],
+  reruns: readonly [number, unknown][],
 ) {
   const ends: { value: unknown; args: unknown[] | null; execution: number }[] = []
   for (const [at, { type, inputs }] of graph.entries()) {
-    const needed = inputs.filter(({ from }) => graph[from]!.type !== 'replay')
+    const needed = inputs.filter(({ from }) => graph[from]!.type !== 'rerun')
     const skipped = needed.filter(({ from }) => ends[from]!.value === SKIPPED)
     const runs =
       skipped.length === 0 || (skipped.every(({ isOptional }) => isOptional) && skipped.length < needed.length)
     const args = runs ? inputs.map(({ from }) => (ends[from]!.value === SKIPPED ? undefined : ends[from]!.value)) : null
-    const replay = replays.findLastIndex(([node]) => node === at)
-    const others = { signal: signals.get(at) ?? SKIPPED, replay: replays[replay]?.[1], timer: undefined }
+    const rerun = reruns.findLastIndex(([node]) => node === at)
+    const others = { signal: signals.get(at) ?? SKIPPED, rerun: reruns[rerun]?.[1], timer: undefined }
     const value = args === null ? SKIPPED : type === 'near' || type === 'far' ? compute(at, args) : others[type]
-    ends.push({ value, args, execution: Math.max(replay + 1, ...inputs.map(({ from }) => ends[from]!.execution)) })
+    ends.push({ value, args, execution: Math.max(rerun + 1, ...inputs.map(({ from }) => ends[from]!.execution)) })
   }
   return ends
 }
@@ -50,11 +50,11 @@ export function randomGraph(random: SeededRandom): NodeModel[] {
       left === 1 ? (['near', 'far'] as const) : (['near', 'near', 'near', 'far', 'signal', 'timer'] as const),
     )
     const sources = [...graph.keys()].filter(
-      (at) => type !== 'signal' && graph[at]!.type !== 'replay' && random.chance(0.5),
+      (at) => type !== 'signal' && graph[at]!.type !== 'rerun' && random.chance(0.5),
     )
     const inputs = sources.slice(-3).map((from) => ({ from, isOptional: random.chance(0.5) }))
     if (type === 'near' && random.chance(0.4))
-      inputs.push({ from: graph.push({ type: 'replay', inputs: [] }) - 1, isOptional: false })
+      inputs.push({ from: graph.push({ type: 'rerun', inputs: [] }) - 1, isOptional: false })
     graph.push({ type, inputs })
   }
   return graph

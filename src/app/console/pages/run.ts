@@ -36,7 +36,7 @@ const PROBLEMS_SHOWN = 5
 const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) => Promise<string>>> = {
   signal: (run, name, data) => run.signal(name, data).then(() => `Sent signal ${name}.`),
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),
-  replay: (run, name, data) => run.replay(name, data).then(() => `Replayed ${name}.`),
+  rerun: (run, name, data) => run.rerun(name, data).then(() => `Started a rerun with ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
   complete: (run, name, data) => run.complete(name, data).then(() => `Completed ${name}.`),
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
@@ -148,18 +148,18 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   const dependents = graph.nodes.filter((each) => each.inputs.some(({ from }) => from === name))
   const failed = dependents.filter(hasFailed).map((each) => each.name)
   if (
-    type === 'replay' &&
+    type === 'rerunInput' &&
     (graph.status === 'completed' || !(isFinished(graph.status) || graph.endingAs)) &&
     (failed.length > 0 || dependents[0]!.status === 'completed')
   ) {
-    yield button('replay', `Replay from ${dependents[0]!.name}`, 'Data')
+    yield button('rerun', `Rerun from ${dependents[0]!.name}`, 'Data')
   }
   if (isFinished(graph.status)) return
   if (type === 'signal' && status === 'pending' && !node.isScheduled)
     yield button('signal', `Send signal ${name}`, 'Data')
   if (hasFailed(node)) yield button('retry', `Retry ${name}`)
   if (hasFailed(node) || node.hasNoWorker) yield button('complete', `Complete ${name} manually`, 'Result')
-  if (type !== 'replay' && 'value' in node && failed.length > 0) {
+  if (type !== 'rerunInput' && 'value' in node && failed.length > 0) {
     yield button('override', `Override ${name} and retry ${failed.join(', ')}`, 'New value')
   }
 }

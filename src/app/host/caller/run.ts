@@ -131,8 +131,8 @@ export class RunHandle implements Run {
     await this.#call('override', name, data)
   }
 
-  async replay(name: string, data: unknown): Promise<void> {
-    await this.#call('replay', name, data)
+  async rerun(name: string, data: unknown): Promise<void> {
+    await this.#call('rerun', name, data)
   }
 
   retry(task?: string): Promise<number> {

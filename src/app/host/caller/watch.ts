@@ -5,10 +5,10 @@ import type { AppLimits } from '../../entity/limits.js'
 import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import type { EntityAddress, PollRequest, Success, Update } from '../messages.js'
-import type { WatchOptions } from '../types.js'
+import type { EntityWatchOptions } from '../types.js'
 import type { PendingRequest, RequestTracker } from './requests.js'
 
-export interface AnyWatchOptions extends WatchOptions {
+export interface AnyWatchOptions extends EntityWatchOptions {
   readonly view?: readonly [string, ...unknown[]]
   readonly mode?: 'values' | 'patches' | 'events'
 }
