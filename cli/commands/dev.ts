@@ -11,7 +11,6 @@ import type { DevAppOptions } from '../dev/apps.js'
 import { DEFAULT_DEV_FOLDER, DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
 import { greeting } from '../dev/greeting.js'
-import { lockFolder } from '../dev/lock.js'
 import { checkPortsFree, choosePorts } from '../dev/ports.js'
 import { isServing } from '../dev/status-changes.js'
 import { Supervisor } from '../dev/supervisor.js'
@@ -92,7 +91,7 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
   const log = (line: string) => void context.terminal.write(`${new Date().toTimeString().slice(0, 8)} ${line}\n`)
   await checkAppOptions(options)
   const directory = new DevDirectory(options.dataDir)
-  const unlock = lockFolder(directory)
+  const unlock = await directory.lock()
   try {
     if (options.reset) for (const path of directory.reset()) log(`removed ${path}`)
     const state = await prepareState(options, directory)
@@ -108,7 +107,7 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
     }
     await interruptible(serveUntil, () => supervisor.killAll())
   } finally {
-    unlock()
+    await unlock()
   }
 }
 

@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { takeLock } from '../../src/store/storage/lock.js'
 
 const FORMAT = 1
 export const DEFAULT_DEV_FOLDER = '.holdfast'
@@ -26,7 +27,7 @@ function isValidState({ format, initialised, ranges, nodes }: DevState): boolean
   return numbers.every((value) => Number.isInteger(value) && value > 0)
 }
 
-/** The directory of a `dev` cluster: its saved state, its lock file, and the data and log of each node. */
+/** The directory of a `dev` cluster: its saved state, its lock, and the data and log of each node. */
 export class DevDirectory {
   readonly folder: string
 
@@ -36,10 +37,6 @@ export class DevDirectory {
 
   get stateFile(): string {
     return join(this.folder, 'dev.json')
-  }
-
-  get lockFile(): string {
-    return join(this.folder, 'dev.lock')
   }
 
   get secretsKeyFile(): string {
@@ -82,6 +79,12 @@ export class DevDirectory {
     const temporary = `${this.stateFile}.new`
     writeFileSync(temporary, `${JSON.stringify({ format: FORMAT, ...state }, null, 2)}\n`)
     renameSync(temporary, this.stateFile)
+  }
+
+  /** Ensures that only one `dev` runs in this directory. Returns the function that releases the lock. */
+  lock(): Promise<() => Promise<void>> {
+    mkdirSync(this.folder, { recursive: true, mode: 0o700 })
+    return takeLock(this.folder)
   }
 
   prepare(nodes: readonly DevNode[]): void {

@@ -77,7 +77,7 @@ describe.sequential('holdfast dev', () => {
   it('rejects a second dev cluster in the same folder and names the first', async () => {
     const second = await runHoldfast('dev', '--data-dir', data())
     expect(second.code).toBe(5)
-    expect(second.err).toContain(`process ${dev!.pid} already runs a dev cluster in ${data()}`)
+    expect(second.err).toContain(`${data()} is in use by process ${dev!.pid}`)
   })
 
   it('reports the new leader, restarts a killed node after two seconds, and reports that', async () => {

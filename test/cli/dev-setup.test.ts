@@ -1,12 +1,10 @@
-import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { DevDirectory } from '../../cli/dev/directory.js'
-import { lockFolder } from '../../cli/dev/lock.js'
 import { checkPortsFree, choosePorts } from '../../cli/dev/ports.js'
 
 let layout = new DevDirectory('')
@@ -16,29 +14,13 @@ beforeEach(() => {
 afterEach(() => rmSync(layout.folder, { recursive: true }))
 
 describe('the lock of a dev folder', () => {
-  it('rejects a second dev cluster and names the process that holds the lock', () => {
-    const unlock = lockFolder(layout)
-    expect(() => lockFolder(layout)).toThrow(new RegExp(`process ${process.pid} already runs a dev cluster`))
-    unlock()
-    lockFolder(layout)()
-  })
-
-  it('is taken over from a process that has ended', async () => {
-    const child = spawn(process.execPath, ['-e', ''])
-    await once(child, 'exit')
-    writeFileSync(layout.lockFile, JSON.stringify({ pid: child.pid, started: '1' }))
-    lockFolder(layout)()
-    expect(existsSync(layout.lockFile)).toBe(false)
-  })
-
-  it.skipIf(!existsSync('/proc/self/stat'))('is taken over when the process id belongs to another process now', () => {
-    writeFileSync(layout.lockFile, JSON.stringify({ pid: process.pid, started: 'not when this process started' }))
-    lockFolder(layout)()
-  })
-
-  it('is taken over if the lock file is corrupt', () => {
-    writeFileSync(layout.lockFile, 'half a li')
-    lockFolder(layout)()
+  it('rejects a second dev cluster, and names the process that holds the lock', async () => {
+    const unlock = await layout.lock()
+    await expect(layout.lock()).rejects.toMatchObject({
+      code: 'FAILED_PRECONDITION',
+      message: expect.stringContaining(`in use by process ${process.pid}`),
+    })
+    await unlock()
   })
 })
 

@@ -16,7 +16,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/server': { imports: ['src/common', 'src/store', 'src/client'] },
   'src/app': { imports: ['src/common', 'src/client'] },
   'src/testing': { imports: ['src'] },
-  cli: { imports: ['src/common', 'src/client', 'src/app', 'src/server'] },
+  cli: { imports: ['src/common', 'src/client', 'src/app', 'src/server', 'src/store/storage/lock.ts'] },
 
   'src/common/base': { imports: [] },
   'src/common/protocol': { imports: [] },
