@@ -34,8 +34,8 @@ const tasks = {
     run: (args) => verify({ root, args }),
   },
   demo: {
-    about: 'import real data while nodes are killed',
-    program: 'bench/cluster/demo.js',
+    about: 'a Fastify shop with a live cart and a checkout saga',
+    program: 'examples/shop/main.js',
     subcommands: {
       counter: { about: 'an example: visits counted behind HTTP', program: 'examples/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
@@ -45,10 +45,7 @@ const tasks = {
         program: 'examples/workflows/demo.js',
       },
       sessions: { about: 'an example: sessions of a web server', program: 'examples/run.js', args: ['sessions'] },
-      shop: {
-        about: 'an example: a Fastify shop with a live cart and a checkout saga',
-        program: 'examples/shop/main.js',
-      },
+      import: { about: 'imports real data while nodes are killed', program: 'bench/cluster/demo.js' },
     },
   },
   bench: {
@@ -63,19 +60,11 @@ const tasks = {
       gc: { about: 'the cost of deleting old versions and removed replicas', program: 'bench/store/gc.js' },
       overload: { about: 'memory of a node with slow clients or peers', program: 'bench/store/overload.js' },
       large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },
-      'large-dataset': {
-        about: 'memory and restart times with a million keys',
-        program: 'bench/store/large-dataset.js',
-      },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
       scale: { about: 'CPU time per operation at 3, 6 and 9 nodes', program: 'bench/cluster/scale.js' },
       rebalance: { about: 'latency while all nodes are replaced', program: 'bench/cluster/rebalance.js' },
       'snapshot-latency': { about: 'latency while snapshots are sent', program: 'bench/cluster/snapshot-latency.js' },
-      'snapshot-memory': {
-        about: 'memory while a large snapshot is sent',
-        program: 'bench/cluster/snapshot-memory.js',
-      },
       backup: { about: 'backup and restore speed, with leaders being killed', program: 'bench/cluster/backup.js' },
       entities: { about: 'entities compared with plain puts and stateless code', program: 'bench/app/entities.js' },
       game: { about: 'pauses at 2,000 card tables while hosts and nodes fail', program: 'bench/app/game.js' },

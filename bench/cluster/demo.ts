@@ -1,4 +1,4 @@
-// The program behind `npm run demo`. It imports a real data set into a new three-node cluster with eight data ranges.
+// `npm run demo -- import` imports a real data set into a new three-node cluster with eight data ranges.
 // Meanwhile it twice kills the node that leads the most ranges, and pauses one node for three seconds. It also updates
 // a counter and a list with conditional puts, which would reveal a lost or duplicated write. Finally it reads
 // everything back and checks it.
@@ -15,7 +15,7 @@ const PAUSE_MS = 3_000
 
 await runCommand(
   {
-    name: 'demo',
+    name: 'demo -- import',
     about: 'Imports a real data set while nodes are killed and paused, then verifies every row.',
     settings: { runs: { value: 1, min: 1, max: 100, about: 'consecutive runs, each with its own cluster' } },
     secondsMax: ({ runs }) => 600 * runs,

@@ -22,7 +22,7 @@ type SettingValues<S extends Settings> = {
 }
 
 export interface CommandSpec<S extends Settings> {
-  /** As in `npm run NAME`, including the words after it that select this command: 'bench -- large-dataset'. */
+  /** As in `npm run NAME`, including the words after it that select this command: 'bench -- large'. */
   readonly name: string
   readonly about: string
   readonly settings: S
