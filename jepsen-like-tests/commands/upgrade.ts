@@ -4,7 +4,7 @@ import { runCommand } from '../runner/command.js'
 import { runUpgrade } from '../runs/upgrade.js'
 
 /** The oldest commit from which a rolling upgrade must work. Set it to the latest release after each release. */
-const BASELINE_COMMIT = 'f09432d7'
+const BASELINE_COMMIT = '49f6ebcd'
 
 await runCommand(
   {
