@@ -121,7 +121,7 @@ describe('fatal errors match only the faults that can cause them', () => {
       [lost, full],
     ],
     [
-      'did not start: the data directory x cannot be used: the file FORMAT is corrupt: found "h" (INVALID_ARGUMENT)',
+      'did not start: the data directory x cannot be used: the file FORMAT is corrupt: found "h" (FAILED_PRECONDITION)',
       [corruption],
     ],
     ['rejected by the cluster: node 2 was seen here. `holdfast node rejoin --data-dir x` lets it rejoin', [corruption]],

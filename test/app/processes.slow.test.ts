@@ -175,7 +175,7 @@ describe('a host process', () => {
 
   it('does not listen outside loopback without TLS or the insecure option', async () => {
     const opened = createApp(cluster.db, { name: 'far', modules: [List], listen: '192.0.2.1:7900' })
-    expect(await errorOf(opened)).toMatch(/^PERMISSION_DENIED: .*set insecure: true/)
+    expect(await errorOf(opened)).toMatch(/^INVALID_ARGUMENT: .*set insecure: true/)
   })
 })
 

@@ -89,7 +89,7 @@ it('restores a TLS cluster on other nodes to a point in time, with its users, an
   )
   await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
   expect(await runHoldfast(...restore(0))).toMatchObject({
-    code: 2,
+    code: 5,
     err: expect.stringContaining('expected an empty'),
   })
   expect((await runHoldfast('start', '--data-dir', join(nodes[0]!.directory, 'data'))).err).toContain(

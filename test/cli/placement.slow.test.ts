@@ -20,7 +20,7 @@ it('drains and decommissions a node of a real cluster, and explains why a second
   const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out, { timeout: 60_000 })
   await outOf('node finalize-upgrade').toBe('the upgrade is finalized\n')
   await outOf('node compact 2').toMatch(/^node 2 is compacted to \d+ KiB\n$/)
-  expect((await holdfast('node compact 9')).exit).toBe(2)
+  expect((await holdfast('node compact 9')).exit).toBe(1)
   await outOf('node drain 3 --no-wait').toBe('node 3 is draining\n')
   await outOf('node list').toMatch(/^3 .* up, draining /m)
   const watch = spawn(process.execPath, [join(root, 'dist/holdfast/main.js'), 'status', '--watch'], {

@@ -191,7 +191,7 @@ describe('start fails with an error that names the cause', () => {
 
   it('a listener outside loopback, with the reason', async () => {
     const node = start('--listen', '0.0.0.0:0')
-    expect((await node.ended).code).toBe(5)
+    expect((await node.ended).code).toBe(2)
     expect(node.err).toMatch(/0\.0\.0\.0:0 is outside loopback.*--insecure/)
   })
 

@@ -324,7 +324,7 @@ describe('ranges', () => {
   it('transfer of an unknown range is rejected with its id', async () => {
     const { cluster, db, run } = setUp()
     await expect(run(db.cluster.transferLeader({ range: 9, to: 1 }))).rejects.toMatchObject({
-      code: 'INVALID_ARGUMENT',
+      code: 'NOT_FOUND',
       message: 'there is no range 9',
     })
     await expect(run(db.cluster.transferLeader({ range: 1.5, to: 1 }))).rejects.toMatchObject({

@@ -46,7 +46,7 @@ describe('docs/reference/errors.md', () => {
 
 /** The codes with which src/app creates a `RejectedError`, outside of comments. */
 function builtInRejections(): string[] {
-  const creation = /(?:new RejectedError\(|\brejection\(|\breject\(|rejected: )\s*'?([A-Z_]{4,})\b/g
+  const creation = /(?:new RejectedError\(|\brejection\(|\breject\(|rejected: )\s*'([A-Z_]+)'/g
   const codes = filesUnder('src/app', '.ts').flatMap((path) => {
     const code = readFileSync(join(root, path), 'utf8').replaceAll(/\/\*\*.*?\*\//gs, '')
     return [...code.matchAll(creation)].map((match) => match[1]!)

@@ -35,7 +35,7 @@ describe('copies of the directories of a whole cluster', () => {
     // The copy is rejected even while the original is down.
     const { code, message } = await rejectionOf(copy!.start())
     expect([code, message]).toEqual([
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       expect.stringContaining(`belongs to node 1 at ${nodes[0]!.peer}, but was started at ${copy!.peer}`),
     ])
     expect(message).toContain(`run \`holdfast node fork --data-dir ${copy!.directory} --name NAME\` on each`)

@@ -68,7 +68,7 @@ describe('a data directory restored from an older copy', () => {
     expect(child.out).toContain('lets it rejoin: its old data is moved aside')
     await old.start()
     const { code, message } = await old.closed
-    expect(code).toBe('PERMISSION_DENIED')
+    expect(code).toBe('FAILED_PRECONDITION')
     expect(message).toContain('node 3 was seen here in an incarnation that its data directory does not contain')
     expect(message).toContain(`\`holdfast node rejoin --data-dir ${old.directory}\``)
     await old.lines.find(/error: rejected by the cluster: .*node 3 was seen here/)
@@ -108,7 +108,7 @@ describe('a copy of a data directory that was made while its node ran', () => {
     await rename(`${old.directory}-copy`, old.directory)
     await old.start()
     const { code, message } = await old.closed
-    expect(code).toBe('PERMISSION_DENIED')
+    expect(code).toBe('FAILED_PRECONDITION')
     expect(message).toMatch(
       /node 3 was seen here with a WAL that reached batch \d+, but its next start was recorded in batch \d+/,
     )
@@ -127,7 +127,7 @@ describe('files that do not belong together', () => {
     await cp(inside(two, 'wal'), inside(one!, 'wal'), { recursive: true })
     const { code, message } = await rejectionOf(one!.start())
     expect([code, message]).toEqual([
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       expect.stringContaining('wal/ belongs to a different data directory than node.json'),
     ])
     expect(message).toContain('Restore the original files. No other node has a copy')
@@ -149,7 +149,7 @@ describe('files that do not belong together', () => {
     await writeFile(inside(node!, 'node.json'), old)
     const { code, message } = await rejectionOf(node!.start())
     expect([code, message]).toEqual([
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       expect.stringContaining('node.json is older than wal/: it records 1 starts, the WAL records 3'),
     ])
     expect(message).toContain(
@@ -179,7 +179,7 @@ describe('files that do not belong together', () => {
     await rename(`${two!.directory}-kept`, three!.directory)
     const { code, message } = await rejectionOf(two!.start())
     expect([code, message]).toEqual([
-      'PERMISSION_DENIED',
+      'FAILED_PRECONDITION',
       expect.stringContaining(`belongs to node 3 at ${three!.peer}, but was started at ${two!.peer}`),
     ])
     await Promise.all([two!.start({ moved: true }), three!.start({ moved: true })])
@@ -248,7 +248,7 @@ describe('a node that holds the only replicas, and whose WAL may lack data', () 
       await injectFault(node!)
       const before = await readdir(node!.directory, { recursive: true })
       const { code, message } = await rejectionOf(node!.start())
-      expect(code).toBe('PERMISSION_DENIED')
+      expect(code).toBe('FAILED_PRECONDITION')
       expect(message).toContain('node 1 holds the only replicas of its cluster, and its WAL has lost')
       expect(message).toContain(reason)
       expect(message).not.toContain('rejoin')

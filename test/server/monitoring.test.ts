@@ -241,7 +241,7 @@ test("the HTTP port is limited to loopback like the others, and can't share thei
   const logger = console
   const options = { dataDir, listen: '127.0.0.1:1234', peerListen: '127.0.0.1:0', logger }
   const outside = await rejectionOf(startNode({ ...options, http: '0.0.0.0:7600' }))
-  expect([outside.code, outside.message]).toEqual(['PERMISSION_DENIED', expect.stringMatching(/^http 0\.0\.0\.0:7600/)])
+  expect([outside.code, outside.message]).toEqual(['INVALID_ARGUMENT', expect.stringMatching(/^http 0\.0\.0\.0:7600/)])
   const shared = await rejectionOf(startNode({ ...options, http: '127.0.0.1:1234' }))
   expect([shared.code, shared.message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('they must differ')])
 })

@@ -91,7 +91,7 @@ test('during a rolling upgrade, replicas stay identical; the new range version a
   await nodes[1]!.stop()
   nodes[1]!.program = current
   expect(await rejectionOf(nodes[1]!.start())).toMatchObject({
-    code: 'PERMISSION_DENIED',
+    code: 'FAILED_PRECONDITION',
     message: expect.stringContaining(`this binary supports up to ${RANGE_VERSION}: start a newer version on this node`),
   })
   nodes[1]!.program = next

@@ -14,7 +14,7 @@ describe('a node fails to start and says why', () => {
     ['a routable address', { listen: '192.0.2.1:7400' }, 'listen 192.0.2.1:7400 is outside loopback'],
   ])('outside loopback without --insecure: %s', async (_, overrides, expected) => {
     const { code, message } = await rejectionOf((await fixture.node()).start(overrides))
-    expect([code, message]).toEqual(['PERMISSION_DENIED', expect.stringContaining(expected)])
+    expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining(expected)])
     expect(message).toMatch(/neither encrypted nor authenticated.*--insecure/)
   })
 
@@ -70,7 +70,7 @@ describe('a node fails to start and says why', () => {
     const other = await fixture.node()
     Object.assign(other, { directory: holder.directory })
     const { code, message } = await rejectionOf(other.start())
-    expect(code).toBe('PERMISSION_DENIED')
+    expect(code).toBe('FAILED_PRECONDITION')
     expect(message).toContain(`${holder.directory} is in use by process ${process.pid}`)
     await holder.stop()
     await other.start()
@@ -83,7 +83,7 @@ describe('a node fails to start and says why', () => {
     await writeFile(join(node.directory, 'FORMAT'), 'holdfast 5\n')
     const before = await contents(node.directory)
     const { code, message } = await rejectionOf(node.start())
-    expect(code).toBe('INVALID_ARGUMENT')
+    expect(code).toBe('FAILED_PRECONDITION')
     expect(message).toContain(
       `${node.directory} cannot be used: it has format 5, but this version of Holdfast reads only format 4`,
     )
@@ -97,7 +97,7 @@ describe('a node fails to start and says why', () => {
     const original = await readFile(file, 'utf8')
     await writeFile(file, original.replace('"node": 1', '"node": 2'))
     const { code, message } = await rejectionOf(node!.start())
-    expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('its checksum does not match')])
+    expect([code, message]).toEqual(['FAILED_PRECONDITION', expect.stringContaining('its checksum does not match')])
     await writeFile(file, original)
     await node!.start()
   })
@@ -110,7 +110,7 @@ describe('a node fails to start and says why', () => {
     await rm(file)
     const { code, message } = await rejectionOf(node!.start())
     expect([code, message]).toEqual([
-      'INVALID_ARGUMENT',
+      'FAILED_PRECONDITION',
       expect.stringContaining('it is missing, but wal/ is not empty'),
     ])
     await writeFile(file, original)
@@ -122,7 +122,7 @@ describe('a node fails to start and says why', () => {
     await mkdir(node.directory)
     await writeFile(join(node.directory, 'thesis.tex'), 'years of work')
     const { code, message } = await rejectionOf(node.start())
-    expect([code, message]).toEqual(['INVALID_ARGUMENT', expect.stringContaining('contains thesis.tex')])
+    expect([code, message]).toEqual(['FAILED_PRECONDITION', expect.stringContaining('contains thesis.tex')])
     expect(await readdir(node.directory)).toEqual(['thesis.tex'])
   })
 })

@@ -152,10 +152,10 @@ describe('a client that knows one node and the .proto', () => {
       return answer.error === null && (await db.cluster.status()).ranges.find((range) => range.id === id)?.leader === to
     })
     const nobody = await call('Admin', 'TransferLeader', { range: id, node: 99 })
-    expect(codeOf(nobody)).toBe('INVALID_ARGUMENT')
+    expect(codeOf(nobody)).toBe('FAILED_PRECONDITION')
     expect(nobody.error?.details).toContain(`node 99 holds no voter of range ${id}`)
     const unknown = await call('Admin', 'TransferLeader', { range: 999, node: 1 })
-    expect(codeOf(unknown)).toBe('INVALID_ARGUMENT')
+    expect(codeOf(unknown)).toBe('NOT_FOUND')
     expect(unknown.error?.details).toContain('there is no range 999')
   })
 

@@ -354,7 +354,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 it('the console accepts only loopback addresses and its own origin, and rejects invalid requests', async () => {
   const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
   const run = '/workflows/shop/verify-seller/run?id=nobody'
-  expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^PERMISSION_DENIED/)
+  expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^INVALID_ARGUMENT/)
   expect(await status(`${run}&action=terminate`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(
     403,
   )

@@ -138,7 +138,7 @@ describe('an error says what to do', () => {
   it('if an entity type is stored with a different shard count', () =>
     scenario({}, async ({ cluster }) => {
       const opened = cluster.host({ name: 'test', modules: [listEntity({ shards: 8 })] })
-      expect(await errorOf(opened)).toMatch(/^INVALID_ARGUMENT: .*in 4 shards, not 8; set shards: 4/)
+      expect(await errorOf(opened)).toMatch(/^FAILED_PRECONDITION: .*in 4 shards, not 8; set shards: 4/)
     }))
 })
 

@@ -237,7 +237,7 @@ describe('commands and views over HTTP', () => {
 
   it('listens only on a free loopback address, and ends its streams when the app closes', async () => {
     const at = (http: string) => createApp(cluster.db, { name: 'gateway', http, expose: EXPOSED })
-    await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+    await expect(at('0.0.0.0:0')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
     await expect(at(new URL(app.url!).host)).rejects.toThrow('EADDRINUSE')
     const gateway = await at('127.0.0.1:0')
     const stream = await send('GET /box/a/value', { url: gateway.url, headers: STREAM })

@@ -53,7 +53,7 @@ it('an invalid location causes an error instead of appearing empty', async () =>
     await expect(openStore(location)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
   const store = await openForTest('s3://no-such-bucket')
   await expect(store.list('manifests', '')).rejects.toThrow("s3://no-such-bucket can't be used: NoSuchBucket")
-  await expect(store.read('manifests', 'a')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  await expect(store.read('manifests', 'a')).rejects.toMatchObject({ code: 'NOT_FOUND' })
 })
 
 if (real === undefined) {

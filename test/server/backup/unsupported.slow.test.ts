@@ -22,7 +22,7 @@ it('backups of format 1 are rejected and left untouched', async () => {
   const message = expect.stringContaining(
     `${location} has backups of format 1, but this version of Holdfast reads only format 4`,
   )
-  const error = { code: 'INVALID_ARGUMENT', message }
+  const error = { code: 'FAILED_PRECONDITION', message }
 
   await expect(
     restoreNode({ location, dataDir: join(folder, 'restored'), peers: ['127.0.0.1:1'] }),

@@ -406,7 +406,7 @@ describe('an app', () => {
         (await readAppRegistry(restoredDb, 'test')).hosts.size,
         await restoredDb.get(keys.hosts('no app', 'mine')),
       ]).toEqual([0, 1])
-      expect(await errorOf(open())).toMatch(/^PERMISSION_DENIED: .*holdfast app resume test/)
+      expect(await errorOf(open())).toMatch(/^FAILED_PRECONDITION: .*holdfast app resume test/)
       await restoredDb.delete(keys.restored('test'))
       const app = await open()
       await app.getRun(flow, 'r').result()

@@ -66,7 +66,10 @@ export class Users implements Workload {
         return await release.migrate(db, { ...options, onProgress })
       } catch (error) {
         if (error instanceof UniqueViolationError) return world.count('builds that found duplicates')
-        if (!(error instanceof HoldfastError) || error.code === 'INVALID_ARGUMENT' || error.code === 'INTERNAL')
+        if (
+          !(error instanceof HoldfastError) ||
+          ['INVALID_ARGUMENT', 'FAILED_PRECONDITION', 'INTERNAL'].includes(error.code)
+        )
           throw error
         world.count('interrupted migrations')
         await world.sleep(200)

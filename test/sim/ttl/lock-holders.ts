@@ -56,7 +56,11 @@ export class LockHolders implements Workload {
   }
 
   #countError(error: unknown): void {
-    if (!(error instanceof HoldfastError) || error.code === 'INTERNAL' || error.code === 'INVALID_ARGUMENT') throw error
+    if (
+      !(error instanceof HoldfastError) ||
+      ['INVALID_ARGUMENT', 'FAILED_PRECONDITION', 'INTERNAL'].includes(error.code)
+    )
+      throw error
     this.#world.count(`holder got ${error.code}`)
   }
 

@@ -75,7 +75,10 @@ describe('a requested leadership transfer', () => {
     const request = transfer(7)
     await harness.submitAndWait(client, request)
     expect(client.reply(request)).toMatchObject({
-      error: { code: 'INVALID_ARGUMENT', message: 'node 7 holds no voter of range 2; its voters are on nodes 1, 2, 3' },
+      error: {
+        code: 'FAILED_PRECONDITION',
+        message: 'node 7 holds no voter of range 2; its voters are on nodes 1, 2, 3',
+      },
     })
     expect(replica.raft.isTransferring).toBe(false)
   })

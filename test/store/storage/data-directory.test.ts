@@ -76,7 +76,7 @@ describe('a data directory', () => {
   it('cannot be opened twice by one process, and the error names the process', async () => {
     const directory = await openDataDirectory(path)
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('PERMISSION_DENIED', path, `in use by process ${process.pid}:`, 'stop that process'),
+      rejection('FAILED_PRECONDITION', path, `in use by process ${process.pid}:`, 'stop that process'),
     )
     await directory.release()
     await (await openDataDirectory(path)).release()
@@ -86,7 +86,7 @@ describe('a data directory', () => {
     const directory = await openDataDirectory(path)
     await symlink(path, join(parent, 'link'))
     await expect(openDataDirectory(join(parent, 'link'))).rejects.toEqual(
-      rejection('PERMISSION_DENIED', 'link', `in use by process ${process.pid}:`),
+      rejection('FAILED_PRECONDITION', 'link', `in use by process ${process.pid}:`),
     )
     expect((await spawnOpener(path)).output).toMatch(new RegExp(`in use by process ${process.pid}:`))
     await directory.release()
@@ -119,7 +119,7 @@ describe('a data directory', () => {
     const holder = await spawnOpener(path)
     const own = await readFile(join(path, 'LOCK'), 'utf8')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('PERMISSION_DENIED', path, `in use by process ${own.split(' ')[0]}:`),
+      rejection('FAILED_PRECONDITION', path, `in use by process ${own.split(' ')[0]}:`),
     )
     const stranger = own.replace(/\d+\n$/, '7\n')
     const here = own.replace(/^\d+/, `${process.pid}`)
@@ -127,7 +127,7 @@ describe('a data directory', () => {
       await writeFile(join(path, 'LOCK'), text)
       await expect(openDataDirectory(path)).rejects.toEqual(
         rejection(
-          'PERMISSION_DENIED',
+          'FAILED_PRECONDITION',
           'in use by a process in another container or on another machine',
           `process ${text.split(' ')[0]} there`,
         ),
@@ -136,11 +136,13 @@ describe('a data directory', () => {
     for (const text of ['', 'x']) {
       await writeFile(join(path, 'LOCK'), text)
       await expect(openDataDirectory(path)).rejects.toEqual(
-        rejection('PERMISSION_DENIED', 'in use by another process:'),
+        rejection('FAILED_PRECONDITION', 'in use by another process:'),
       )
     }
     await rm(join(path, 'LOCK'))
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('PERMISSION_DENIED', 'in use by another process:'))
+    await expect(openDataDirectory(path)).rejects.toEqual(
+      rejection('FAILED_PRECONDITION', 'in use by another process:'),
+    )
     await writeFile(join(path, 'LOCK'), own)
     await holder.kill()
     const directory = await openDataDirectory(path)
@@ -175,9 +177,9 @@ describe('a data directory', () => {
     const holder = await spawnOpener(path)
     expect(holder.output).toBe('held')
     await corruptLock()
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('PERMISSION_DENIED', 'in use by process'))
+    await expect(openDataDirectory(path)).rejects.toEqual(rejection('FAILED_PRECONDITION', 'in use by process'))
     for (const name of await readdir(lock)) if (name !== 'LOCK') await rm(join(lock, name))
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('PERMISSION_DENIED', 'in use by process'))
+    await expect(openDataDirectory(path)).rejects.toEqual(rejection('FAILED_PRECONDITION', 'in use by process'))
     await holder.kill()
     await corruptLock()
     await (await openDataDirectory(path)).release()
@@ -189,7 +191,7 @@ describe('a data directory', () => {
     await mkdir(path, { recursive: true })
     await writeFile(join(path, 'lock.db'), '')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('PERMISSION_DENIED', path, 'written or locked: EEXIST'),
+      rejection('FAILED_PRECONDITION', path, 'written or locked: EEXIST'),
     )
     await rm(join(path, 'lock.db'))
     await (await openDataDirectory(path)).release()
@@ -210,7 +212,7 @@ describe('a data directory', () => {
     await mkdir(join(path, 'log'), { recursive: true })
     for (const [name, text] of Object.entries(contents)) await writeFile(join(path, name), text)
     await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', path, 'has format 1', 'only format 4', 'export its data with the older version'),
+      rejection('FAILED_PRECONDITION', path, 'has format 1', 'only format 4', 'export its data with the older version'),
     )
     expect((await readdir(path)).sort()).toEqual(['FORMAT', 'log', 'node.json'])
     for (const [name, text] of Object.entries(contents)) expect(await readFile(join(path, name), 'utf8')).toBe(text)
@@ -220,7 +222,7 @@ describe('a data directory', () => {
     await mkdir(path, { recursive: true })
     await writeFile(join(path, 'FORMAT'), 'holdfast 5\n')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', path, 'format 5', 'only format 4'),
+      rejection('FAILED_PRECONDITION', path, 'format 5', 'only format 4'),
     )
   })
 
@@ -231,13 +233,13 @@ describe('a data directory', () => {
     // One bit of the digit 2 was flipped.
     await writeFile(join(path, 'FORMAT'), 'holdfast 5\n')
     await expect(openDataDirectory(path)).rejects.toEqual(
-      rejection('INVALID_ARGUMENT', 'format 5', 'FORMAT is corrupt', `holdfast node rejoin --data-dir ${path}`),
+      rejection('FAILED_PRECONDITION', 'format 5', 'FORMAT is corrupt', `holdfast node rejoin --data-dir ${path}`),
     )
     await (await openDataDirectory(path, { repairFormat: true })).release()
     expect(await readFile(join(path, 'FORMAT'), 'utf8')).toBe('holdfast 4\n')
     await writeFile(join(path, 'FORMAT'), 'holdfast 5\n')
     await writeFile(join(path, 'node.json'), '{"format":4}')
-    const newer = rejection('INVALID_ARGUMENT', path, 'format 5', 'start it with the newer version')
+    const newer = rejection('FAILED_PRECONDITION', path, 'format 5', 'start it with the newer version')
     for (const repairFormat of [false, true]) {
       await expect(openDataDirectory(path, { repairFormat })).rejects.toEqual(newer)
     }
@@ -247,10 +249,10 @@ describe('a data directory', () => {
   it('is rejected untouched if FORMAT is corrupt, or missing from a non-empty directory', async () => {
     await mkdir(path, { recursive: true, mode: 0o755 })
     await writeFile(join(path, 'FORMAT'), 'holdfesT 1\n')
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('INVALID_ARGUMENT', path, 'FORMAT is corrupt'))
+    await expect(openDataDirectory(path)).rejects.toEqual(rejection('FAILED_PRECONDITION', path, 'FORMAT is corrupt'))
     await rm(join(path, 'FORMAT'))
     await writeFile(join(path, 'thesis.txt'), '')
-    await expect(openDataDirectory(path)).rejects.toEqual(rejection('INVALID_ARGUMENT', path, 'contains thesis.txt'))
+    await expect(openDataDirectory(path)).rejects.toEqual(rejection('FAILED_PRECONDITION', path, 'contains thesis.txt'))
     expect((await stat(path)).mode & 0o777).toBe(0o755)
     expect(await readdir(path)).toEqual(['thesis.txt'])
   })

@@ -107,7 +107,7 @@ describe('the identity of a node', () => {
       expect(files.contents('node.json')).toEqual(bytes)
       if (at >= good.length - 1) continue
       files.put('node.json', good.subarray(0, at))
-      await expect(readIdentity(files), `cut at ${at}`).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+      await expect(readIdentity(files), `cut at ${at}`).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' })
     }
   })
 

@@ -1,0 +1,51 @@
+import { describe, expect, it } from 'vitest'
+import { findTypes, selectApps } from '../../../cli/admin/apps.js'
+import type { Holdfast } from '../../../src/client/index.js'
+import { table } from '../../../src/client/tables/index.js'
+import { simulate } from '../../../src/testing/simulate.js'
+
+type Case = readonly [title: string, call: (db: Holdfast) => Promise<unknown>]
+
+const users = table<{ id: number }>()('users', { key: ['id'] })
+
+async function firstRange(db: Holdfast): Promise<number> {
+  const { ranges } = await db.cluster.status()
+  return ranges[0]!.id
+}
+
+async function lockOnOtherData(db: Holdfast): Promise<unknown> {
+  await db.put('data', 1)
+  return db.lock('data')
+}
+
+const cases: Record<string, readonly Case[]> = {
+  NOT_FOUND: [
+    ['an app', (db) => selectApps(db, 'shop')],
+    ['an entity type', (db) => findTypes(db, {} as never, 'entity', 'cart')],
+    ['a node to drain', (db) => db.cluster.drain(9)],
+    ['a node to decommission', (db) => db.cluster.decommission(9)],
+    ['a node to compact', (db) => db.cluster.compact(9)],
+    ['a range to explain', (db) => db.cluster.explain(99)],
+    ['a range to transfer', (db) => db.cluster.transferLeader({ range: 99, to: 1 })],
+  ],
+  FAILED_PRECONDITION: [
+    ['more replicas than nodes', (db) => db.cluster.configure({ replicas: 5 })],
+    ['a decommission that leaves too few nodes', (db) => db.cluster.decommission(1)],
+    [
+      'a transfer to a node without a voter',
+      async (db) => db.cluster.transferLeader({ range: await firstRange(db), to: 9 }),
+    ],
+    ['a recovery of a healthy cluster', (db) => db.cluster.recover({ lost: [3] })],
+    ['a table that was not migrated', (db) => users.in(db).insert({ id: 1 })],
+    ['a lock on a key with other data', lockOnOtherData],
+    ['users on a cluster that has none', (db) => db.auth.list()],
+  ],
+}
+
+describe.each(Object.entries(cases))('the code is %s', (code, calls) => {
+  it.each(calls)('for %s', async (_, call) => {
+    const cluster = simulate({ seed: 1, nodes: 3 })
+    const failed = cluster.run(() => call(cluster.db))
+    await expect(failed).rejects.toMatchObject({ code, mayHaveBeenApplied: false })
+  })
+})
