@@ -378,8 +378,7 @@ export class ClientCore {
     const extract = (answer: CallResult) => (answer.kind === 'compacting' ? answer : null)
     for (let start = true; ; start = false) {
       const link = this.#dispatcher.links.forNode(node)
-      if (link === undefined)
-        throw notFound('the node', node, `one of ${nodes.map((each) => each.node).join(', ')}`)
+      if (link === undefined) throw notFound('the node', node, `one of ${nodes.map((each) => each.node).join(', ')}`)
       const { bytes } = await this.#call({ kind: 'compact', start, link }, call, extract, 'compacting')
       if (bytes !== null) return bytes
       await new Promise<void>((resolve) => this.clock.setTimer(COMPACT_POLL_MS, resolve))

@@ -65,11 +65,7 @@ export function checkPolicy({ users, roles }: Policy): void {
       )
     const missing = user.roles.find((role) => !known.has(role))
     if (missing !== undefined) {
-      throw notFound(
-        `a role of ${user.name}`,
-        missing,
-        [...known].join(', ') || 'one made by `holdfast role put`',
-      )
+      throw notFound(`a role of ${user.name}`, missing, [...known].join(', ') || 'one made by `holdfast role put`')
     }
   }
   if (known.size + new Set(users.map(({ name }) => name)).size < roles.length + users.length) {
@@ -103,7 +99,10 @@ export function replaceByName<Item extends User | Role>(
 export function withoutRole({ users, roles }: Policy, name: string): Policy {
   const holders = users.filter((user) => user.roles.includes(name)).map((user) => user.name)
   if (holders.length > 0)
-    throw new HoldfastError('FAILED_PRECONDITION', `the role ${name} is still assigned to ${holders.join(', ')}; remove it from these users first`)
+    throw new HoldfastError(
+      'FAILED_PRECONDITION',
+      `the role ${name} is still assigned to ${holders.join(', ')}; remove it from these users first`,
+    )
   return { users, roles: replaceByName(roles, name, null) }
 }
 

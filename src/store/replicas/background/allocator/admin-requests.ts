@@ -115,8 +115,7 @@ function validateChange(view: ClusterView, { replicas, node: change }: Configure
   if (change === null) return null
   const { id, membership } = change
   const node = view.nodes.find((each) => each.node === id)
-  if (node === undefined)
-    return failure('NOT_FOUND', `there is no node ${id}; expected one of ${members.join(', ')}`)
+  if (node === undefined) return failure('NOT_FOUND', `there is no node ${id}; expected one of ${members.join(', ')}`)
   if (membership === 'active' || membership === 'decommissioned' || membership === node.membership) return null
   if (isBeingRemoved(node)) {
     return membership === 'decommissioning'
