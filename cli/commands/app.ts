@@ -98,7 +98,7 @@ function checkCommand(context: Context): Command {
     details: `
 Reads the whole history, and is safe while the app is running. It checks that logs have no gaps, that
 no call ran twice, that no timer fired early, and that all pending work is indexed. With --modules it
-also replays the events and compares the result with each snapshot. It warns about suspended
+also applies the commits and compares the result with each snapshot. It warns about suspended
 entities, and about messages that are stuck or dead-lettered. Exits with 1 if it finds problems.`,
     examples: [
       'holdfast app check game',

@@ -46,6 +46,7 @@ export function entityCommand(context: Context): Command {
     withInvocation(context, 'command', call.option('--as <caller>', 'the caller that the command sees')),
     withInvocation(context, 'view', query),
     resumeCommand(context),
+    rebuildCommand(context),
     deleteCommand(context),
   ])
 }
@@ -115,7 +116,7 @@ function historyCommand(context: Context): Command {
         const bounds = options.revision === undefined ? {} : { upTo: options.revision }
         for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
           if (rowType !== 'commit') continue
-          const commit = decode<Commit>(bytes)
+          const { deltas: _, ...commit } = decode<Commit>(bytes)
           const lines = options.json
             ? [jsonOf({ revision, ...commit })]
             : [`${revision} ${timeOf(commit.timeMs)} ${causeOf(commit)}`, ...effectsOf(commit)]
@@ -142,6 +143,30 @@ function resumeCommand(context: Context): Command {
           { wasSuspended },
           wasSuspended ? 'resumed' : 'the entity was not suspended',
         )
+      }),
+    )
+}
+
+function rebuildCommand(context: Context): Command {
+  return clusterCommand('rebuild', {
+    summary: 'compute the state of an entity again from its events',
+    details: `
+Applies the events with the reducers that the host runs now, commits the result, and prints it. Use it
+after correcting a reducer, because a deploy alone never changes the effect of past events.`,
+    examples: ['holdfast entity rebuild table/t-17 --dry-run', 'holdfast entity rebuild table/t-17 --from 4000'],
+  })
+    .addArgument(entityArgument())
+    .option('--from <revision>', 'keep the state as of this revision, and apply only later events', integer({ min: 1 }))
+    .option('--dry-run', 'print the rebuilt state without committing it')
+    .addOption(appOption())
+    .action((name: EntityName, options: AppCommandOptions & { from?: number; dryRun?: true }) =>
+      withEntity(context, name, options, async ({ db, appName, exists }) => {
+        if (!exists) return reportNotFound(context, name)
+        const { from, dryRun } = options
+        const rebuilt = await withApp(db, appName, options, (app) =>
+          app.rebuildEntity(name.type, name.id, { from, dryRun }),
+        )
+        await writeJson(context.terminal, valueToJson(rebuilt))
       }),
     )
 }

@@ -55,6 +55,7 @@ export type {
   ListDeadLettersOptions,
   ListEntitiesOptions,
   MemoryOptions,
+  RebuildEntityOptions,
 } from './host/types.js'
 export {
   type ExposeEntityOptions,

@@ -41,7 +41,7 @@ const ZERO_DELAY_TIMERS_MAX = 10_000
 
 /**
  * Creates a single entity for a unit test, without a cluster. After every call the entity is reloaded from its stored
- * form, as after a restart. The call throws if the reloaded state differs.
+ * form, and its events are applied again as by `App.rebuildEntity`. The call throws if that gives another state.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the entity type or the id is invalid.
  * @example
@@ -53,6 +53,10 @@ const ZERO_DELAY_TIMERS_MAX = 10_000
 export function testEntity<S, E, C, V>(type: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
   expectId('the id', id)
   return new InMemoryEntity(definitionOf(type), id) as unknown as TestEntity<S, E, C, V>
+}
+
+function withoutDeltas({ deltas: _, ...commit }: Commit): Commit {
+  return decode(encode(commit))
 }
 
 class InMemoryEntity {
@@ -128,8 +132,8 @@ class InMemoryEntity {
   #applyAndReload(takeStep: () => Step | null): void {
     try {
       const step = takeStep()
-      const commits = step === null ? [] : [decode<Commit>(encode(step.commit))]
-      // A host never replays a deletion or a creation, because it finds them in their snapshots.
+      // A host finds a deletion in its snapshot. Otherwise run the reducers again, as `rebuildEntity` would.
+      const commits = step === null ? [] : [withoutDeltas(step.commit)]
       const loaded = step?.commit.deleted ? this.#machine : this.#load(commits)
       if (!this.#machine.isStale) loaded.createdRevision = this.#machine.createdRevision
       encodeChecked('the state', { ...loaded.snapshot(), messages: [] }, appLimits)
@@ -137,7 +141,7 @@ class InMemoryEntity {
       const [difference] = this.#machine.isStale ? [] : diff(loaded.state, this.#machine.state)
       if (difference !== undefined) {
         const rule = 'reducers must not use clocks or randomness, or change objects outside of the state'
-        throw new Error(`after a restart the state would differ at ${difference.path}: ${rule}`)
+        throw new Error(`after a rebuild the state would differ at ${difference.path}: ${rule}`)
       }
       this.#stored = stored
       this.events.push(...(step?.commit.events ?? []))

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { readAppRegistry } from '../../src/app/host/routing/directory.js'
-import { type App, createApp, entity } from '../../src/app/index.js'
+import { type App, createApp } from '../../src/app/index.js'
 import { connect, HoldfastError } from '../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { CliHarness } from '../cli/harness.js'
@@ -75,20 +75,6 @@ describe('a host process', () => {
     await once(host, 'exit')
     await startHost('define')
     expect(await start).toMatch(/^COMMAND_FAILED: .*the command start of endless.* is quarantined/)
-  })
-
-  it('writes a snapshot before slow reducers add up to a slow replay', async () => {
-    const slow = vi.fn(() => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 250))
-    const Slow = entity(
-      'slow',
-      { shards: 1, initialState: () => ({}), events: { worked: () => slow() } },
-      { commands: { work: (ctx) => ctx.emit('worked') } },
-    )
-    const handle = (await openHere('replay', [Slow])).entity(Slow, 'a')
-    for (const _ of upTo(3)) await handle.work()
-    slow.mockClear()
-    await handle.stateAt()
-    expect(slow).not.toHaveBeenCalled()
   })
 
   it('is killed by a load that never returns, but its replacement is not', async () => {
@@ -193,6 +179,7 @@ describe('the command line', () => {
     expect((await inApp('entity list list')).out).toBe('list/a\n')
     expect((await inApp('host list')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))
     expect((await holdfast('app check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
+    expect(JSON.parse((await inApp('entity rebuild list/a --dry-run --from 1')).out)).toMatchObject({ revision: 2 })
     expect((await inApp('entity delete list/a')).out).toBe('deleted\n')
     for (const command of ['get', 'delete']) expect((await inApp(`entity ${command} list/a`)).exit).toBe(1)
     expect((await inApp('entity history list/a')).out).toMatch(/\n3 \S+Z operator\n +entity deleted\n$/)

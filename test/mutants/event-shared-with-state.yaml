@@ -3,6 +3,6 @@ standsFor: an event that is modified before it is encoded
 edits:
   - file: src/app/entity/context.ts
     text: |-
-      const result = expectSynchronous('it', reducer(state, copy()))
+      runReducer(reducer, state, copy())
     replacement: |-
-      const result = expectSynchronous('it', reducer(state, commit.events!.at(-1)![1]))
+      runReducer(reducer, state, commit.events!.at(-1)![1])

@@ -5,18 +5,26 @@ import type { Commit, HeartbeatRow, HostRow } from '../entity/rows.js'
 import { isFinished } from '../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
-export function causeOf({ call, fired, settled, deleted, sends }: Commit): string {
+export function causeOf({ call, fired, settled, deleted, rebuilt, sends }: Commit): string {
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
   if (fired !== undefined) return `timer ${fired}`
-  if ((deleted || sends?.[0]?.isResent) && settled === undefined) return 'operator'
+  if ((deleted || rebuilt || sends?.[0]?.isResent) && settled === undefined) return 'operator'
   return settled === undefined ? 'maintenance' : `reply to ${settled}`
 }
 
-export function* effectsOf({ events = [], timers = [], sends = [], outcome = {}, deleted }: Commit): Generator<string> {
+export function* effectsOf({
+  events = [],
+  timers = [],
+  sends = [],
+  outcome = {},
+  deleted,
+  rebuilt,
+}: Commit): Generator<string> {
   for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
   for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
   for (const { type, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${type}/${to}`
   if (deleted) yield 'entity deleted'
+  if (rebuilt) yield 'state rebuilt'
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
   if ('rejected' in outcome)
     yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`

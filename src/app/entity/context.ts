@@ -1,6 +1,6 @@
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { definitionOf, type EntityDefinition, expectId, handlerOf, timerHandlerOf } from './definition.js'
+import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
 import type { AppLimits } from './limits.js'
@@ -19,7 +19,7 @@ interface ContextEntity {
   readonly exists: boolean
   readonly nextRevision: number
   readonly pending: PendingWork
-  changeState(reducer: (state: object) => void): void
+  changeState(reducer: (state: object) => void): Uint8Array | null
 }
 
 /** What the handlers of built-in types can do besides using their `Context`. */
@@ -108,11 +108,10 @@ export class HandlerContext {
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
     try {
-      this.#entity.changeState((state) => {
-        // The reducer gets its own copy, because it may mutate the data.
-        const result = expectSynchronous('it', reducer(state, copy()))
-        if (isNewState(result, state)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)
-      })
+      // The reducer gets its own copy, because it may mutate the data.
+      const delta = this.#entity.changeState((state) => runReducer(reducer, state, copy()))
+      if (definition.category === 'entity') commit.deltas ??= []
+      if (delta !== null) commit.deltas!.push(delta)
       this.#access?.refresh()
     } catch (error) {
       const message = `the reducer ${name} failed: ${messageOf(error)}`
@@ -163,6 +162,12 @@ export class HandlerContext {
       'the context was used after its handler returned; handlers must be synchronous',
     )
   }
+}
+
+/** Calls a reducer, and throws if it is asynchronous or returns a new state. */
+export function runReducer(reducer: Handler, state: object, data: unknown): void {
+  const result = expectSynchronous('it', reducer(state, data))
+  if (isNewState(result, state)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)
 }
 
 /**

@@ -2,8 +2,9 @@ import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { assert } from '../../common/base/assert.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
-import { HandlerContext } from './context.js'
+import { HandlerContext, runReducer } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
+import { applyDelta } from './delta/format.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { type ReducerCost, reduce } from './isolation/draft.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
@@ -20,9 +21,11 @@ import {
   entityName,
   keys,
   NO_VALUE,
+  needsReducers,
   type PendingMessage,
   type RowWrite,
   type Snapshot,
+  type StoredEvent,
 } from './rows.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
@@ -31,7 +34,7 @@ import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectS
 const NO_REPLY = encode({}).slice()
 /** The built-in timer behind `expireAfter`. A user's timer cannot start with a colon. */
 const EXPIRY_TIMER = ':expiry'
-/** A snapshot is due after this many reducer operations, so that a replay ends long before the watchdog fires. */
+/** A snapshot is due after this many reducer operations. They bound the work of a load, which the watchdog limits. */
 const REPLAY_OPERATIONS_MAX = 500_000
 
 /** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
@@ -113,6 +116,11 @@ export class EntityMachine {
   /** The state is held as objects (`#state`), in encoded form (`#packed`), or both. */
   #state: unknown = null
   #packed: Uint8Array | null = null
+  /**
+   * The encoded state before its migration, until a handler succeeds. Snapshots store this one meanwhile, so a version
+   * that has acknowledged nothing leaves the entity loadable by the previous version.
+   */
+  #unmigrated: { readonly schemaVersion: number; readonly packed: Uint8Array } | null = null
   /** The size of the commits since the last snapshot. Infinity forces the next step to write a snapshot. */
   #commitBytes = Number.POSITIVE_INFINITY
   /** The time of the last timer index entry that was deleted early because its message had been delivered. */
@@ -123,9 +131,9 @@ export class EntityMachine {
   #cost: ReducerCost = { addedBytes: 0, operations: 0 }
 
   /**
-   * Rebuilds the entity by replaying `tail`, whose objects it keeps and mutates. A null tail creates a new entity.
+   * Loads the entity from `tail`, whose objects it keeps and mutates. A null tail creates a new entity.
    *
-   * @throws HoldfastError `SUSPENDED` if this definition cannot replay the log.
+   * @throws HoldfastError `SUSPENDED` if this definition cannot load the log.
    */
   constructor(definition: EntityDefinition, key: EntityKey, tail: LogTail | null, limits: AppLimits) {
     this.definition = definition
@@ -134,8 +142,8 @@ export class EntityMachine {
     this.pending = new PendingWork(tail?.snapshot)
     try {
       if (tail === null) this.#reset()
-      else if (definition.category === 'entity') protectBuiltIns(() => this.#replay(tail))
-      else this.#replay(tail)
+      else if (definition.category === 'entity') protectBuiltIns(() => this.#load(tail))
+      else this.#load(tail)
     } catch (error) {
       const advice = 'Its rows are unchanged: run a version that can load them'
       throw new HoldfastError('SUSPENDED', `${entityName(key)} can't be loaded: ${messageOf(error)}. ${advice}`, {
@@ -192,10 +200,35 @@ export class EntityMachine {
     }
   }
 
-  /** Runs a reducer. Those of built-in types are trusted to keep the state storable. */
-  changeState(reducer: (state: object) => void): void {
-    if (this.definition.category === 'entity') reduce(this.state as object, this.#cost, reducer)
-    else reducer(this.state as object)
+  /**
+   * Runs a reducer, and returns its encoded delta if it has changed the state. The reducers of built-in types are trusted
+   * to keep the state storable, and have no deltas, because a deploy cannot change them.
+   */
+  changeState(reducer: (state: object) => void): Uint8Array | null {
+    if (this.definition.category === 'entity') return reduce(this.state as object, this.#cost, reducer)
+    reducer(this.state as object)
+    return null
+  }
+
+  /** Applies stored events to the state with this definition's reducers, without taking a step. */
+  replayEvents(events: readonly StoredEvent[]): void {
+    this.#packed = null
+    for (const [name, data] of events) {
+      const reducer = handlerOf(this.definition, 'events', name)
+      this.changeState((state) => runReducer(reducer, state, data))
+    }
+  }
+
+  /**
+   * Replaces the state with one that an operator has rebuilt from the events.
+   *
+   * @throws HoldfastError `TOO_LARGE` if the state cannot be stored. The machine is then stale.
+   */
+  replaceState(state: unknown, nowMs: number): Step {
+    this.#state = state
+    this.#packed = null
+    this.#unmigrated = null
+    return this.#buildStep({ timeMs: this.#nextCommitTime(nowMs), rebuilt: true }, true)
   }
 
   /**
@@ -336,7 +369,13 @@ export class EntityMachine {
   snapshotRow(): RowWrite | null {
     this.requireSnapshot()
     const value = this.#maybeSnapshot(false)
-    return value && { key: keys.snapshot(this.key, this.revision), value }
+    return (
+      value && {
+        key: keys.snapshot(this.key, this.revision),
+        value,
+        dedupKey: `snapshot ${this.revision} ${this.key.id}`,
+      }
+    )
   }
 
   /** Evaluates a view and returns its encoded `Outcome`, which shares nothing with the state. */
@@ -382,31 +421,41 @@ export class EntityMachine {
     throw invalidArgument(`the state from ${source}`, state, 'an object or an array, which reducers can change')
   }
 
-  #replay({ snapshot, commits, revision, timeMs, snapshotBytes, commitBytes }: LogTail): void {
+  /** Deltas apply to the version that the snapshot has, because the commit that raises it always has a snapshot. */
+  #load({ snapshot, commits, revision, timeMs, snapshotBytes, commitBytes }: LogTail): void {
     const { definition } = this
-    if (snapshot.schemaVersion > definition.schemaVersion)
+    if (snapshot.createdRevision !== null && snapshot.schemaVersion > definition.schemaVersion)
       throw invalidArgument('its stored version', snapshot.schemaVersion, `${definition.schemaVersion}`)
     this.#state = snapshot.state ?? this.#initialState()
     this.createdRevision = snapshot.createdRevision
     this.#activeAt = commits.findLast(isActivity)?.timeMs ?? snapshot.activeAt ?? timeMs
-    for (let schemaVersion = snapshot.schemaVersion; schemaVersion < definition.schemaVersion; schemaVersion++) {
-      const migrate = definition.migrations.get(String(schemaVersion))
-      if (migrate !== undefined && snapshot.state !== null)
-        this.#state = this.#copyOfState(`migrations[${schemaVersion}]`, migrate(this.state))
-    }
+    let stateVersion = snapshot.state === null ? definition.schemaVersion : snapshot.schemaVersion
     for (const commit of commits) {
-      for (const [name, data] of commit.events ?? []) {
-        const reducer = handlerOf(definition, 'events', name)
-        this.changeState((state) => expectSynchronous(`the reducer ${name}`, reducer(state, data)))
+      if (needsReducers(commit)) {
+        // These reducers expect a state of their own version. `expectLoadable` decides whether they may run.
+        this.#migrateFrom(stateVersion)
+        stateVersion = definition.schemaVersion
+        this.replayEvents(commit.events!)
       }
+      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta))
       this.pending.apply(commit)
     }
+    if (stateVersion < definition.schemaVersion)
+      this.#unmigrated = { schemaVersion: stateVersion, packed: encode(this.#state).slice() }
+    this.#migrateFrom(stateVersion)
     this.revision = revision
     this.timeMs = timeMs
     this.createdAt = snapshot.createdAt
     this.listing = definition.listing?.(this.state, this.createdAt) ?? null
     this.snapshotBytes = snapshotBytes
-    if (snapshot.schemaVersion === definition.schemaVersion) this.#commitBytes = commitBytes
+    if (snapshot.state === null || stateVersion === snapshot.schemaVersion) this.#commitBytes = commitBytes
+  }
+
+  #migrateFrom(stateVersion: number): void {
+    for (let version = stateVersion; version < this.definition.schemaVersion; version++) {
+      const migrate = this.definition.migrations.get(String(version))
+      if (migrate !== undefined) this.#state = this.#copyOfState(`migrations[${version}]`, migrate(this.state))
+    }
   }
 
   #nextCommitTime(nowMs: number): number {
@@ -468,7 +517,9 @@ export class EntityMachine {
       this.createdRevision ??= this.nextRevision
       this.#maybeSetExpiryTimer(commit)
     }
-    if (existed === this.exists) return this.#buildStep(commit, commit.deleted)
+    const upgrades = this.#unmigrated !== null && (isActivity(commit) || !this.exists || commit.events !== undefined)
+    if (upgrades) this.#unmigrated = null
+    if (existed === this.exists) return this.#buildStep(commit, upgrades || commit.deleted)
     const step = this.#buildStep(commit, true)
     const { shard, id } = this.key
     step.rows.push({ key: keys.index(shard, 'all', id), value: this.exists ? NO_VALUE : null, dedupKey: `all ${id}` })
@@ -509,7 +560,7 @@ export class EntityMachine {
    * large and throw, so the commit that records a failure always succeeds.
    */
   #buildStep(commit: Commit, needsSnapshot = false): Step {
-    const { key, limits, isStale } = this
+    const { key, isStale } = this
     const revision = this.nextRevision
     const isFirst = this.revision === 0
     const rows: RowWrite[] = []
@@ -521,14 +572,15 @@ export class EntityMachine {
       this.#maybeMoveTimerIndexEntry(commit, rows)
     }
     if (isActivity(commit)) this.#activeAt = commit.timeMs
-    if (needsSnapshot) this.requireSnapshot()
     this.#maybeAddRetentionIndexEntry(commit, rows)
     if (isFirst) {
       this.createdAt = commit.timeMs
       if (this.definition.listing !== undefined) commit.isOrigin = true
       else if (revision > 1) commit.isFirst = true
     }
-    const value = hasEffects ? encodeChecked('the step', commit, limits, encode) : encode(commit)
+    if (needsSnapshot && commit.deltas !== undefined) commit.deltas = null
+    const value = hasEffects ? this.#encodeEffects(commit) : encode(commit)
+    if (needsSnapshot || commit.deltas === null) this.requireSnapshot()
     rows.push({ key: keys.commit(key, revision), value })
     this.#commitBytes += value.length
     const snapshot = isStale ? null : this.#maybeSnapshot(hasEffects || isFirst || needsSnapshot)
@@ -542,6 +594,18 @@ export class EntityMachine {
       rows,
       listingChange: isStale ? null : this.#updateListing(),
     }
+  }
+
+  /** Encodes a commit. A snapshot replaces deltas that are larger than it would be, or that do not fit into the row. */
+  #encodeEffects(commit: Commit): Uint8Array {
+    const { limits } = this
+    if (commit.deltas) {
+      const deltaBytes = commit.deltas.reduce((sum, { length }) => sum + length, 0)
+      const value = deltaBytes < Math.max(this.snapshotBytes, limits.snapshotAfterBytes) ? encode(commit) : null
+      if (value !== null && value.length <= limits.rowBytesMax) return value
+      commit.deltas = null
+    }
+    return encodeChecked('the step', commit, limits, encode)
   }
 
   #maybeAddRetentionIndexEntry({ timeMs, deleted }: Commit, rows: RowWrite[]): void {
@@ -596,10 +660,9 @@ export class EntityMachine {
     // A small event can add a lot to the state. If that may exceed the limit, the snapshot is encoded just to measure it.
     if (!isDue && loggedBytes + this.#cost.addedBytes <= limits.rowBytesMax) return null
     try {
-      const snapshot = this.exists ? this.snapshot() : { ...this.snapshot(), state: null }
       const bytes = encodeChecked(
         'the state',
-        withoutOverflow(snapshot),
+        withoutOverflow(this.#storedSnapshot()),
         limits,
         encodeStrictly,
         this.pending.inlineMessageBytes,
@@ -617,6 +680,13 @@ export class EntityMachine {
       if (isRequired) throw error
       return null
     }
+  }
+
+  #storedSnapshot(): Snapshot {
+    const snapshot = this.snapshot()
+    if (!this.exists) return { ...snapshot, schemaVersion: 1, state: null }
+    if (this.#unmigrated === null) return snapshot
+    return { ...snapshot, schemaVersion: this.#unmigrated.schemaVersion, state: decode(this.#unmigrated.packed) }
   }
 
   /** Returns a snapshot that refers to the live state. Encode it before the next step. */
@@ -646,9 +716,9 @@ function isActivity({ call, fired, settled }: Commit): boolean {
   return call !== undefined || settled !== undefined || (fired !== undefined && fired !== EXPIRY_TIMER)
 }
 
-/** Strips the state and the events from a tail, so that an entity can be deleted even if its reducers fail. */
+/** Strips the state and the events from a tail, so that an entity that cannot be loaded can be deleted or rebuilt. */
 export function withoutState(tail: LogTail): LogTail {
-  const commits = tail.commits.map((commit) => ({ ...commit, events: [] }))
+  const commits = tail.commits.map((commit) => ({ ...commit, events: [], deltas: [] }))
   return { ...tail, snapshot: { ...tail.snapshot, state: null }, commits }
 }
 

@@ -68,6 +68,8 @@ export interface StoredShardSummary {
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
   readonly expireAfterMs?: number
+  /** No entity of the shard needs reducers to be loaded. Holdfast 0.2.0 drops this field when it claims the shard. */
+  readonly hasDeltas?: boolean
   /** The consumers that have ever exceeded their `retentionHold`, so that unread commits were deleted. */
   readonly overrunConsumers?: readonly string[]
   /** The total number of commits with events that the shard has ever had. */
@@ -134,6 +136,11 @@ export interface Commit {
   /** The id of a message whose receiver has responded. It is no longer pending. */
   settled?: string
   events?: StoredEvent[]
+  /**
+   * What the events did to the state, as encoded deltas (see delta/format.ts). Null if the commit's snapshot records that
+   * instead. Built-in types and Holdfast 0.2.0 store no deltas, so their events are replayed.
+   */
+  deltas?: Uint8Array[] | null
   timers?: (readonly [name: string, dueMs: number | null])[]
   sends?: PendingMessage[]
   /** The new time of the entity's timer index entry. Null means that the entry was deleted. */
@@ -144,6 +151,13 @@ export interface Commit {
   isFirst?: true
   /** The commit deletes the entity's state and timers. It always has a snapshot, and `events`, which may be empty. */
   deleted?: true
+  /** An operator has rebuilt the state from the events. The commit always has a snapshot. */
+  rebuilt?: true
+}
+
+/** Returns whether the effect of a commit on the state can be found only by running reducers. */
+export function needsReducers({ events = [], deltas }: Commit): boolean {
+  return events.length > 0 && deltas === undefined
 }
 
 /** Returns whether a commit is the first that its log ever had. */
@@ -153,6 +167,7 @@ export function startsLog(revision: number, { isFirst }: Commit): boolean {
 
 /** The state and pending work of an entity as of one commit. */
 export interface Snapshot {
+  /** The version that `state` has. It is 1 without a state, so that every version can load the entity. */
   readonly schemaVersion: number
   /** Stored as null while the entity does not exist. */
   readonly state: unknown
@@ -255,6 +270,13 @@ export interface EntityTypeRow {
   /** The highest version that any host has run. `members` names the state fields, events and timers of that version. */
   readonly schemaVersion: number
   readonly members: readonly string[]
+  /** The versions for which some host has had a migration. */
+  readonly migrations?: readonly number[]
+  /**
+   * The highest version that may replay events without deltas: the last one that Holdfast 0.2.0 ran. If it is
+   * missing, it equals `schemaVersion`.
+   */
+  readonly replayVersion?: number
 }
 
 /** A row to put, with its encoded value, or to delete (null). */

@@ -36,6 +36,7 @@ export class ShardSummary {
   erasedAt: number
   purgedRevision: number
   expireAfterMs: number
+  hasDeltas: boolean
   readonly overrunConsumers: Set<string>
   #changes: number
   #batches = 0
@@ -52,6 +53,7 @@ export class ShardSummary {
       erasedAt = 0,
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
+      hasDeltas = false,
       overrunConsumers = [],
       counts = {},
       bufferedEntries = [],
@@ -61,6 +63,7 @@ export class ShardSummary {
     this.erasedAt = erasedAt
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
+    this.hasDeltas = hasDeltas
     this.overrunConsumers = new Set(overrunConsumers)
     this.#changes = changes
     this.#shard = shard
@@ -75,6 +78,7 @@ export class ShardSummary {
       changes: this.#changes,
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
+      ...(this.hasDeltas && { hasDeltas: true }),
       ...(overrunConsumers.size > 0 && { overrunConsumers: [...overrunConsumers] }),
     }
     if (this.#counts.size + this.#buffered.size === 0) return common

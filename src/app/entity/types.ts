@@ -111,19 +111,23 @@ export interface EntityModel<S, E> {
   /** Creates the state of a new entity: an object or array of values that `db.put` accepts, at most 900 KiB encoded. */
   readonly initialState: (id: string) => S
   /**
-   * One reducer per event name, which mutates the state in place. Reducers run again whenever the entity is loaded, so
-   * they must be deterministic: no clocks, randomness or I/O. A reducer fails if it leaves a value that cannot be
-   * stored, or one object in two places of the state.
+   * One reducer per event name, which mutates the state in place. The change is stored with the event, so a later deploy
+   * does not alter it. Only `App.rebuildEntity` runs reducers again, and it needs them to be deterministic. A reducer
+   * fails if it leaves a value that cannot be stored, or one object in two places of the state.
    */
   readonly events: E
   /**
    * The version of the state and events. Increase it when you add or change a field, an event or a timer. A host with a
-   * lower version cannot load an entity that this version has written.
+   * lower version cannot load an entity once a handler of this version has succeeded on it.
    *
    * @defaultValue 1
    */
   readonly version?: number
-  /** `migrations[n]` converts a state from version n to version n + 1. Without an entry, the state is kept as it is. */
+  /**
+   * `migrations[n]` converts a state from version n to version n + 1. Without an entry, the state is kept as it is. It
+   * runs on every load until a handler succeeds, which stores the result. An entity that needs a migration that has been
+   * removed fails with `SUSPENDED`.
+   */
   readonly migrations?: Readonly<Record<number, (old: never) => unknown>>
   /**
    * The minimum time for which commits are kept, at least one second. `stateAt`, event watchers and the deduplication

@@ -20,7 +20,7 @@ import { type TaskDefinition, tasksIn } from '../workflow/task.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
-import { deleteEntity, listEntities } from './caller/entities.js'
+import { deleteEntity, listEntities, rebuildEntity } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
 import { RequestTracker } from './caller/requests.js'
 import { invokeRun, RunHandle, startRun } from './caller/run.js'
@@ -42,7 +42,14 @@ import { Router } from './routing/router.js'
 import type { InvokeOptions, RunFilter, RunList, StartOptions } from './run-types.js'
 import { Worker } from './runs/worker.js'
 import { coalesced, every } from './timing.js'
-import type { App, AppOptions, DeadLetter, ListDeadLettersOptions, ListEntitiesOptions } from './types.js'
+import type {
+  App,
+  AppOptions,
+  DeadLetter,
+  ListDeadLettersOptions,
+  ListEntitiesOptions,
+  RebuildEntityOptions,
+} from './types.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
@@ -238,6 +245,10 @@ class AppImpl implements App {
 
   async deleteEntity(definition: unknown, id: string): Promise<boolean> {
     return deleteEntity(this.#context, targetOf(definition, id))
+  }
+
+  async rebuildEntity(definition: unknown, id: string, options: RebuildEntityOptions = {}): Promise<never> {
+    return rebuildEntity(this.#context, targetOf(definition, id), options) as never
   }
 
   listDeadLetters(sender: unknown, options: ListDeadLettersOptions = {}): AsyncIterable<DeadLetter> {

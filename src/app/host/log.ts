@@ -158,8 +158,11 @@ export function rethrowExpiredScan(error: unknown): never {
   throw isOutdated ? new HoldfastError('UNAVAILABLE', error.message, { cause: error }) : error
 }
 
-export function trimmedError(entity: EntityKey, revision: number): HoldfastError {
-  const advice = "start from a later revision, or increase the entity type's retention"
+export function trimmedError(
+  entity: EntityKey,
+  revision: number,
+  advice = "start from a later revision, or increase the entity type's retention",
+): HoldfastError {
   return new LogTrimmedError('COMPACTED', `commit ${revision} of ${entityName(entity)} is no longer kept; ${advice}`)
 }
 

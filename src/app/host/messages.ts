@@ -41,6 +41,13 @@ export interface DeadLetterRequest extends EntityAddress, MessagePosition {
   readonly op: 'resend' | 'discard'
 }
 
+/** See `App.rebuildEntity`. Repeating it gives the same state, as long as the reducers are deterministic. */
+export interface RebuildRequest extends EntityAddress {
+  readonly op: 'rebuild'
+  readonly from: number | null
+  readonly dryRun: boolean
+}
+
 export interface QueryRequest extends EntityAddress {
   readonly op: 'query'
   readonly view: string
@@ -107,6 +114,7 @@ export type HostRequest =
   | QueryRequest
   | PollRequest
   | DeadLetterRequest
+  | RebuildRequest
   | (EntityAddress & { readonly op: 'state'; readonly revision: number | null })
   | (EntityAddress & { readonly op: 'resume' })
   /** Deletes the entity that existed at `revision`. A late retry therefore cannot delete a re-created entity. */

@@ -10,8 +10,8 @@ import type { AppPorts } from './ports.js'
 import { registryChange } from './routing/registry.js'
 
 /**
- * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version or
- * `retentionHold` is new.
+ * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
+ * `retentionHold` or one of its migrations is new.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the type is stored with a different category, source or shard count.
  */
@@ -41,13 +41,20 @@ export async function registerEntityType(
     ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; ${advice}`)
   }
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
-  if (stored.schemaVersion >= schemaVersion && stored.retentionHoldMs === current.retentionHoldMs) return
+  const migrations = [...new Set([...(stored.migrations ?? []), ...[...definition.migrations.keys()].map(Number)])]
+  const isNewer = stored.schemaVersion < schemaVersion || stored.retentionHoldMs !== current.retentionHoldMs
+  if (!isNewer && migrations.length === (stored.migrations?.length ?? 0)) return
+  const row: EntityTypeRow = {
+    ...(isNewer ? current : stored),
+    ...(migrations.length > 0 && { migrations }),
+    ...(entry !== undefined && { replayVersion: stored.replayVersion ?? stored.schemaVersion }),
+  }
   if (entry === undefined && isConsumer(definition) && definition.isFromNow)
     await writeOrigins(ports.db, app, definition)
   try {
     await ports.db.batch([
       { check: key, ifVersion: entry?.version ?? 0 },
-      { put: key, value: current, codec: 'msgpack' },
+      { put: key, value: row, codec: 'msgpack' },
       registryChange(app),
     ])
   } catch (error) {

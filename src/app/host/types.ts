@@ -91,6 +91,22 @@ export interface MemoryOptions {
   readonly idleTimeout?: Duration | undefined
 }
 
+/** The options of {@link App.rebuildEntity}. */
+export interface RebuildEntityOptions {
+  /**
+   * Keeps the state as of this revision, and applies only the later events again.
+   *
+   * @defaultValue All events are applied to the result of `initialState`.
+   */
+  readonly from?: number | undefined
+  /**
+   * Returns the rebuilt state with the current revision, and commits nothing.
+   *
+   * @defaultValue false
+   */
+  readonly dryRun?: boolean | undefined
+}
+
 /** The options of {@link App.listEntities}. */
 export interface ListEntitiesOptions {
   /**
@@ -281,6 +297,25 @@ export interface App extends WorkflowClient {
    * ```
    */
   deleteEntity(definition: Entity | string, id: string): Promise<boolean>
+  /**
+   * Computes an entity's state again from its events, with the reducers that its host runs now, and commits the result.
+   * Use it after correcting a reducer: a deploy alone never changes the effect of past events. Resolves with the new
+   * revision and state. Calls wait meanwhile. Timers, messages and earlier revisions stay as they are.
+   *
+   * @throws HoldfastError `COMPACTED` if the events are no longer kept. The message names the lowest possible `from`.
+   * @throws HoldfastError `COMMAND_FAILED` if a reducer is missing or fails, which changes nothing.
+   * @throws HoldfastError `NOT_FOUND` if the entity does not exist, or `INVALID_ARGUMENT` if `from` is not one of its revisions.
+   * @throws HoldfastError `OUTCOME_UNKNOWN` if no host replies within the timeout. Repeating the request is safe.
+   * @example
+   * ```ts
+   * const { state } = await app.rebuildEntity(Counter, 'visits', { dryRun: true })
+   * ```
+   */
+  rebuildEntity<S = unknown>(
+    definition: Entity<S> | string,
+    id: string,
+    options?: RebuildEntityOptions,
+  ): Promise<{ readonly revision: number; readonly state: S }>
   /**
    * Iterates over the dead-lettered messages that an entity type or a consumer has sent. Those of one sender come in
    * the order in which they were sent. It needs no running host.

@@ -67,7 +67,7 @@ export function isSimple(value: unknown, depth = 0): boolean {
     for (const inner of value) if (!isSimple(inner, depth + 1)) return false
     return true
   }
-  if (value.constructor !== Object) return false
+  if (value.constructor !== Object) return value.constructor === Uint8Array
   for (const name in value) if (!isSimple((value as Record<string, unknown>)[name], depth + 1)) return false
   return true
 }

@@ -87,14 +87,13 @@ describe('an entity is suspended', () => {
       expect((await check(cluster.db, 'test')).warnings.join()).toMatch(/add to list\/a of commit 1 is not delivered/)
     }))
 
-  it('as long as its host does not know one of its events', () =>
+  it('as long as its migration fails', () =>
     scenario({}, async ({ app, hosts }) => {
       const list = app.entity(List, 'a')
       await Promise.all([list.add(1), list.add(2)])
-      await hosts[0]!.restart({
-        modules: [entity('list', { shards: 4, initialState: () => ({}), events: {} }, { commands: {} })],
-      })
-      expect(await errorOf(list.query('items'))).toMatch(/^SUSPENDED: .*has no event "added".*run a version that can/)
+      const model = { shards: 4, version: 2, migrations: { 1: () => 0 }, initialState: () => ({}), events: {} }
+      await hosts[0]!.restart({ modules: [entity('list', model, { commands: {} })] })
+      expect(await errorOf(list.query('items'))).toMatch(/^SUSPENDED: .*migrations\[1\] is 0.*run a version that can/)
       await hosts[0]!.restart({ modules: [List] })
       expect(await list.add(3)).toBe(3)
     }))

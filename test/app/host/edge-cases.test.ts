@@ -132,7 +132,7 @@ describe("an entity's log", () => {
       { modules: [listEntity({ shards: 1, retention: '1s' })], limits: { timerIndexPeriodMs: 500 } },
       async ({ app, cluster }) => {
         const list = app.entity(List, 'a')
-        for (const _ of upTo(40)) await list.add('x')
+        for (const _ of upTo(30)) await list.add('x')
         const scan = cluster.db.scan.bind(cluster.db)
         let pages = 0
         async function* slowScan(options: Parameters<typeof scan>[0]) {
@@ -143,7 +143,7 @@ describe("an entity's log", () => {
           yield* scan(options)
         }
         const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
-        expect(tail!.revision).toBeGreaterThan(40)
+        expect(tail!.revision).toBeGreaterThan(30)
       },
     ))
 

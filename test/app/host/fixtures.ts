@@ -66,7 +66,7 @@ export function listEntity(settings: Settings = {}) {
 
 export const List = listEntity()
 
-interface Fixture {
+export interface Fixture {
   readonly cluster: SimulatedCluster
   readonly hosts: readonly SimulatedHost[]
   readonly app: App

@@ -167,7 +167,9 @@ describe('deleting an entity', () => {
       await suspend(cluster, Cart, 'a')
       expect(await all(app.listEntities(Cart, { suspended: true }))).toEqual(['a'])
       const model = { shards: 1, retention: '2s', initialState: () => [], events: {} } as const
-      await hosts[0]!.restart({ entities: [entity('cart', model, { commands: {} })] })
+      await hosts[0]!.restart({
+        entities: [entity('cart', { ...model, version: 2, migrations: { 1: () => 0 } }, { commands: {} })],
+      })
       expect(await errorOf(b.stateAt())).toMatch(/^SUSPENDED/)
       expect(await Promise.all(['a', 'b', 'c'].map((id) => app.deleteEntity(Cart, id)))).toEqual([true, true, false])
       expect(await app.deleteEntity(Cart, 'a')).toBe(false)

@@ -176,6 +176,7 @@ function hostRows(): Row[] {
     result: [['the result of a run', 'view', { type: 'waiting' }]],
     resume: [['resume', 'repair', {}]],
     delete: [['delete an entity', 'repair', { revision: 0 }]],
+    rebuild: [['rebuild an entity', 'repair', { from: null, dryRun: true }]],
     resend: [['resend a dead letter', 'repair', { revision: 1, position: 0 }]],
     discard: [['discard a dead letter', 'repair', { revision: 1, position: 0 }]],
     report: [['the report of a task', 'host', { args }]],

@@ -23,14 +23,15 @@ export function* pendingWorkIn({ logs }: Ledger): Generator<string> {
 export function* auditLogs(ledger: Ledger, plan: EntityPlan): Generator<string> {
   for (const shardRecords of ledger.shardRecords) yield* auditShardRecords(shardRecords)
   for (const [name, log] of ledger.logs) {
-    for (const problem of [...auditLog(log), ...auditTimes(log, plan)]) yield `${name}: ${problem}`
+    for (const problem of [...auditLog(log), ...auditUpgrades(log), ...auditTimes(log, plan)])
+      yield `${name}: ${problem}`
     if (log.key.shard[1] === 'register') continue
     for (const [revision, { state }] of log.snapshots) {
       const matchesReplay = isDeepStrictEqual(
         ((state as Account | null) ?? newAccount()).shown,
         ledger.shownBy(name)[revision],
       )
-      if (!matchesReplay) yield `${name}: snapshot ${revision} differs from a replay of the log`
+      if (!matchesReplay) yield `${name}: snapshot ${revision} differs from the acknowledged state`
     }
   }
 }
@@ -102,6 +103,18 @@ function auditLog({ key, commits, snapshots }: Log): string[] {
       problems.push(`commit ${revision} was rejected or failed, but has an effect`)
   }
   return problems
+}
+
+/** Checks that only a handler that succeeded raises the stored version, which locks out the older hosts. */
+function* auditUpgrades({ commits, snapshots }: Log): Generator<string> {
+  let storedVersion = 1
+  for (const { revision, call, fired, settled, outcome = {} } of commits) {
+    const schemaVersion = snapshots.get(revision)?.schemaVersion ?? storedVersion
+    const hasSucceeded = (call ?? fired ?? settled) !== undefined && !('rejected' in outcome || 'failed' in outcome)
+    if (schemaVersion > storedVersion && !hasSucceeded)
+      yield `commit ${revision} acknowledged nothing, but raised the version to ${schemaVersion}`
+    storedVersion = schemaVersion
+  }
 }
 
 /** Checks timers and retention against the rows' store versions, which hosts cannot influence. */

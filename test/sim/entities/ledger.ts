@@ -15,7 +15,7 @@ import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { versionMs } from '../../../src/common/base/version.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
-import { type Account, newAccount, reducers } from './model.js'
+import { type Account, type Movement, newAccount, reducersOf } from './model.js'
 
 export interface LedgerCommit extends Commit {
   readonly revision: number
@@ -54,14 +54,20 @@ export class Ledger {
     return this.logs.get(name)?.commits ?? []
   }
 
-  /** Returns an account's visible state at each revision, replayed independently of the host code. */
+  /**
+   * Returns an account's visible state as it was acknowledged at each revision. Each event is replayed with the reducer
+   * of the release that emitted it, independently of the host code and the stored deltas.
+   */
   shownBy(name: string): readonly Account['shown'][] {
     const known = this.#states.get(name)
     if (known !== undefined) return known
     const state = newAccount()
     const states = [copyOf(state.shown)]
     for (const { revision, events = [] } of this.commitsOf(name)) {
-      for (const [event, data] of copyOf(events)) reducers[event as keyof typeof reducers](state, data as never)
+      for (const [event, data] of copyOf(events)) {
+        const reducers = reducersOf(event === 'moved' ? (data as Movement).release : 1)
+        reducers[event as keyof typeof reducers](state, data as never)
+      }
       states[revision] = copyOf(state.shown)
     }
     this.#states.set(name, states)

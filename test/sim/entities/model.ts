@@ -12,22 +12,34 @@ export const ON_PURPOSE = 'failed on purpose'
 /** Both entity types hold money, and pay each other with messages. */
 export const ACCOUNTS = ['wallet', 'table'] as const
 
+/** A deploy replaces release 1 with release 2, whose reducer gives more points for the same event. */
+type Release = 1 | 2
+const POINTS = { 1: 1, 2: 5 }
+
+/** Reducers ignore `release`. It tells the ledger which of them was running when the event was acknowledged. */
+export interface Movement {
+  amount: number
+  age: number
+  release: Release
+}
+
 export interface Account {
   /** The view `shown` returns this object itself, to test that view results do not alias the state. */
-  shown: { balance: number; recent: { amount: number; age: number }[]; rings: Record<string, number> }
+  shown: { balance: number; points: number; recent: Movement[]; rings: Record<string, number> }
   padding: string
   /** Added in version 2. */
   stamps?: number
 }
 
 export function newAccount(): Account {
-  return { shown: { balance: OPENING_BALANCE, recent: [], rings: {} }, padding: '' }
+  return { shown: { balance: OPENING_BALANCE, points: 0, recent: [], rings: {} }, padding: '' }
 }
 
-export const reducers = {
+export const reducersOf = (release: Release) => ({
   /** Stores the event object in the state and mutates it there, to test that logged events are copies. */
-  moved({ shown }: Account, event: { amount: number; age: number }) {
+  moved({ shown }: Account, event: Movement) {
     shown.balance += event.amount
+    shown.points += POINTS[release]
     if (shown.recent.push(event) > 3) shown.recent.splice(0, 2)
     for (const each of shown.recent) each.age++
   },
@@ -41,29 +53,32 @@ export const reducers = {
   stamped(state: Account) {
     state.stamps = (state.stamps ?? 0) + 1
   },
-}
+})
+type Reducers = ReturnType<typeof reducersOf>
 
 export const views = {
   shown: ({ shown }: { readonly shown: unknown }) => shown,
   has: ({ shown }: { readonly shown: { readonly balance: number } }, amount: number) => shown.balance >= amount,
 }
 
-type AccountContext = Context<Account, typeof reducers>
+type AccountContext = Context<Account, Reducers>
 type Payee = Entity<unknown, unknown, { credit(ctx: never, amount: number): void }>
 
-/** Returns the definitions of the given version. `fails` decides whether a handler throws after emitting its events. */
-export function definitionsOf(plan: EntityPlan, version: 1 | 2, fails: () => boolean): Entity[] {
+/** Returns the definitions of the given release. `fails` decides whether a handler throws after emitting its events. */
+export function definitionsOf(plan: EntityPlan, release: Release, fails: () => boolean): Entity[] {
+  const version = plan.raisesVersion ? release : 1
+  const reducers = reducersOf(release)
   const { stamped: _, ...first } = reducers
   const model = {
     initialState: newAccount,
-    events: (version === 1 ? first : reducers) as typeof reducers,
+    events: (version === 1 ? first : reducers) as Reducers,
     version,
     migrations: version === 1 ? {} : { 1: (old: Account) => ({ ...old, stamps: 0 }) },
     shards: plan.shards,
     retention: `${plan.retentionMs / 1_000}s` as const,
   }
   const move = (ctx: AccountContext, amount: number, token = '') => {
-    ctx.emit('moved', { amount, age: 0 })
+    ctx.emit('moved', { amount, age: 0, release })
     if (version === 2) ctx.emit('stamped')
     if (fails()) throw new Error(`${ON_PURPOSE} ${token}`)
   }

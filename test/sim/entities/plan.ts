@@ -16,6 +16,8 @@ export interface EntityPlan {
   /** One host is paused for more than a minute. */
   readonly isLong: boolean
   readonly deploys: boolean
+  /** Whether the deploy raises the version of the accounts. It changes their reducers either way. */
+  readonly raisesVersion: boolean
   /** Whether the run continues until all entities should be evicted and the timer index empty, to check for leaks. */
   readonly checksForLeaks: boolean
   readonly shards: number
@@ -106,6 +108,7 @@ export function randomEntityPlan(seed: number): EntityPlan {
     retentionMs: random.pick([1_000, 3_000, 3_600_000]),
     thinkMs: faultDurationMs / ACTIONS / (isLong ? 2 : 1),
     limits,
+    raisesVersion: random.chance(0.6),
   }
 }
 

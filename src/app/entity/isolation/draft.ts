@@ -1,9 +1,12 @@
 import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../client/data/encodable.js'
 import { isBytes } from '../../../common/base/bytes.js'
-import { cloneValue } from '../values.js'
+import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
+import { valueAt } from '../delta/undo-log.js'
+import { cloneValue, encode } from '../values.js'
 import { type Contents, contentsOf, hasContents, restoreContents } from './contents.js'
+import { DraftNode } from './draft-node.js'
 import { isLeaf } from './read-only.js'
-import { isObject, type StateAccess, StateNode, stateError, targetOf } from './state-proxy.js'
+import { isObject, type StateAccess, type StateNode, stateError, targetOf } from './state-proxy.js'
 
 /** Below the codec's limit, because snapshots and replies add levels around the state. */
 const DEPTH_MAX = 100
@@ -41,9 +44,10 @@ export interface ReducerCost {
  * values that shares no object with anything else. The time this takes depends on what the reducer accesses, not on the
  * size of the state. See decision 0052.
  *
+ * @returns The encoded delta from the old state to the new one, or null if the reducer has changed nothing.
  * @throws If the reducer throws or breaks a rule. The state must then be discarded.
  */
-export function reduce(state: object, cost: ReducerCost, reducer: (draft: object) => void): void {
+export function reduce(state: object, cost: ReducerCost, reducer: (draft: object) => void): Uint8Array | null {
   const draft = new Draft()
   try {
     reducer(draft.nodeOf(state, 0).proxy)
@@ -53,6 +57,15 @@ export function reduce(state: object, cost: ReducerCost, reducer: (draft: object
   } finally {
     draft.close()
   }
+  const delta = new DeltaBuilder(draft).between(state, state)
+  return delta === UNCHANGED ? null : encode(delta)
+}
+
+/** A date or byte array of the state that a reducer has read: where it was, and a copy from that moment. */
+interface OwnLeaf {
+  readonly node: StateNode
+  readonly key: unknown
+  readonly original: Date | Uint8Array
 }
 
 /**
@@ -63,13 +76,13 @@ export function reduce(state: object, cost: ReducerCost, reducer: (draft: object
  * state refers to the object itself, as in plain JavaScript. Then `finish` replaces it with a copy, and `close` undoes
  * the reducer's changes to the original.
  */
-class Draft implements StateAccess {
+class Draft implements StateAccess, ReducerTrace {
   operations = 0
   addedBytes = 0
-  readonly #nodes = new Map<object, StateNode>()
+  readonly #nodes = new Map<object, DraftNode>()
   readonly #external = new Map<object, Contents>()
   /** The state's own dates and byte arrays that the reducer has read. They have no proxy, but are not external. */
-  #ownLeaves: Set<object> | null = null
+  #ownLeaves: Map<object, OwnLeaf> | null = null
   #isClosed = false
   #hasChangedConstant = false
   /** The objects that `finish` has visited, and its current position. */
@@ -79,7 +92,7 @@ class Draft implements StateAccess {
   nodeOf(target: object, depth: number): StateNode {
     let node = this.#nodes.get(target)
     if (node === undefined) {
-      node = new StateNode(this, target, depth)
+      node = new DraftNode(this, target, depth)
       this.#nodes.set(target, node)
     }
     return node
@@ -87,15 +100,15 @@ class Draft implements StateAccess {
 
   read(node: StateNode, key: unknown, value: object): object {
     if (this.#external.has(value)) return value
+    node.usedKeys ??= new Map()
+    if (!node.usedKeys.has(key)) node.usedKeys.set(key, false)
     if (isLeaf(value)) {
-      this.#ownLeaves ??= new Set()
-      this.#ownLeaves.add(value)
+      this.#ownLeaves ??= new Map()
+      if (!this.#ownLeaves.has(value)) this.#ownLeaves.set(value, { node, key, original: copyOfLeaf(value) })
       // A date that is changed in place may need a longer encoding.
       this.addedBytes += PART_BYTES_MAX
       return value
     }
-    node.usedKeys ??= new Map()
-    if (!node.usedKeys.has(key)) node.usedKeys.set(key, false)
     return this.nodeOf(value, node.depth + 1).proxy
   }
 
@@ -105,6 +118,14 @@ class Draft implements StateAccess {
     node.usedKeys ??= new Map()
     node.usedKeys.set(key, true)
     return isObject(value) ? this.#admit(value) : value
+  }
+
+  usageOf(container: object): DraftNode | undefined {
+    return this.#nodes.get(container)
+  }
+
+  originalOf(leaf: Date | Uint8Array): Date | Uint8Array {
+    return this.#ownLeaves?.get(leaf)?.original ?? leaf
   }
 
   /** Validates what the reducer has changed, and replaces external objects with copies. */
@@ -152,6 +173,7 @@ class Draft implements StateAccess {
       return value
     }
     const object = this.#admit(value)
+    if (this.#ownLeaves?.has(object)) return this.#placeOwnLeaf(object as Date | Uint8Array)
     if (this.#visited.has(object)) {
       const advice = 'after a restart they would be two objects. Store an id, or a copy from cloneValue()'
       throw stateError(`the object at ${formatPath(this.#path)} is also in another place of the state; ${advice}`)
@@ -162,6 +184,14 @@ class Draft implements StateAccess {
     this.#visitUsedKeys(node)
     if (this.#path.length > node.depth + 1) this.#expectDepth(object, this.#path.length)
     return object
+  }
+
+  /** A date or bytes that have moved keep their identity, so that the delta can move them too. Other places get copies. */
+  #placeOwnLeaf(leaf: Date | Uint8Array): object {
+    const { node, key } = this.#ownLeaves!.get(leaf)!
+    const hasMoved = node.usedKeys!.get(key) === true && !this.#visited.has(leaf)
+    this.#visited.add(leaf)
+    return hasMoved ? leaf : this.#copy(leaf)
   }
 
   /** Visits only the keys that the reducer has used. It cannot have changed or aliased values that it never read. */
@@ -179,6 +209,7 @@ class Draft implements StateAccess {
       }
       if (isObject(key)) expectStorablePart(target, this.#path)
       if (isWritten) this.#visit(key)
+      else if (this.#ownLeaves?.has(valueAt(target, key) as object)) continue
       if (target instanceof Map) target.set(key, this.#visitChild(key, target.get(key)))
       else if (!isCollection) properties[key as string] = this.#visitChild(key, properties[key as string])
     }
@@ -222,6 +253,10 @@ class Draft implements StateAccess {
   #tooDeep(): Error {
     return stateError(`the state would be nested over ${DEPTH_MAX} deep, at ${formatPath(this.#path)}; use a flat list`)
   }
+}
+
+function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
+  return leaf instanceof Date ? new Date(+leaf) : new Uint8Array(leaf)
 }
 
 function changedConstantError(): Error {

@@ -68,13 +68,17 @@ export class StateNode implements ProxyHandler<object> {
     if (typeof key === 'symbol' || this.#isCollection || (isArray && key !== 'length' && !isIndex(key)))
       throw stateError(`the state can't be stored with a property ${String(key)} on this ${target.constructor.name}`)
     const properties = target as Properties
-    properties[key] = this.#access.write(this, key, value)
+    const stored = this.#access.write(this, key, value)
+    this.beforeChange?.('set', key, stored)
+    properties[key] = stored
     if (isArray) this.minLength = Math.min(this.minLength, target.length)
     return true
   }
 
   deleteProperty(target: object, key: string | symbol): boolean {
-    if (Object.hasOwn(target, key)) this.#access.write(this, key)
+    if (!Object.hasOwn(target, key)) return true
+    this.#access.write(this, key)
+    this.beforeChange?.('delete', key)
     return Reflect.deleteProperty(target, key)
   }
 
@@ -96,6 +100,9 @@ export class StateNode implements ProxyHandler<object> {
     throw stateError('the state cannot be frozen or sealed; it is already read-only outside of reducers')
   }
 
+  /** Called just before a change that the `StateAccess` has allowed. */
+  protected beforeChange?(kind: 'set' | 'add' | 'delete' | 'clear', key: unknown, value?: unknown): void
+
   #read(key: unknown, value: unknown): unknown {
     this.#access.operations++
     return isObject(value) ? this.#access.read(this, key, value) : value
@@ -112,7 +119,9 @@ export class StateNode implements ProxyHandler<object> {
       case 'delete':
       case 'clear':
         return (key: unknown, value: unknown) => {
-          const result = method.call(target, key, this.#access.write(this, key, value))
+          const stored = this.#access.write(this, key, value)
+          this.beforeChange?.(name, key)
+          const result = method.call(target, key, stored)
           return result === target ? this.proxy : result
         }
       case 'getOrInsert':

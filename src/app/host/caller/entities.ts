@@ -4,7 +4,7 @@ import { shardNumber } from '../../entity/rows.js'
 import { entityIds } from '../inspect/lists.js'
 import { entityExists, readTail } from '../log.js'
 import type { EntityAddress } from '../messages.js'
-import type { ListEntitiesOptions } from '../types.js'
+import type { ListEntitiesOptions, RebuildEntityOptions } from '../types.js'
 import { type AppContext, requestRepair, requireEntityType } from './built-in.js'
 
 /** Implements `App.listEntities`. */
@@ -17,6 +17,16 @@ export async function* listEntities(
   if (options.after !== undefined) expectId('after', options.after)
   const stored = await requireEntityType(context, 'entity', type)
   yield* entityIds(context.db, stored, options.suspended ? 'suspended' : 'all', options.after)
+}
+
+/** Implements `App.rebuildEntity`. */
+export async function rebuildEntity(context: AppContext, { type, id }: EntityAddress, options: RebuildEntityOptions) {
+  expectOptions(options, { from: 'a positive integer or undefined', dryRun: 'true or false or undefined' })
+  const { from = null, dryRun = false } = options
+  await requireEntityType(context, 'entity', type)
+  const request = { op: 'rebuild', type, id, from, dryRun } as const
+  if (dryRun) return context.requests.query(request, context.timeoutMs).promise
+  return requestRepair(context, request, `${type}/${id} may have been rebuilt`)
 }
 
 /** Implements `App.deleteEntity`. */

@@ -68,7 +68,7 @@ export class LogCheck {
     if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
     if (call !== undefined) this.calls.set(call.id, revision)
     if (call !== undefined && ('rejected' in outcome || 'failed' in outcome)) this.rejected.add(call.id)
-    if (commit.isOrigin) this.#compare(emptySnapshotBefore(commit))
+    if (commit.isOrigin) this.#compare(emptySnapshotBefore(commit), commit)
     if (this.pending !== null) {
       const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
       if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)
@@ -82,7 +82,7 @@ export class LogCheck {
     this.revision = revision
     this.#timeMs = timeMs
     if (this.#nextSnapshot?.revision !== revision) return
-    this.#compare(this.#nextSnapshot.snapshot)
+    this.#compare(this.#nextSnapshot.snapshot, commit)
     this.#nextSnapshot = null
   }
 
@@ -115,7 +115,7 @@ export class LogCheck {
     if (this.#nextSnapshot !== null) this.#report(`snapshot ${this.#nextSnapshot.revision} has no commit`)
   }
 
-  #compare(snapshot: Snapshot): void {
+  #compare(snapshot: Snapshot, { deltas, rebuilt }: Commit): void {
     const { overflowCount = 0 } = snapshot
     const overflow = this.#loggedOverflow()
     if (this.pending === null) this.#olderOverflowCount = overflowCount
@@ -130,13 +130,15 @@ export class LogCheck {
     if (this.pending !== null && diff(comparable(this.pending), comparable(pending)).length > 0) {
       this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
     }
-    // A creation or deletion cannot be replayed, because `initialState` need not be deterministic.
-    const isReplayable = this.exists && snapshot.createdRevision !== null
-    const state =
-      isReplayable && snapshot.schemaVersion === this.#definition?.schemaVersion ? this.#replay()?.state : undefined
+    // Only its snapshot records the result of a creation, a deletion, a migration, a rebuild or a very large change.
+    const isReplayable = this.exists && snapshot.createdRevision !== null && deltas !== null && !rebuilt
+    const isCurrent = [this.#snapshot, snapshot].every(
+      (each) => each?.schemaVersion === this.#definition?.schemaVersion,
+    )
+    const state = isReplayable && isCurrent ? this.#replay()?.state : undefined
     const [difference] = state === undefined ? [] : diff(state, snapshot.state)
     if (difference !== undefined) {
-      const causes = 'a command or view changes the state, or a reducer was changed or is not deterministic'
+      const causes = 'the state was changed outside a reducer, or a reducer has changed since Holdfast 0.2.0 ran it'
       this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference.path}: ${causes}`)
     }
     this.pending = pending

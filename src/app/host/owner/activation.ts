@@ -1,6 +1,7 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { expectLoadable } from '../../entity/loadable.js'
 import { type Call, EntityMachine, type LogTail, type Step, withoutState } from '../../entity/machine.js'
 import { messageOf, type Outcome, RejectedError } from '../../entity/outcome.js'
 import { MESSAGE_EXPIRED, receiptRow } from '../../entity/receipts.js'
@@ -9,13 +10,14 @@ import {
   type DeadLetterMessage,
   type EntityKey,
   entityName,
+  needsReducers,
   type PendingMessage,
   type RowWrite,
   type Suspension,
   suspensionRows,
 } from '../../entity/rows.js'
 import { decodeArguments, encode, encodeChecked } from '../../entity/values.js'
-import { readEntity, readTail, type StoredEntity, trimmedError } from '../log.js'
+import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../log.js'
 import {
   type Failure,
   failure,
@@ -24,6 +26,7 @@ import {
   type HostRequest,
   overloaded,
   type QueryRequest,
+  type RebuildRequest,
   type Respond,
   type RunRequest,
   unavailable,
@@ -38,6 +41,7 @@ import { FencedError } from './fence.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
 import { EntityOutbox } from './outbox.js'
 import { quarantineError } from './quarantine.js'
+import { rebuildState } from './rebuild.js'
 import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { TimerRetries } from './timer-retries.js'
@@ -49,8 +53,6 @@ const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
 const TIMERS_PER_BATCH_MAX = 256
-/** A snapshot is due after this much time in user code. Slow reducers would otherwise add up to a replay that is killed. */
-const SNAPSHOT_AFTER_BUSY_MS = 200
 const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
 
 /**
@@ -113,8 +115,6 @@ export class Activation implements ActiveEntity {
   #isProvisionallySuspended = false
   /** The stored row that lists the entity's quarantined inputs, if there are any. */
   #quarantine: StoredEntity['suspension'] = null
-  /** The time spent in user code since that time last caused a snapshot. */
-  #busyMs = 0
   /** The callbacks waiting for the current load. Null if the entity is not being loaded. */
   #waiting: (() => void)[] | null = null
   /** The requests waiting for the next search of the log. Null if no search is running. */
@@ -208,6 +208,8 @@ export class Activation implements ActiveEntity {
         return this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
       case 'delete':
         return this.#delete(request.revision, respond)
+      case 'rebuild':
+        return this.#rebuild(request, respond)
       case 'resend':
       case 'discard':
         this.#deadLetters ??= new DeadLetterRepairs(this)
@@ -341,16 +343,8 @@ export class Activation implements ActiveEntity {
 
   /** Runs user code in a clean async context, under the watchdog. */
   runUserCode<T>(action: () => T, invocation?: Invocation): T {
-    const { clock, userCode } = this.shard.host.ports
     if (!this.staysUnpacked) this.shard.host.memory.onUnpacked(this)
-    if (this.#busyMs > SNAPSHOT_AFTER_BUSY_MS && this.#machine?.definition.category === 'entity') {
-      this.#machine.requireSnapshot()
-      this.#busyMs = 0
-    }
-    const startedMs = clock.monotonicMs()
-    const result = userCode.runEntity(this.key, action, invocation)
-    this.#busyMs += clock.monotonicMs() - startedMs
-    return result
+    return this.shard.host.ports.userCode.runEntity(this.key, action, invocation)
   }
 
   evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array {
@@ -437,7 +431,7 @@ export class Activation implements ActiveEntity {
       return failure({ code: 'SUSPENDED', message: `${name} is suspended: ${suspension.reason}. ${advice}` })
     }
     try {
-      this.#machine = this.#replay(tail)
+      this.#machine = this.#machineAt(tail)
     } catch (error) {
       // The shard has already warned about entities of a newer version.
       if ((error as HoldfastError).code === 'UNAVAILABLE') return failureOf(error)
@@ -450,6 +444,11 @@ export class Activation implements ActiveEntity {
     if (this.#recent !== null && this.#machine.revision !== this.committed) throw new FencedError(undefined)
     if (tail === null) this.#machine.startLogAfter(this.shard.fence.summary)
     this.committed = this.#machine.revision
+    // Store the result of replaying a log of Holdfast 0.2.0, so that no later deploy has to replay it again.
+    if (this.shard.definition.category === 'entity' && tail?.commits.some(needsReducers)) {
+      const snapshot = this.#machine.snapshotRow()
+      if (snapshot !== null) this.shard.commits.add([snapshot])
+    }
     this.shard.host.memory.grow(0, this.bytes)
     if (this.#recent === null) {
       const commits = tail?.commits ?? []
@@ -462,15 +461,10 @@ export class Activation implements ActiveEntity {
     return null
   }
 
-  #replay(tail: LogTail | null): EntityMachine {
+  #machineAt(tail: LogTail | null): EntityMachine {
     const { definition, host } = this.shard
-    const storedVersion = tail?.snapshot.schemaVersion ?? 1
-    // Callers retry this error, because in a rolling deploy a newer host is about to take the shard.
-    if (storedVersion > definition.schemaVersion) {
-      const problem = `${entityName(this.key)} was written by a newer version than its host has`
-      const advice = `start a host that runs ${definition.type} with version ${storedVersion} or higher`
-      throw new HoldfastError('UNAVAILABLE', `${problem}; ${advice}`)
-    }
+    if (tail !== null)
+      expectLoadable(definition, this.key, tail, host.router.directory.entityTypes.get(definition.type))
     return this.runUserCode(() => new EntityMachine(definition, this.key, tail, host.ports.limits))
   }
 
@@ -493,7 +487,7 @@ export class Activation implements ActiveEntity {
       const isRecreated = createdRevision !== null && createdRevision > revision
       try {
         if (createdRevision !== null && !isRecreated) {
-          const machine = this.#replay(withoutState(tail!))
+          const machine = this.#machineAt(withoutState(tail!))
           this.#record(
             machine,
             this.runUserCode(() => machine.step((ctx) => ctx.delete(), shard.nowMs())),
@@ -507,6 +501,42 @@ export class Activation implements ActiveEntity {
       shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
     }
     shard.commits.afterCommit(() => shard.read(() => readEntity(shard.host.ports.db, this.key), { done, failed }))
+  }
+
+  /**
+   * Replaces the state with the one that the current reducers compute from the events. Other requests wait meanwhile.
+   * Like a deletion, this works from the stored log.
+   */
+  #rebuild({ type, from, dryRun }: RebuildRequest, respond: Respond): void {
+    const { shard, key } = this
+    const { db, limits } = shard.host.ports
+    if (shard.definition.category !== 'entity')
+      return respond(failure(invalidArgument('the type', type, 'an entity type')))
+    this.#machine = null
+    this.#waiting = []
+    const finish = (reply: HostReply) => {
+      this.#reload()
+      shard.afterConfirmedCommit(() => respond(reply))
+    }
+    const compute = async () => {
+      const { tail } = await readEntity(db, key)
+      if (!entityExists(tail)) throw new HoldfastError('NOT_FOUND', `${entityName(key)} does not exist`)
+      const deps = { db, key, load: this.#machineAt.bind(this), runUserCode: this.runUserCode.bind(this) }
+      return { tail: tail!, state: await rebuildState(deps, tail!, from) }
+    }
+    const done = ({ tail, state }: { tail: LogTail; state: unknown }) => {
+      try {
+        const machine = this.#machineAt(withoutState(tail))
+        const step = machine.replaceState(state, shard.nowMs())
+        const reply = { revision: dryRun ? tail.revision : step.revision, state }
+        const outcome = encodeChecked('the state', { reply }, limits)
+        if (!dryRun) this.#record(machine, step)
+        finish({ type: 'outcomes', outcomes: [outcome] })
+      } catch (error) {
+        finish(failureOf(error))
+      }
+    }
+    shard.commits.afterCommit(() => shard.read(compute, { done, failed: (error) => finish(failureOf(error)) }))
   }
 
   #respondWithLoadFailure(respond: Respond): void {
@@ -641,7 +671,7 @@ export class Activation implements ActiveEntity {
     if (revision !== null && revision < last) tail = (await readTail(db, this.key, revision)).tail
     if (tail === null && revision !== null && revision > 0) throw trimmedError(this.key, revision)
     try {
-      const reply = { revision: revision ?? last, state: this.#replay(tail).state }
+      const reply = { revision: revision ?? last, state: this.#machineAt(tail).state }
       return { type: 'outcomes', outcomes: [encodeChecked('the state', { reply }, limits)] }
     } catch (error) {
       // A thrown SUSPENDED would be retried like a failed read.

@@ -41,12 +41,17 @@ export function startLogCleaner(shard: CleanedShard): () => void {
   const { summary } = shard.fence
   const { expireAfterMs } = shard.definition
   if (summary.lastCommitAt === 0 || expireAfterMs > summary.expireAfterMs) summary.expireAfterMs = expireAfterMs
+  if (summary.lastCommitAt === 0 && shard.definition.category === 'entity') summary.hasDeltas = true
+  // It runs only once per claim, because it never completes while an entity cannot be loaded.
+  let isSnapshotBackfillDue = needsSnapshotBackfill(shard.definition, summary)
   // The jitter keeps the shards of a host from being cleaned at the same time.
   const schedule = () => clock.setTimer((limits.timerIndexPeriodMs * (1 + random.next())) / 2, () => void pass())
   const pass = async () => {
     try {
       if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
         await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard))).run()
+      if (isSnapshotBackfillDue) await backfillSnapshots(shard)
+      isSnapshotBackfillDue = false
       if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
     } catch (error) {
       const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
@@ -69,6 +74,28 @@ export async function hasExpiredCommits(
   return false
 }
 
+/** Returns whether a shard has one-time work for all its entities. A host then claims it even if nobody calls them. */
+export function needsBackfill(definition: EntityDefinition, summary: StoredShardSummary): boolean {
+  return needsSnapshotBackfill(definition, summary) || needsExpiryBackfill(definition, summary)
+}
+
+/** Returns whether Holdfast 0.2.0 may have left logs in the shard that cannot be loaded without running reducers. */
+function needsSnapshotBackfill(
+  { category }: EntityDefinition,
+  summary: Pick<StoredShardSummary, 'hasDeltas'>,
+): boolean {
+  return category === 'entity' && summary.hasDeltas !== true
+}
+
+/** Loads every entity, which writes a snapshot if it needs one. A later deploy can then change the reducers safely. */
+async function backfillSnapshots(shard: CleanedShard): Promise<void> {
+  let isComplete = true
+  for await (const { machine } of allEntities(shard)) isComplete &&= machine !== null
+  if (shard.phase !== 'owned' || !isComplete) return
+  shard.fence.summary.hasDeltas = true
+  shard.commits.add([])
+}
+
 /** Returns whether a deploy has added or shortened `expireAfter`, and the shard's idle entities do not know yet. */
 export function needsExpiryBackfill(
   definition: Pick<EntityDefinition, 'expireAfterMs'>,
@@ -82,26 +109,25 @@ export function needsExpiryBackfill(
  * An entity that cannot be loaded is skipped: it gets its timer with its next command.
  */
 async function backfillExpiry(shard: CleanedShard): Promise<void> {
-  // A nested tuple sorts after every string, and so after every id.
-  for await (const page of pages(shard, {
-    start: keys.index(shard.key, 'all'),
-    end: keys.index(shard.key, 'all', []),
-  })) {
-    for (const { key } of page) {
-      const activation = await load(shard, key[2] as string)
-      if (activation.machine?.needsExpiryTimer(shard.nowMs())) activation.step(() => {})
-    }
-    await shard.commits.flushed()
+  for await (const activation of allEntities(shard)) {
+    if (activation.machine?.needsExpiryTimer(shard.nowMs())) activation.step(() => {})
   }
   if (shard.phase !== 'owned') return
   shard.fence.summary.expireAfterMs = shard.definition.expireAfterMs
   shard.commits.add([])
 }
 
-/**
- * Returns whether a live host runs an older version of the type. Background work then writes no snapshots, because that
- * host could not load them if this one turns out to be a canary that is removed.
- */
+/** Loads the shard's existing entities one by one. After each page, it waits until what they have written is committed. */
+async function* allEntities(shard: CleanedShard): AsyncGenerator<Activation> {
+  // A nested tuple sorts after every string, and so after every id.
+  const span = { start: keys.index(shard.key, 'all'), end: keys.index(shard.key, 'all', []) }
+  for await (const page of pages(shard, span)) {
+    for (const { key } of page) yield await load(shard, key[2] as string)
+    await shard.commits.flushed()
+  }
+}
+
+/** Returns whether a live host runs an older version of the type. This host may then be a canary that is removed. */
 function hasOlderHosts({ host, definition }: CleanedShard): boolean {
   return [...host.router.directory.hosts.values()].some(({ entityTypes }) =>
     entityTypes.some(({ type, schemaVersion }) => type === definition.type && schemaVersion < definition.schemaVersion),
@@ -194,7 +220,6 @@ class CleaningPass {
     const last = rows.at(-1)!
     const revision = -(last.key[2] as number)
     if (rows.length > 2) {
-      if (hasOlderHosts(this.#shard)) return false
       const { machine } = await load(this.#shard, entity.id)
       const snapshot = machine?.revision === revision ? machine.snapshotRow() : null
       if (snapshot === null) return false

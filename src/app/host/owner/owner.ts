@@ -13,7 +13,7 @@ import { backoffMs, coalesced, every } from '../timing.js'
 import type { ShardDriver } from './activation.js'
 import { FencedError } from './fence.js'
 import { IncomingHandover, OutgoingHandovers } from './handover.js'
-import { hasExpiredCommits, needsExpiryBackfill } from './log-cleaner.js'
+import { hasExpiredCommits, needsBackfill } from './log-cleaner.js'
 import { MemoryManager } from './memory.js'
 import { OwnershipChecker } from './ownership-checker.js'
 import { Shard, type ShardHost, scanTimerIndex } from './shard.js'
@@ -243,7 +243,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
     if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
-    if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
+    if (needsBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
       return void (isMine() && this.#ensureClaimed(slot))
     slot.idleAtSequence = record.sequence
   }

@@ -47,9 +47,10 @@ export class EntityWatchers {
   }
 
   record(machine: EntityMachine, { revision, commit }: Step): void {
-    if (commit.events === undefined) return
+    if (commit.events === undefined && !commit.rebuilt) return
     for (const feed of this.#feeds.values()) {
       const { view, args } = feed
+      if (view === null && commit.rebuilt) continue
       feed.record(revision, view === null ? encodeEvents(commit) : this.#activation.evaluateView(machine, view, args))
     }
   }

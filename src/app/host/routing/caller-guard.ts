@@ -139,6 +139,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'state':
       return ['inspect']
     case 'resume':
+    case 'rebuild':
     case 'delete':
     case 'resend':
     case 'discard':

@@ -63,6 +63,7 @@ const hasFieldsOfRequest = byOp(
     result: {},
     resume: {},
     delete: { revision: isCount },
+    rebuild: { from: orNull(isCount), dryRun: isFlag },
     resend: { revision: isCount, position: isCount },
     discard: { revision: isCount, position: isCount },
   } satisfies Record<HostRequest['op'], object>,

@@ -73,6 +73,7 @@ export class SimHost implements SimulatedHost {
   readonly schedule: App['schedule'] = (of) => this.#app.schedule(of)
   readonly listSchedules: App['listSchedules'] = () => this.#app.listSchedules()
   readonly listEntities: App['listEntities'] = (of, options) => this.#app.listEntities(of, options)
+  readonly rebuildEntity: App['rebuildEntity'] = (of, id, options) => this.#app.rebuildEntity(of, id, options)
   readonly deleteEntity: App['deleteEntity'] = (of, id) => this.#app.deleteEntity(of, id)
   readonly listDeadLetters: App['listDeadLetters'] = (of, options) => this.#app.listDeadLetters(of, options)
   readonly resendDeadLetter: App['resendDeadLetter'] = (id) => this.#app.resendDeadLetter(id)

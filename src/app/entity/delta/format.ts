@@ -1,0 +1,98 @@
+/**
+ * A delta describes how a reducer has changed a value. Commits store deltas, so that loading an entity runs no reducer
+ * (decision 0078). Unlike a JSON Patch, a delta can reach into maps and sets, move the items of an array, and replace a
+ * part of a text, so its size follows that of the change. This file is part of the stored format.
+ */
+
+/** The tags of the deltas that are arrays. Any other delta is simply the new value. */
+export const DeltaTag = { array: 0, edit: 1, rearrange: 2, splice: 3 } as const
+
+/** Pairs of a key and the delta of its value, to be applied in order. An empty array as the delta removes the key. */
+export type Edits = unknown[]
+
+/** The new items of an array: two numbers copy a run of old items (index and count), and an array holds new ones. */
+export type Pieces = (number | unknown[])[]
+
+export type TaggedDelta =
+  /** The new value, if that is an array. */
+  | [typeof DeltaTag.array, unknown[]]
+  /** Changes some keys of an object, array, map or set. The `length` of an array is a key too. */
+  | [typeof DeltaTag.edit, ...Edits]
+  /** Applies the edits to an array, overwrites its items from `start` on, and gives it a new length. */
+  | [tag: typeof DeltaTag.rearrange, start: number, length: number, pieces: Pieces, ...edits: Edits]
+  /** Replaces the span `[start, end)` of a string or of bytes. */
+  | [tag: typeof DeltaTag.splice, start: number, end: number, inserted: string | Uint8Array]
+
+export const REMOVAL: readonly never[] = []
+
+/** Returns the delta that replaces any value with this one. */
+export function replacementBy(value: unknown): unknown {
+  return Array.isArray(value) ? [DeltaTag.array, value] : value
+}
+
+/** Returns the value after a delta. It changes containers in place, and keeps the objects of the delta. */
+export function applyDelta(value: unknown, delta: unknown): unknown {
+  if (!Array.isArray(delta)) return delta
+  const tagged = delta as TaggedDelta
+  switch (tagged[0]) {
+    case DeltaTag.array:
+      return tagged[1]
+    case DeltaTag.edit:
+      applyEdits(value as object, tagged.slice(1))
+      return value
+    case DeltaTag.rearrange: {
+      const [, start, length, pieces, ...edits] = tagged
+      const array = value as unknown[]
+      applyEdits(array, edits)
+      for (const [at, item] of itemsOf(pieces, array).entries()) array[start + at] = item
+      array.length = length
+      return array
+    }
+    case DeltaTag.splice: {
+      const [, start, end, inserted] = tagged
+      if (typeof value === 'string') return value.slice(0, start) + inserted + value.slice(end)
+      return spliceBytes(value as Uint8Array, { start, end }, inserted as Uint8Array)
+    }
+    default:
+      throw new Error(`its log has a delta of the unknown kind ${delta[0]}`)
+  }
+}
+
+function applyEdits(container: object, edits: Edits): void {
+  for (let at = 0; at < edits.length; at += 2) {
+    const key = edits[at]
+    const delta = edits[at + 1]
+    const isRemoval = Array.isArray(delta) && delta.length === 0
+    if (container instanceof Set) {
+      if (isRemoval) container.delete(key)
+      else container.add(key)
+    } else if (container instanceof Map) {
+      if (isRemoval) container.delete(key)
+      else container.set(key, applyDelta(container.get(key), delta))
+    } else {
+      const properties = container as Record<string, unknown>
+      if (isRemoval) delete properties[key as string]
+      else properties[key as string] = applyDelta(properties[key as string], delta)
+    }
+  }
+}
+
+function itemsOf(pieces: Pieces, old: readonly unknown[]): unknown[] {
+  const parts: unknown[][] = []
+  for (let at = 0; at < pieces.length; at++) {
+    const piece = pieces[at]!
+    if (typeof piece === 'number') {
+      at++
+      parts.push(old.slice(piece, piece + (pieces[at] as number)))
+    } else parts.push(piece)
+  }
+  return parts.flat()
+}
+
+function spliceBytes(old: Uint8Array, { start, end }: { start: number; end: number }, inserted: Uint8Array) {
+  const bytes = new Uint8Array(start + inserted.length + old.length - end)
+  bytes.set(old.subarray(0, start))
+  bytes.set(inserted, start)
+  bytes.set(old.subarray(end), start + inserted.length)
+  return bytes
+}

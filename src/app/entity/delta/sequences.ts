@@ -1,0 +1,60 @@
+/** Finds what two versions of an array, a string or bytes have in common, in linear time. */
+import { DeltaTag, type Pieces } from './format.js'
+
+/** An item that occurs more often than this is looked for only in its first places. */
+const OCCURRENCES_MAX = 8
+
+/**
+ * Describes `after` as runs of `before` and new items. Items match only if they are identical. This is greedy, as in
+ * LZ77, and so finds an insertion, a removal, a sliding window or a moved item, but not always the shortest result.
+ *
+ * @param offset - The index of the first item of `before` in the whole array.
+ */
+export function piecesOf(before: readonly unknown[], after: readonly unknown[], offset: number): Pieces {
+  const occurrences = occurrencesIn(before)
+  const pieces: Pieces = []
+  for (let at = 0; at < after.length; ) {
+    let longest = { from: 0, count: 0 }
+    for (const from of [at, at + before.length - after.length, ...(occurrences.get(after[at]) ?? [])]) {
+      const countMax = from < 0 ? 0 : Math.min(before.length - from, after.length - at)
+      let count = 0
+      while (count < countMax && Object.is(before[from + count], after[at + count])) count++
+      if (count > longest.count) longest = { from, count }
+    }
+    const last = pieces.at(-1)
+    if (longest.count > 0) pieces.push(offset + longest.from, longest.count)
+    else if (Array.isArray(last)) last.push(after[at])
+    else pieces.push([after[at]])
+    at += Math.max(1, longest.count)
+  }
+  return pieces
+}
+
+function occurrencesIn(items: readonly unknown[]): Map<unknown, number[]> {
+  const occurrences = new Map<unknown, number[]>()
+  for (const [at, item] of items.entries()) {
+    const known = occurrences.get(item)
+    if (known === undefined) occurrences.set(item, [at])
+    else if (known.length < OCCURRENCES_MAX) known.push(at)
+  }
+  return occurrences
+}
+
+/** Returns a delta that replaces what lies between the common prefix and the common suffix. */
+export function spliceOf<T extends string | Uint8Array>(before: T, after: T): unknown {
+  const sharedMax = Math.min(before.length, after.length)
+  let prefix = 0
+  while (prefix < sharedMax && before[prefix] === after[prefix]) prefix++
+  let suffix = 0
+  while (prefix + suffix < sharedMax && before[before.length - 1 - suffix] === after[after.length - 1 - suffix])
+    suffix++
+  // Half of a surrogate pair cannot be stored.
+  if (splitsPair(after, prefix)) prefix--
+  if (splitsPair(after, after.length - suffix)) suffix--
+  if (prefix + suffix === 0) return after
+  return [DeltaTag.splice, prefix, before.length - suffix, after.slice(prefix, after.length - suffix)]
+}
+
+function splitsPair(text: string | Uint8Array, at: number): boolean {
+  return typeof text === 'string' && (text.codePointAt(at - 1) ?? 0) > 0xffff
+}

@@ -1,0 +1,61 @@
+/** What one key of a container held before a reducer first wrote to it. */
+export interface Original {
+  readonly existed: boolean
+  readonly value: unknown
+  /** A key that was removed and added again has moved to the end of its container. */
+  wasRemoved: boolean
+}
+
+export function hasKey(container: object, key: unknown): boolean {
+  if (container instanceof Map || container instanceof Set) return container.has(key)
+  return Object.hasOwn(container, key as string)
+}
+
+/** The members of a set all have the value `true`. */
+export function valueAt(container: object, key: unknown): unknown {
+  if (container instanceof Map) return container.get(key)
+  return container instanceof Set || (container as Record<string, unknown>)[key as string]
+}
+
+/** Remembers what a reducer overwrites in one object, array, map or set. Call each method before the change. */
+export class UndoLog {
+  /** Keys that were added are in the order of their last insertion, as in the container. Array indexes are numbers. */
+  readonly originals = new Map<unknown, Original>()
+  /** The original length of an array. */
+  readonly length: number
+  /** Set if a map or set was cleared. `originals` is then incomplete. */
+  wasCleared = false
+  readonly #container: object
+
+  constructor(container: object) {
+    this.#container = container
+    this.length = Array.isArray(container) ? container.length : 0
+  }
+
+  onSet(key: unknown, value: unknown): void {
+    const container = this.#container
+    if (Array.isArray(container)) {
+      if (key !== 'length') this.#remember(Number(key))
+      else for (let at = container.length - 1; at >= Math.max(0, Number(value)); at--) this.#remember(at)
+      return
+    }
+    const original = this.#remember(key)
+    if (!original.wasRemoved || hasKey(container, key)) return
+    this.originals.delete(key)
+    this.originals.set(key, original)
+  }
+
+  onRemove(key: unknown): void {
+    if (!hasKey(this.#container, key) || (Array.isArray(this.#container) && key === 'length')) return
+    this.#remember(Array.isArray(this.#container) ? Number(key) : key).wasRemoved = true
+  }
+
+  #remember(key: unknown): Original {
+    let original = this.originals.get(key)
+    if (original === undefined) {
+      original = { existed: hasKey(this.#container, key), value: valueAt(this.#container, key), wasRemoved: false }
+      this.originals.set(key, original)
+    }
+    return original
+  }
+}

@@ -1,0 +1,8 @@
+breaks: a delta includes the changes inside the array items that it moves
+standsFor: a change tracker that loses a write to an object whose index has changed
+edits:
+  - file: src/app/entity/delta/builder.ts
+    text: |-
+      at++) this.#addInnerEdit(edits, at, before[at - start])
+    replacement: |-
+      at++) void at

@@ -1,0 +1,9 @@
+breaks: loading an entity applies the stored deltas, and runs no reducer
+standsFor: a deploy that changes a reducer, and with it the state that was acknowledged earlier
+edits:
+  - file: src/app/entity/machine.ts
+    text: |-
+      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta))
+    replacement: |-
+      if (commit.deltas) this.replayEvents(commit.events!)
+            void applyDelta

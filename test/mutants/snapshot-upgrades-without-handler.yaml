@@ -1,0 +1,8 @@
+breaks: snapshots keep the old version until a handler of the new version has succeeded
+standsFor: a canary that has acknowledged nothing, but leaves entities that the old version cannot load
+edits:
+  - file: src/app/entity/machine.ts
+    text: |-
+      if (this.#unmigrated === null) return snapshot
+    replacement: |-
+      if (this.#unmigrated === null || this.#unmigrated.schemaVersion > 0) return snapshot
