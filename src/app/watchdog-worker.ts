@@ -21,8 +21,18 @@ const QUARANTINE_MS = 3_600_000
 const POLL_MS = 50
 const PROBE_INTERVAL_MS = 250
 const PROBE_TIMEOUT_MS = 250
-const { app, entityTypes, cluster, limitMs, handlerLimitMs, running, invocationBytes, pulse, probeKey } =
-  workerData as WatchdogData
+const {
+  app,
+  entityTypes,
+  cluster,
+  limitMs,
+  handlerLimitMs,
+  running,
+  invocationBytes,
+  pulse,
+  probeKey,
+  wasDebuggedAtStart,
+} = workerData as WatchdogData
 const reason = `its code did not return within ${limitMs} ms, so its host was killed`
 const provisionalSuspension: Suspension = {
   reason: 'its code is blocking a host; this suspension expires by itself',
@@ -77,17 +87,32 @@ async function watchHandlers(): Promise<never> {
  * port. Returns null if there is no prompt answer, as during a blocking system call.
  */
 function probe(): Promise<ProbeResult | null> {
-  pendingProbe ??= new Promise((resolve) => {
+  pendingProbe ??= askMainThread()
+    .catch(resultWithoutInspector)
+    .finally(() => {
+      pendingProbe = null
+    })
+  return Promise.race([pendingProbe, sleep(PROBE_TIMEOUT_MS, null)])
+}
+
+function askMainThread(): Promise<ProbeResult | null> {
+  return new Promise((resolve, reject) => {
     const session = new Session()
     const expression = `globalThis[Symbol.for('${probeKey}')]()`
     session.connectToMainThread()
     session.post('Runtime.evaluate', { expression, returnByValue: true }, (error, reply) => {
       session.disconnect()
-      pendingProbe = null
-      resolve(error === null ? (reply.result.value ?? null) : null)
+      if (error === null) resolve(reply.result.value ?? null)
+      else reject(error)
     })
   })
-  return Promise.race([pendingProbe, sleep(PROBE_TIMEOUT_MS, null)])
+}
+
+/** Bun and Deno cannot interrupt the main thread, so only what is in shared memory is known. */
+function resultWithoutInspector(): ProbeResult {
+  const isHandlerRunning = Atomics.load(pulse, 1) > 0
+  const handler = { description: 'probably a task or consumer', timeoutMs: handlerLimitMs }
+  return { isDebugged: wasDebuggedAtStart, handler: isHandlerRunning ? handler : null }
 }
 
 async function isDebugged(): Promise<boolean> {

@@ -1,10 +1,10 @@
 import { randomUUID } from 'node:crypto'
 import inspector from 'node:inspector'
-import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import type { ConnectOptions } from '../client/types.js'
 import type { Logger } from '../common/base/ports.js'
+import { packageRoot } from '../common/process/package.js'
 import type { EntityKey } from './entity/rows.js'
 import type { HandlerScope, Invocation } from './host/ports.js'
 
@@ -28,6 +28,8 @@ export interface ProbeResult {
 export interface WatchdogData extends WatchdogOptions {
   /** The `Symbol.for` key of a global function on the main thread that returns a `ProbeResult`. */
   readonly probeKey: string
+  /** Replaces `ProbeResult.isDebugged` in runtimes that cannot probe. */
+  readonly wasDebuggedAtStart: boolean
   /** Shared memory: `[0]` increases while the main thread's event loop runs, and `[1]` counts unfinished handlers. */
   readonly pulse: Int32Array
   /**
@@ -62,17 +64,16 @@ export class WatchdogThread {
   readonly #pulseTimer: NodeJS.Timeout
 
   constructor(data: WatchdogOptions, logger: Logger, currentScope: () => HandlerScope | undefined) {
-    // Locate the worker through the package name, because this module may have been bundled.
-    const root = dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
     const workerData: WatchdogData = {
       ...data,
       running: this.#running,
       invocationBytes: this.#invocationBytes,
       pulse: this.#pulse,
       probeKey: this.#probeKey,
+      wasDebuggedAtStart: isInspectorOpen(),
     }
     this.#entityTypes = data.entityTypes
-    this.#worker = new Worker(join(root, 'dist/src/app/watchdog-worker.js'), { workerData, execArgv: [] })
+    this.#worker = new Worker(join(packageRoot(), 'dist/src/app/watchdog-worker.js'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
     this.#worker.unref()
     this.#pulseTimer = setInterval(() => Atomics.add(this.#pulse, 0, 1), PULSE_MS).unref()
@@ -123,4 +124,10 @@ export class WatchdogThread {
     this.#running[3] = start
     this.#running[4] = start + bytes.length
   }
+}
+
+/** Bun's inspector has no URL, so its flag and the variable that editors set are checked too. */
+function isInspectorOpen(): boolean {
+  const hasFlag = process.execArgv.some((flag) => /^--inspect(-brk|-wait)?(=|$)/.test(flag))
+  return inspector.url() !== undefined || hasFlag || Boolean(process.env.BUN_INSPECT)
 }

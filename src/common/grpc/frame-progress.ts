@@ -77,17 +77,21 @@ export function observeChunks(call: object, listener: () => void): void {
 }
 
 /** The private handle of a Node socket. That of a TLS socket has the TCP handle as its parent. */
-interface SocketHandle extends WriteQueue {
+interface SocketHandle extends Partial<WriteQueue> {
   readonly _parent?: SocketHandle
 }
 
-/** Reads the write queue of a call's TCP socket. Null if there is none, or its private properties have changed. */
+/**
+ * Reads the write queue of a call's TCP socket. Returns null if there is no socket, or if the runtime lacks these
+ * private properties, as Deno does. The keepalive then relies on what the connection receives.
+ */
 export function writeQueueOf(call: object): WriteQueue | null {
   const session = streamOf(call)?.session
   if (session === undefined || session.destroyed) return null
-  const handle = (session.socket as { _handle?: SocketHandle })._handle
-  const tcp = handle?._parent ?? handle
-  return tcp ? { bytesWritten: tcp.bytesWritten, writeQueueSize: tcp.writeQueueSize } : null
+  const handle = (session.socket as { _handle?: SocketHandle | null } | undefined)?._handle
+  const { bytesWritten, writeQueueSize } = handle?._parent ?? handle ?? {}
+  if (typeof bytesWritten !== 'number' || typeof writeQueueSize !== 'number') return null
+  return { bytesWritten, writeQueueSize }
 }
 
 function streamOf(layer: CallLayer): Http2Stream | undefined {

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { GrpcConnector, PING_EVERY_MS } from '../../../src/client/grpc/connector.js'
 import type { Version } from '../../../src/common/base/ids.js'
-import { FrameProgress, WriteProgress } from '../../../src/common/grpc/frame-progress.js'
+import { FrameProgress, WriteProgress, writeQueueOf } from '../../../src/common/grpc/frame-progress.js'
 import { tunnelTo } from './slow-tunnel.js'
 import { fakeNode, get, key, Mailbox, ManualClock, put, serve, written } from './support.js'
 
@@ -60,6 +60,15 @@ test.each([
     progress.poll({ bytesWritten: written[at] ?? written.at(-1)!, writeQueueSize: queued[at] ?? queued.at(-1)! }),
   )
   expect(polls.filter(Boolean)).toHaveLength(expectedPolls)
+})
+
+test.each([
+  ['no socket', undefined],
+  ['no handle', { _handle: null }],
+  ['a handle without counters', { _handle: {} }],
+  ['only one of the counters', { _handle: { bytesWritten: 9 } }],
+])('a runtime whose session has %s reports no write queue', (_, socket) => {
+  expect(writeQueueOf({ stream: { session: { socket } } })).toBeNull()
 })
 
 test('frames that arrive quickly are not reported as slow transfers', () => {
