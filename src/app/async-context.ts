@@ -1,6 +1,8 @@
 /** Separates the async context of user code from that of its callers, and traces stray errors back to their handler. */
+
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { inspect } from 'node:util'
+import { processWide } from '../common/base/process-wide.js'
 import type { HandlerScope } from './host/ports.js'
 
 /** The context in which this package was imported, which is before any request. */
@@ -10,10 +12,11 @@ const root = new AsyncResource('holdfast')
  * If a program loads two copies of this package, they share one `unhandledRejection` listener. With two listeners, each
  * would assume that the other is the program's own, and the program's rejections would be swallowed.
  */
-const SHARED = Symbol.for('holdfast.handlerScopes')
-const initial = { scopes: new AsyncLocalStorage<HandlerScope>(), users: 0, onUnhandledRejection }
-if (!(SHARED in globalThis)) Object.defineProperty(globalThis, SHARED, { value: initial })
-const shared = Reflect.get(globalThis, SHARED) as typeof initial
+const shared = processWide('handlerScopes', {
+  scopes: new AsyncLocalStorage<HandlerScope>(),
+  users: 0,
+  onUnhandledRejection,
+})
 
 /** Runs `action` without the caller's `AsyncLocalStorage` values. */
 export function inCleanContext<T>(action: () => T): T {

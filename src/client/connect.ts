@@ -1,4 +1,5 @@
 import { expectArgument } from '../common/base/arguments.js'
+import { COPY_VERSION } from '../common/base/brand.js'
 import { parseDuration } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
@@ -80,7 +81,7 @@ export async function connect(
   const addresses = () => core.addresses
   const auth = new AuthConnection(dialer, addresses)
   const db = new HoldfastClient(core, codec, auth)
-  connections.set(db.auth, { credentials, dialerOptions, core, auth, addresses })
+  connections.set(db.auth, { copyVersion: COPY_VERSION, credentials, dialerOptions, core, auth, addresses })
   return db
 }
 

@@ -1,4 +1,6 @@
 import { invalidArgument } from '../common/base/arguments.js'
+import { expectCompatibleCopy } from '../common/base/brand.js'
+import { processWide } from '../common/base/process-wide.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { DialerOptions } from '../common/grpc/dialer.js'
 import type { ClientCore } from './core.js'
@@ -10,6 +12,8 @@ import type { Holdfast } from './types.js'
  * that run entities and workflows), and to authenticate their own callers.
  */
 export interface Connection {
+  /** The `COPY_VERSION` of the copy of the SDK that connected. */
+  readonly copyVersion: string
   readonly credentials: CredentialOptions
   readonly dialerOptions: DialerOptions
   readonly core: ClientCore
@@ -21,7 +25,7 @@ export interface Connection {
  * The internals of each client, keyed by its `db.auth` object. They are kept outside the client, so that logging a
  * client never prints a password.
  */
-export const connections = new WeakMap<Holdfast['auth'], Connection>()
+export const connections = processWide('connections', new WeakMap<Holdfast['auth'], Connection>())
 
 /**
  * Returns the internals of a client.
@@ -32,5 +36,6 @@ export const connections = new WeakMap<Holdfast['auth'], Connection>()
 export function connectionOf(db: Holdfast): Connection {
   const connection = connections.get(db?.auth)
   if (connection === undefined) throw invalidArgument('db', db, 'what connect() resolves to')
+  expectCompatibleCopy(connection.copyVersion)
   return connection
 }

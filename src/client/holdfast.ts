@@ -1,4 +1,5 @@
 import { expectArgument, expectOptions } from '../common/base/arguments.js'
+import { brandInternalClass } from '../common/base/brand.js'
 import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
@@ -159,6 +160,9 @@ class ClusterClient implements ClusterApi {
   }
 }
 
+/** Tables may come from another copy of the SDK, whose classes cannot read this one's private fields. */
+const CORE = Symbol.for('holdfast.core')
+
 /** Implements the public client on top of `ClientCore`: it validates options, and encodes and decodes keys and values. */
 export class HoldfastClient implements Holdfast {
   readonly cluster: ClusterApi
@@ -179,7 +183,11 @@ export class HoldfastClient implements Holdfast {
 
   /** Gives the layers of this package, such as tables, the low-level client behind `db`. */
   static coreOf(db: unknown): ClientCore | undefined {
-    return db instanceof HoldfastClient ? db.#core : undefined
+    return db instanceof HoldfastClient ? db[CORE]() : undefined
+  }
+
+  [CORE](): ClientCore {
+    return this.#core
   }
 
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
@@ -328,6 +336,7 @@ export class HoldfastClient implements Holdfast {
     return this.#core.write({ conditions, writes, returnCurrent: options.returnCurrent === true }, options)
   }
 }
+brandInternalClass(HoldfastClient, 'HoldfastClient')
 
 function readCall(options: ReadOptions): CoreCallOptions {
   checkOptions('read', options)

@@ -34,6 +34,10 @@ export interface Sender {
 
 const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
 
+// A workflow's handlers may come from another copy of the SDK, whose classes cannot read this one's private fields.
+const SENDER = Symbol.for('holdfast.sender')
+const TRACEPARENT = Symbol.for('holdfast.traceparent')
+
 /** Implements the `Context` that handlers receive. It records their events, timers and messages in a commit. */
 export class HandlerContext {
   readonly id: string
@@ -65,8 +69,28 @@ export class HandlerContext {
 
   /** Returns the `Sender` behind the context of a running handler. */
   static senderOf(context: { readonly id: string }): Sender {
-    const entity = (context as HandlerContext).#entity
-    const commit = (context as HandlerContext).#currentCommit()
+    return (context as HandlerContext)[SENDER]()
+  }
+
+  /** Returns the trace context of the running command, if it is traced. */
+  static traceparentOf(context: { readonly id: string }): string | undefined {
+    return (context as HandlerContext)[TRACEPARENT]()
+  }
+
+  private constructor(entity: ContextEntity, commit: Commit) {
+    this.id = entity.key.id
+    this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
+    this.state = this.#access?.wrap(entity.state) ?? entity.state
+    this.exists = entity.exists
+    this.caller = commit.call?.caller ?? null
+    this.nowMs = commit.timeMs
+    this.#entity = entity
+    this.#commit = commit
+  }
+
+  [SENDER](): Sender {
+    const entity = this.#entity
+    const commit = this.#currentCommit()
     const { messages, messageBytes } = entity.pending
     const earlierBytes = messageBytes - (messages.get(commit.settled ?? '')?.bytes ?? 0)
     const sender = {
@@ -80,20 +104,8 @@ export class HandlerContext {
     return sender
   }
 
-  /** Returns the trace context of the running command, if it is traced. */
-  static traceparentOf(context: { readonly id: string }): string | undefined {
-    return (context as HandlerContext).#commit.traceparent
-  }
-
-  private constructor(entity: ContextEntity, commit: Commit) {
-    this.id = entity.key.id
-    this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
-    this.state = this.#access?.wrap(entity.state) ?? entity.state
-    this.exists = entity.exists
-    this.caller = commit.call?.caller ?? null
-    this.nowMs = commit.timeMs
-    this.#entity = entity
-    this.#commit = commit
+  [TRACEPARENT](): string | undefined {
+    return this.#commit.traceparent
   }
 
   readonly emit = (name: string, data?: unknown): void => {

@@ -1,4 +1,5 @@
 import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectSchema, type Schema } from '../../common/base/schema.js'
@@ -148,7 +149,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     views: handlerMap('views', behavior.views),
     onRejected: behavior.onRejected as Handler | undefined,
   }
-  return Object.assign(definition, { [BRAND]: true })
+  return Object.assign(definition, { [BRAND]: COPY_VERSION })
 }
 
 /**
@@ -222,9 +223,9 @@ export function listedDefinitions(
 }
 
 function isCreatedBy(factory: string, item: object): boolean {
-  if (factory === 'schedule') return SCHEDULE_BRAND in Object(item)
+  if (factory === 'schedule') return hasBrand(item, SCHEDULE_BRAND)
   if (factory === 'fn') return isCreatedBy('task', item) && isCreatedBy('workflow', item)
-  return factory === 'task' ? TASK_BRAND in Object(item) : isDefinition(item) && item.category === factory
+  return factory === 'task' ? hasBrand(item, TASK_BRAND) : isDefinition(item) && item.category === factory
 }
 
 /** Collects the entity types, workflows and consumers from a list of definitions and modules, keyed by type name. */
@@ -233,7 +234,7 @@ export function definitionsIn(modules: readonly object[]): ReadonlyMap<string, E
 }
 
 export function isRunnable(value: unknown): boolean {
-  return isDefinition(value) || TASK_BRAND in Object(value) || SCHEDULE_BRAND in Object(value)
+  return isDefinition(value) || hasBrand(value, TASK_BRAND) || hasBrand(value, SCHEDULE_BRAND)
 }
 
 /** Collects the definitions that match a predicate from a list of definitions and modules, keyed by name. */
@@ -322,7 +323,7 @@ export function expectCaller(caller: string): void {
 }
 
 function isDefinition(value: unknown): value is EntityDefinition {
-  return typeof value === 'object' && value !== null && BRAND in value
+  return hasBrand(value, BRAND)
 }
 
 function handlerMap(section: string, functions: object = {}): ReadonlyMap<string, Handler> {

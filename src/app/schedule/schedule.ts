@@ -1,4 +1,5 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { definitionsIn, type EntityDefinition, expectName, exportedBy, SCHEDULE_BRAND } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
@@ -62,7 +63,7 @@ export function schedule(name: string, options: ScheduleOptions & { input?: unkn
     ...(input !== undefined && { input: cloneValue(input) }),
   }
   // The brand is not enumerable, so that a copy is plain data.
-  return Object.defineProperty(definition, SCHEDULE_BRAND, { value: true })
+  return Object.defineProperty(definition, SCHEDULE_BRAND, { value: COPY_VERSION })
 }
 
 /**
@@ -71,7 +72,7 @@ export function schedule(name: string, options: ScheduleOptions & { input?: unkn
  * @throws HoldfastError `INVALID_ARGUMENT` if there are too many, or the list lacks the workflow of one.
  */
 export function schedulesIn(modules: readonly object[]): Schedule[] {
-  const isSchedule = (value: unknown): value is Schedule => SCHEDULE_BRAND in Object(value)
+  const isSchedule = (value: unknown): value is Schedule => hasBrand(value, SCHEDULE_BRAND)
   const schedules = [...exportedBy(modules, isSchedule, ({ name }) => name).values()]
   expectScheduleCount(schedules.length)
   const definitions = definitionsIn(modules)

@@ -1,5 +1,5 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { brandClass } from '../../common/base/brand.js'
+import { brandClass, COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { type Duration, durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import type { Task, TaskOptions } from './task-types.js'
@@ -141,7 +141,7 @@ export function task(name: string, ...rest: unknown[]): Task {
     handler,
   }
   onTaskDefined?.(definition.id)
-  return Object.assign(definition, { name, version, [TASK_BRAND]: true })
+  return Object.assign(definition, { name, version, [TASK_BRAND]: COPY_VERSION })
 }
 
 /** Returns how many attempts of a task a host runs concurrently. */
@@ -174,7 +174,7 @@ export function optionsAndFunction<Options>(args: readonly unknown[]): [Options,
 }
 
 export function isTask(value: unknown): value is TaskDefinition {
-  return typeof value === 'object' && value !== null && TASK_BRAND in value
+  return hasBrand(value, TASK_BRAND)
 }
 
 /** The tasks in a list of definitions and of modules that export some, by id. */
@@ -186,5 +186,8 @@ export function tasksIn(modules: readonly object[]): ReadonlyMap<string, TaskDef
 export function onlyTasks(modules: readonly object[], ids: readonly string[]): object[] {
   const selected = [...tasksIn(modules).values()].filter(({ id }) => ids.includes(id))
   // `Object.entries` leaves out the symbol that marks a workflow.
-  return selected.map((definition) => ({ ...Object.fromEntries(Object.entries(definition)), [TASK_BRAND]: true }))
+  return selected.map((definition) => ({
+    ...Object.fromEntries(Object.entries(definition)),
+    [TASK_BRAND]: COPY_VERSION,
+  }))
 }

@@ -1,6 +1,7 @@
 import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
+import { processWide } from '../../common/base/process-wide.js'
 import type { Write } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { decodeValue, encodeValue } from '../data/values.js'
@@ -23,7 +24,7 @@ import type { TableState } from './reads.js'
 import { withUnknownFields } from './unknown-fields.js'
 
 /** The last table write of each attempt. Two definitions of one table share it. */
-const lastWrites = new WeakMap<TransactionAttempt, Promise<unknown>>()
+const lastWrites = processWide('lastTableWrites', new WeakMap<TransactionAttempt, Promise<unknown>>())
 
 /** One table within one attempt of a transaction. */
 export class TableTransaction implements TableState {

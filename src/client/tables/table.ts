@@ -99,11 +99,7 @@ class UntypedTable {
       }
     }
     if (typeof (target as Snapshot | undefined)?.version !== 'number')
-      throw invalidArgument(
-        'the argument of in()',
-        target,
-        'a client, transaction or snapshot from the same copy of holdfast',
-      )
+      throw invalidArgument('the argument of in()', target, 'a client, transaction or snapshot')
     const state = snapshotState(this.#layout, target as Snapshot)
     return this.#reads((index) => new IndexReader(this.#layout, state, index))
   }

@@ -1,3 +1,4 @@
+import { brandInternalClass } from '../../common/base/brand.js'
 import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
@@ -239,6 +240,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     throw new HoldfastError('INVALID_ARGUMENT', 'the transaction has ended; use tx only until its callback returns')
   }
 }
+brandInternalClass(TransactionAttempt, 'TransactionAttempt')
 
 function withOwnWrites({ rows, covered }: CoveredPage, own: readonly Write[], reverse: boolean): readonly Row[] {
   const writes = own.filter(({ key }) => contains(covered, key))

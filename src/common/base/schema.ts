@@ -1,5 +1,7 @@
 /** Validation with Standard Schema (https://standardschema.dev), which zod, valibot and ArkType implement. */
+
 import { formatArgument, invalidArgument } from './arguments.js'
+import { brandClass } from './brand.js'
 import { HoldfastError } from './errors.js'
 
 const ISSUES_MAX = 10
@@ -35,6 +37,7 @@ export class ValidationError extends HoldfastError {
     this.issues = issues
   }
 }
+brandClass(ValidationError, 'ValidationError')
 
 /** Checks that an option is a schema, or undefined. */
 export function expectSchema(name: string, schema: unknown): void {

@@ -1,0 +1,101 @@
+// Finds the constructs that break when an object passes from one copy of the SDK to another (decision 0075).
+// test/packages/copies.ts runs two copies against each other.
+import ts from 'typescript'
+import { describe, expect, it } from 'vitest'
+import { COPY_VERSION } from '../../src/common/base/brand.js'
+import { packageVersion } from '../../src/common/process/package.js'
+import { parseSource, readSources, type SourceFile, visit } from './project.js'
+
+/** These modules are only in the server, or run in a process of their own. */
+const ONE_COPY = /\/(app\/(runner\/|console\/|watchdog-worker|subprocess\/main)|process\/free-ports)/
+
+/** The module-level state that each copy may have for itself, by the reason. Other state needs `processWide`. */
+const STATE_PER_COPY = {
+  'a cache or counter, which is correct however many there are': [
+    'builtIns',
+    'cache',
+    'lastSession',
+    'pendingLookups',
+    'processRegistry',
+    'subscriptions',
+  ],
+  "only the host's copy runs reducers": ['originalContents', 'restorable'],
+  "only the client's copy takes its locks": ['queuesByClient'],
+  "only the listener's copy serves its calls": ['principals'],
+  "a deployed bundle imports the runner's copy": ['onTaskDefined'],
+}
+
+/** The classes that `instanceof` may test without a brand, by the reason. Others need one from brand.ts. */
+const UNBRANDED_CLASSES = {
+  "created and tested by the client's copy": ['ConflictError', 'RawConditionError', 'WireError'],
+  "created and tested by the host's copy": [
+    'BatchEffects',
+    'FencedError',
+    'HostLink',
+    'HttpError',
+    'LogTrimmedError',
+    'UnstorableResultError',
+  ],
+  "created and tested by the workflow's copy": ['Ref'],
+  "created and tested by the table's copy": ['BuildSuperseded'],
+}
+
+/** The files that read a private field of another object, by the reason. Others need a `Symbol.for` method. */
+const PRIVATE_ACCESS = {
+  'the object was created by the same class': ['src/app/entity/context.ts', 'src/app/host/caller/handle.ts'],
+}
+
+const sources = readSources('src/app', 'src/client', 'src/common').filter(({ path }) => !ONE_COPY.test(path))
+
+function matchesIn(files: readonly SourceFile[], pattern: RegExp): string[] {
+  return files.flatMap(({ text }) => [...text.matchAll(pattern)].map(([, name]) => name!))
+}
+
+function moduleState(files: readonly SourceFile[]): string[] {
+  const stateful = /^(new (Weak\w+|AsyncLocalStorage)\b|new (Map|Set)\b.*\(\)$|Symbol\(|\[\]$)/s
+  const isMutable = ({ type, initializer }: ts.VariableDeclaration) =>
+    stateful.test(initializer?.getText() ?? '') && !/^readonly/i.test(type?.getText() ?? '')
+  const statements = files.flatMap(({ tree }) => tree.statements.filter(ts.isVariableStatement))
+  const state = statements.flatMap(({ declarationList: { flags, declarations } }) =>
+    (flags & ts.NodeFlags.Let) === 0 ? declarations.filter(isMutable) : [...declarations],
+  )
+  return state.map(({ name }) => name.getText())
+}
+
+function unbrandedClasses(files: readonly SourceFile[]): string[] {
+  const declared = new Set(matchesIn(files, /\bclass (\w+)/g))
+  const branded = new Set(matchesIn(files, /^brand\w*Class\((\w+)/gm))
+  return matchesIn(files, /\binstanceof ([A-Z]\w+)/g).filter((name) => declared.has(name) && !branded.has(name))
+}
+
+/** Only static code is checked, because that is where a class receives an instance from outside. */
+function privateAccess(files: readonly SourceFile[]): string[] {
+  const isStatic = (node: ts.Node) =>
+    ts.isClassStaticBlockDeclaration(node) ||
+    (ts.isClassElement(node) && (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Static) !== 0)
+  const found: string[] = []
+  for (const { path, tree } of files) {
+    visit(tree, (node) => {
+      if (ts.isPrivateIdentifier(node) && ts.findAncestor(node, isStatic) !== undefined) found.push(path)
+    })
+  }
+  return found
+}
+
+describe.each([
+  { what: 'module-level state', find: moduleState, known: STATE_PER_COPY, sample: 'const a = new WeakMap()' },
+  { what: 'instanceof', find: unbrandedClasses, known: UNBRANDED_CLASSES, sample: 'class Ab {}; a instanceof Ab' },
+  { what: 'private fields', find: privateAccess, known: PRIVATE_ACCESS, sample: 'class A { static f(a) { a.#b } }' },
+])('$what', ({ find, known, sample }) => {
+  it('is safe across copies, or listed in this file with the reason why it never crosses', () => {
+    expect([...new Set(find(sources))].sort()).toEqual(Object.values(known).flat().sort())
+  })
+
+  it('is detected in a sample', () => {
+    expect(find([parseSource({ path: 'sample.ts', text: sample })])).toHaveLength(1)
+  })
+})
+
+it('COPY_VERSION is the major and minor version of the package', () => {
+  expect(COPY_VERSION).toBe(packageVersion().split('.', 2).join('.'))
+})
