@@ -9,11 +9,7 @@ const program = new URL('../dist/holdfast/main.js', import.meta.url)
 if (existsSync(program)) await import(program.href)
 else {
   const folder = dirname(dirname(fileURLToPath(import.meta.url)))
-  // An installed package has no sources to build from.
-  const isInstalled = !existsSync(new URL('../src', import.meta.url))
-  const next = isInstalled
-    ? 'it was installed from a clone without a build: run "npm run build" in the clone, then install it again'
-    : `run "npm start" in ${folder}, which builds it and starts a cluster, or "npm run build"`
+  const next = `run "npm start" in ${folder}, which builds it and starts a cluster, or "npm run build"`
   console.error(`error: holdfast is not built yet: ${next}`)
   process.exitCode = 2
 }

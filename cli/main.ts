@@ -1,3 +1,4 @@
+import '../src/common/process/server-package.js'
 import { processTerminal } from './output/terminal.js'
 import { runCli } from './program.js'
 

@@ -4,20 +4,20 @@ ARG BASE=docker.io/library/node:24-bookworm-slim
 FROM ${BASE} AS build
 WORKDIR /build
 # Copy only named paths, so that certificates or data in the checkout stay out of the image.
-COPY package.json package-lock.json tsconfig.json rolldown.config.js README.md LICENSE ./
+COPY package.json package-lock.json tsconfig.json rolldown.config.js LICENSE ./
 COPY tools tools
 COPY assets assets
 COPY proto proto
 COPY src src
 COPY cli cli
-RUN npm pack --ignore-scripts=false --loglevel=warn \
- && tar -xzf holdfast-*.tgz \
- && cp package-lock.json package/
-WORKDIR /build/package
-# Include the AWS SDK, an optional peer dependency, for backups to S3. All versions come from the lock file.
+RUN npm run package
+# Keep only the dependencies of the two packages, and add the AWS SDK for backups to S3. All versions come from the lock file.
 RUN npm pkg delete devDependencies peerDependencies peerDependenciesMeta \
  && npm pkg set 'dependencies.@aws-sdk/client-s3=3' \
- && npm install --ignore-scripts --no-audit --no-fund
+ && npm install --ignore-scripts --no-audit --no-fund \
+ && for name in holdfast holdfast-server; do \
+      mkdir node_modules/$name && tar -xzf $name-[0-9]*.tgz --strip-components=1 -C node_modules/$name || exit; \
+    done
 
 FROM ${BASE}
 RUN apt-get update \
@@ -25,8 +25,8 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/* \
  && useradd --uid 10001 --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \
  && install -d -o holdfast -g holdfast -m 0700 /var/lib/holdfast /etc/holdfast/certs /etc/holdfast/runner \
- && ln -s /opt/holdfast/cli/holdfast.mjs /usr/local/bin/holdfast
-COPY --from=build /build/package /opt/holdfast
+ && ln -s /opt/holdfast/node_modules/holdfast-server/cli/holdfast.mjs /usr/local/bin/holdfast
+COPY --from=build /build/node_modules /opt/holdfast/node_modules
 ENV UV_THREADPOOL_SIZE=8
 ENV NODE_OPTIONS=--max-semi-space-size=32
 # Use a subdirectory, because the mount point of the volume may belong to root.

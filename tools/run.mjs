@@ -1,6 +1,6 @@
 // The single entry point of this checkout, for people and CI: updates the packages and the build, then runs a task.
 // Needs only Node and npm, so nothing here may import a package.
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build } from './lib/build.mjs'
 import { disableColorInPipes } from './lib/color.mjs'
@@ -25,6 +25,7 @@ const tasks = {
     about: 'generate the API reference in docs/reference/api',
     run: (args) => run(process.execPath, [join(root, 'node_modules/typedoc/bin/typedoc'), ...args], { cwd: root }),
   },
+  package: { about: 'build the tarballs of holdfast and holdfast-server, here or in the given folder', run: packInto },
   test: {
     about: 'run a tier of tests (unit, default, all, full); further arguments go to Vitest',
     run: (args) => test({ root, args }),
@@ -115,6 +116,18 @@ const tasks = {
       upgrade: { about: 'a rolling upgrade and rollback under load', program: `${BLACK_BOXES}/upgrade.js` },
     },
   },
+}
+
+async function packInto([folder = '.', ...others]) {
+  if (folder.startsWith('-') || others.length > 0) {
+    console.error('usage: npm run package [-- FOLDER]')
+    return 2
+  }
+  const { pack } = await import('./lib/pack.mjs')
+  // npm runs scripts in the root of the checkout, and sets INIT_CWD to where it was called.
+  const destination = resolve(process.env.INIT_CWD ?? '.', folder)
+  for (const tarball of await pack(root, destination)) console.log(tarball)
+  return 0
 }
 
 /** Starts the program of a task, or the one selected by the first argument. */

@@ -7,16 +7,9 @@ import {
   missingHostWarning,
   timeOf,
 } from '../../src/app/console/commit-text.js'
+import { toMermaid, toSvg } from '../../src/app/console/drawing.js'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
-import {
-  type App,
-  type HistoryEvent,
-  RejectedError,
-  type Run,
-  type RunGraph,
-  toMermaid,
-  toSvg,
-} from '../../src/app/index.js'
+import { type App, type HistoryEvent, RejectedError, type Run, type RunGraph } from '../../src/app/index.js'
 import { failureLines } from '../../src/app/workflow/failure.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {

@@ -49,6 +49,7 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
   /**
    * The `host:port` on which a host serves Prometheus metrics, at `/metrics`. If the client was connected with `certs`,
    * scrapes use HTTPS and need the `monitor` permission. Otherwise a non-loopback address requires `insecure`.
+   * It needs the package `prom-client`.
    *
    * @defaultValue no metrics
    */
@@ -181,6 +182,7 @@ export async function startApp(
   const httpAddress = gatewayAddress(options, hasTls)
   const metricsAddress = resolveMetricsAddress(options, hasTls)
   const tracer = options.tracing ? await openTracer(options.name) : undefined
+  const monitoring = metricsAddress && (await loadMonitoring())
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
   // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
   const throttledLogger = new NodeLogger(logger, () => null, realClock)
@@ -190,8 +192,6 @@ export async function startApp(
     insecure: options.insecure ?? false,
     logger: throttledLogger,
   })
-  // Programs without metrics should not pay for loading prom-client.
-  const monitoring = metricsAddress && (await import('./monitoring/server.js'))
   const metricsServer =
     monitoring &&
     new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
@@ -264,6 +264,13 @@ export async function startApp(
     await close()
     throw error
   }
+}
+
+/** Programs without metrics need not install or load prom-client. */
+function loadMonitoring() {
+  return import('./monitoring/server.js').catch((cause: unknown) => {
+    throw new HoldfastError('INVALID_ARGUMENT', 'metrics needs a package: npm install prom-client', { cause })
+  })
 }
 
 function resolveMetricsAddress(options: CreateAppOptions, hasTls: boolean) {

@@ -4,6 +4,8 @@
  * @module holdfast-server
  */
 
+import '../common/process/server-package.js'
+
 export { HoldfastError } from '../common/base/errors.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Fatal } from '../common/base/ports.js'

@@ -18,6 +18,8 @@
  * @module holdfast-server/testing
  */
 
+import '../common/process/server-package.js'
+
 export type { Duration } from '../common/base/duration.js'
 export type { InjectedFault, ScheduledFault } from './faults.js'
 export { type LocalCluster, type LocalClusterOptions, startLocalCluster } from './local-cluster.js'

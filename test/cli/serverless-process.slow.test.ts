@@ -45,13 +45,11 @@ let project: ProjectFolder
 let cluster: Awaited<ReturnType<typeof startLocalCluster>>
 let db: Holdfast
 let shop: App
-let program: string
 let runner: CliProcess
 let ready: { http: { shop: string; rogue: string }; metrics: string }
 
 beforeAll(async () => {
   project = new ProjectFolder()
-  program = project.installHoldfast()
   project.write('node_modules/shout/index.js', "module.exports = (text) => require('util').format('%s!', text)")
   mkdirSync(join(project.path, 'tmp'))
   cluster = await startLocalCluster({ nodes: 1 })
@@ -67,14 +65,14 @@ afterAll(async () => {
   project.remove()
 })
 
-/** Starts the installed executable. */
-function installed(line: string): CliProcess {
+/** Starts a command in the project's folder. */
+function inProject(line: string): CliProcess {
   const env = { HOLDFAST_ENDPOINTS: cluster.endpoints.join(), TMPDIR: join(project.path, 'tmp'), OF_THE_RUNNER: '1' }
-  return new CliProcess(line.split(' '), { cwd: project.path, env }, program)
+  return new CliProcess(line.split(' '), { cwd: project.path, env })
 }
 
 async function succeeds(line: string): Promise<string> {
-  const command = installed(line)
+  const command = inProject(line)
   expect((await command.ended).code, command.err).toBe(0)
   return command.out
 }
@@ -109,14 +107,14 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
 }
 
 /** Each test continues where the previous one ended. */
-describe.sequential('the packed package in an empty folder', { timeout: 200_000 }, () => {
+describe.sequential('a runner and a project in an empty folder', { timeout: 200_000 }, () => {
   it('says how to start a runner if there is none', async () => {
     expect(await deploy(shopSource('v0'))).toMatchObject({ exit: 3, err: expect.stringContaining('`holdfast runner`') })
   })
 
   it('deploys a file with an npm dependency, and invokes it', async () => {
     await succeeds('env create-key secrets.key')
-    runner = installed(
+    runner = inProject(
       'runner --secrets-key secrets.key --memory-mb 4096 --http shop=0 --http rogue=0 --metrics 127.0.0.1:0',
     )
     ready = JSON.parse((await runner.until(/.*"msg":"ready".*/))[0])
@@ -174,7 +172,7 @@ describe.sequential('the packed package in an empty folder', { timeout: 200_000 
   it('keeps serving after a deploy is killed, and lets the later of two deploys win', async () => {
     const slow = (label: string) => `console.log('${label}'); await new Promise(() => {});${shopSource('v99')}`
     project.write('killed.ts', slow('to be killed'))
-    const killed = installed('deploy killed.ts --app shop')
+    const killed = inProject('deploy killed.ts --app shop')
     await prints('logs shop', /to be killed/)
     await killed.stop('SIGKILL')
     expect(await shop.invoke('greet', 'Ada')).toBe(`Ada! v${DEPLOYS - 1}`)

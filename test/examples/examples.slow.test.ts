@@ -1,6 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
@@ -129,34 +128,5 @@ describe('the examples', () => {
     const logins = await Promise.all(Array.from({ length: 12 }, () => request('POST', 'login', { body: 'eve' })))
     expect(logins.map(({ status }) => status).filter((status) => status !== 200)).toEqual([429, 429])
     expect(await end()).toBe(0)
-  })
-})
-
-describe('the tutorial', () => {
-  /** Runs `holdfast …` or `tsx FILE …` from the compiled code, and returns what it prints. */
-  async function npx(command: string): Promise<string> {
-    const [tool, ...args] = command.replaceAll("'", '').split(' ')
-    const program = tool === 'tsx' ? `examples/tutorial/${args.shift()!.replace('.ts', '.js')}` : 'holdfast/main.js'
-    const path = fileURLToPath(new URL(`../../${program}`, import.meta.url))
-    const env = { ...process.env, HOLDFAST_ENDPOINTS: cluster.endpoints.join() }
-    return (await promisify(execFile)(process.execPath, [path, ...args], { env })).stdout
-  }
-
-  it('shows the real output of each command that follows a $ prompt', async () => {
-    const page = readFileSync(new URL('../../../docs/tutorial.md', import.meta.url), 'utf8')
-    const steps = [...page.matchAll(/^\$ npx (.*)\n((?:[^$`].*\n)*)/gm)]
-    expect(steps).toHaveLength(5)
-    for (const [, command, output] of steps) {
-      if (command === 'tsx host.ts') {
-        expect(await start('tutorial/host').lines.next()).toMatchObject({ value: output!.trim() })
-        continue
-      }
-      if (command!.startsWith('holdfast workflow signal')) {
-        // The order starts asynchronously, so wait until it has reached the state that the page shows.
-        const [table] = /^STEP[^`]*/m.exec(page)!
-        await expect.poll(() => npx('holdfast workflow describe order/lamp-1'), { timeout: 120_000 }).toContain(table)
-      }
-      expect(await npx(command!), command).toBe(output)
-    }
   })
 })

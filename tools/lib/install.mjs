@@ -25,7 +25,7 @@ function stampOf(root) {
 }
 
 /** Returns the command for npm. Prefers the npm that started this process, because there may be none on the PATH. */
-function npm() {
+export function npm() {
   const path = process.env.npm_execpath
   return path !== undefined && basename(path) === 'npm-cli.js' ? [process.execPath, path] : ['npm']
 }

@@ -1,6 +1,21 @@
-// The two packages that are built from this source tree. A module is named by its path without an extension.
+// The two packages that are built from this source tree (decision 0075). A module is named by its path without an
+// extension. `programs` are the modules that run as a process or worker thread, and so are not found through imports.
+
+export const SDK = {
+  name: 'holdfast',
+  description: 'The Holdfast SDK: a replicated key-value store, tables, entities and workflows',
+  exports: { '.': 'src/client/index', './app': 'src/app/index', './tables': 'src/client/tables/index' },
+  programs: ['src/app/subprocess/main', 'src/app/watchdog-worker'],
+  files: ['proto/holdfast'],
+  /** Large packages that one option or function needs. It loads them on demand, and says what to install. */
+  optionalPeers: ['@dagrejs/dagre', 'prom-client'],
+}
 
 export const SERVER = {
   name: 'holdfast-server',
+  description: 'The Holdfast server: the command line tool, nodes, runners, the console and test clusters',
   exports: { '.': 'src/server/index', './testing': 'src/testing/index' },
+  programs: ['src/app/runner/node/child/main'],
+  files: ['assets', 'cli/holdfast.mjs'],
+  optionalPeers: [],
 }

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
-import { packageRoot } from '../../common/process/package.js'
+import { serverRoot } from '../../common/process/server-package.js'
 
 const OWN_FILES = ['console.css', 'live.js', 'charts.js', 'series.js']
 
@@ -9,7 +9,7 @@ const OWN_FILES = ['console.css', 'live.js', 'charts.js', 'series.js']
 export function readAssets(): Promise<{ path: string; type: string; text: string }[]> {
   const require = createRequire(import.meta.url)
   const files = {
-    ...Object.fromEntries(OWN_FILES.map((name) => [name, join(packageRoot(), 'assets', 'console', name)])),
+    ...Object.fromEntries(OWN_FILES.map((name) => [name, join(serverRoot, 'assets', 'console', name)])),
     'uplot.js': require.resolve('uplot/dist/uPlot.esm.js'),
     'uplot.css': require.resolve('uplot/dist/uPlot.min.css'),
   }

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import type { GraphNode, RunGraph } from '../workflow/types.js'
 import { html } from './html.js'
 
@@ -48,7 +49,11 @@ export function toMermaid(graph: RunGraph): string {
   return `${['flowchart LR', ...boxes, ...edges, ...styles].join('\n  ')}\n`
 }
 
-/** Renders the result of `run.graph()` as an SVG document, coloured by status. Optional inputs are dashed. */
+/**
+ * Renders the result of `run.graph()` as an SVG document, coloured by status. Optional inputs are dashed.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the package `@dagrejs/dagre` is not installed.
+ */
 export async function toSvg(graph: RunGraph): Promise<string> {
   const nodes = nodesOf(graph)
   const widths = nodes.map((node) => BOX.padding + BOX.character * Math.max(node.name.length, statusOf(node).length))
@@ -96,7 +101,9 @@ async function layOut(widths: readonly number[], edges: readonly { from: number;
     })
     return { boxes, bends: () => [] }
   }
-  const { graphlib, layout } = await import('@dagrejs/dagre')
+  const { graphlib, layout } = await import('@dagrejs/dagre').catch((cause: unknown) => {
+    throw new HoldfastError('INVALID_ARGUMENT', 'toSvg needs a package: npm install @dagrejs/dagre', { cause })
+  })
   const placed = new graphlib.Graph()
   placed.setGraph({ rankdir: 'LR', ranksep: GAP.x, nodesep: GAP.y, marginx: GAP.margin, marginy: GAP.margin })
   for (const [at, width] of widths.entries()) placed.setNode(`${at}`, { width, height: BOX.height })

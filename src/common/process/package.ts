@@ -3,7 +3,7 @@ import { dirname } from 'node:path'
 
 const require = createRequire(import.meta.url)
 
-/** The folder of this package. It is found through the package's name, because this module may have been bundled. */
+/** The folder of the SDK's package. It is found by name, because this module may have been bundled. */
 export function packageRoot(): string {
   return dirname(require.resolve('holdfast/package.json'))
 }

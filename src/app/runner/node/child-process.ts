@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import pidusage from 'pidusage'
-import { packageRoot } from '../../../common/process/package.js'
+import { serverRoot } from '../../../common/process/server-package.js'
 import type { LogCollector } from './log-collector.js'
 import { spawnNodeGroup } from './process-group.js'
 import type { FromChild, ToChild } from './protocol.js'
@@ -32,7 +32,7 @@ export class Child {
 
   constructor(env: Readonly<Record<string, string>> = {}) {
     // V8 sizes its heap for the machine, and would let garbage grow to four times the live data before collecting it.
-    const args = ['--heap-growing-percent=100', join(packageRoot(), 'dist/src/app/runner/node/child/main.js')]
+    const args = ['--heap-growing-percent=100', join(serverRoot, 'dist/src/app/runner/node/child/main.js')]
     const child = spawnNodeGroup(args, env)
     this.#process = child
     this.exited = new Promise((resolve) => {

@@ -6,6 +6,7 @@
 import '../../../index.js'
 import { inspect } from 'node:util'
 import { packageRoot } from '../../../../common/process/package.js'
+import { serverRoot } from '../../../../common/process/server-package.js'
 import { maskSecrets, setMaskedTexts } from '../../../entity/masking.js'
 import { type FromChild, TEXT_LENGTH_MAX, type ToChild } from '../protocol.js'
 import { runHost } from './host.js'
@@ -54,8 +55,8 @@ function describeError(error: unknown): string {
   if (missing !== undefined) {
     return `the package ${missing} is not in the bundle; install it in the folder that the runner's --modules names`
   }
-  const isInternal = (line: string) =>
-    /^\s+at /.test(line) && (line.includes('node:') || line.includes(`${packageRoot()}/dist/src/`))
+  const places = ['node:', `${packageRoot()}/dist/src/`, `${serverRoot}/dist/src/`, `${serverRoot}/dist/holdfast/`]
+  const isInternal = (line: string) => /^\s+at /.test(line) && places.some((place) => line.includes(place))
   const lines = (error.stack ?? error.message).split('\n').filter((line) => !isInternal(line))
   return maskSecrets(lines.join('\n')).slice(0, TEXT_LENGTH_MAX)
 }

@@ -1,0 +1,187 @@
+import { cpSync, existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { dirname, join, relative } from 'node:path'
+import ts from 'typescript'
+import { describe, expect, it } from 'vitest'
+import { root } from '../conventions/project.js'
+import { loadCopy } from './programs/load-copy.js'
+import { projects } from './projects.js'
+
+const { sdkOnly, npm } = projects
+const folderOf = (name: string) => join(npm.path, 'node_modules', name)
+const readJson = (path: string) => JSON.parse(readFileSync(path, 'utf8'))
+
+function filesIn(folder: string): string[] {
+  const entries = readdirSync(folder, { recursive: true, withFileTypes: true })
+  return entries.filter((entry) => entry.isFile()).map((entry) => join(entry.parentPath, entry.name))
+}
+
+function installedWithSdk(): [path: string, { optional?: boolean }][] {
+  const { packages } = readJson(join(sdkOnly.path, 'package-lock.json'))
+  const locked = Object.entries<{ optional?: boolean }>(packages)
+  return locked.filter(([path]) => path !== '' && existsSync(join(sdkOnly.path, path)))
+}
+
+/** The packages' modules of which there is a copy in this package, by their path without an extension. */
+function modulesIn(name: string): string[] {
+  const files = filesIn(join(folderOf(name), 'dist')).filter((file) => file.endsWith('.js'))
+  if (name === 'holdfast') return files.map((file) => relative(join(folderOf(name), 'dist'), file).slice(0, -3))
+  // The bundler starts the code of each module with a comment that names it.
+  const comments = files.flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/^\/\/ ((?:src|cli)\/\S+)\.ts$/gm)])
+  return comments.map(([, module]) => module!)
+}
+
+function typeErrors(module: ts.ModuleKind, moduleResolution: ts.ModuleResolutionKind): readonly number[] {
+  const program = npm.write(
+    'commonjs/program.ts',
+    `import { connect, type Holdfast } from 'holdfast'
+import { startNode } from 'holdfast-server'
+import { simulate } from 'holdfast-server/testing'
+export const all = [connect, startNode, (): Holdfast => simulate({ seed: 1 }).db]
+// @ts-expect-error The client has a type, which the server's declarations take from the SDK.
+export const wrong = (): string => simulate({ seed: 1 }).db
+`,
+  )
+  npm.write('commonjs/package.json', '{}')
+  const options: ts.CompilerOptions = {
+    module,
+    moduleResolution,
+    target: ts.ScriptTarget.ES2023,
+    ignoreDeprecations: '6.0',
+    strict: true,
+    skipLibCheck: true,
+    noEmit: true,
+    types: ['node'],
+    typeRoots: [join(root, 'node_modules', '@types')],
+  }
+  return ts.getPreEmitDiagnostics(ts.createProgram([program], options)).map(({ code }) => code)
+}
+
+export function contentsSuite(): void {
+  describe('the SDK', () => {
+    it('installs at most 50 packages', () => {
+      expect(installedWithSdk().map(([path]) => path)).toContain('node_modules/holdfast')
+      expect(installedWithSdk().length).toBeLessThanOrEqual(50)
+    })
+
+    it('installs at most 20 MB', () => {
+      const sizes = filesIn(join(sdkOnly.path, 'node_modules')).map((file) => statSync(file).size)
+      expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(20_000_000)
+    })
+
+    it('requires no native addon', () => {
+      const required = installedWithSdk().filter(([, { optional }]) => optional !== true)
+      const files = required.flatMap(([path]) => filesIn(join(sdkOnly.path, path)))
+      expect(files.filter((file) => /(\.node|binding\.gyp)$/.test(file))).toEqual([])
+    })
+
+    it('contains no code of the server', () => {
+      const isServer = (module: string) => /^(cli|src\/(store|server|testing|app\/console\/pages))\//.test(module)
+      expect(modulesIn('holdfast').filter(isServer)).toEqual([])
+    })
+
+    it('has stack traces that name its functions and source files', async () => {
+      const { task } = await loadCopy(sdkOnly.path)
+      const stack = expect.stringMatching(/at expectName .*\/src\/app\/entity\/definition\.js:\d+/)
+      expect(() => task('no name', () => {})).toThrow(expect.objectContaining({ stack }))
+    })
+
+    it('says which package toSvg needs', async () => {
+      const { toSvg } = await loadCopy(sdkOnly.path)
+      await expect(toSvg({ nodes: [], edges: [] } as never)).rejects.toThrow('npm install @dagrejs/dagre')
+    })
+  })
+
+  describe('the server', () => {
+    it('contains each module once', () => {
+      const modules = modulesIn('holdfast-server')
+      expect(modules).toContain('src/store/raft/core')
+      expect(modules.filter((module, at) => modules.indexOf(module) !== at)).toEqual([])
+    })
+
+    it("repeats only those modules of the SDK that need the SDK's optional peers", () => {
+      const inSdk = new Set(modulesIn('holdfast'))
+      const repeated = modulesIn('holdfast-server').filter((module) => inSdk.has(module))
+      expect(repeated.sort()).toEqual([
+        'src/app/console/drawing',
+        'src/app/monitoring/prometheus',
+        'src/app/monitoring/server',
+        'src/common/process/process-metrics',
+      ])
+    })
+
+    it('has stack traces that name its functions', async () => {
+      const code = "import { simulate } from 'holdfast-server/testing'; simulate({ nodes: 'many' })"
+      const stderr = expect.stringMatching(/at simulate .*holdfast-server\/dist\/\S+\.js:\d+/)
+      await expect(npm.run(`node --input-type=module -e "${code}"`)).rejects.toMatchObject({ stderr })
+    })
+
+    it.each([
+      'node node_modules/holdfast-server/cli/holdfast.mjs --help',
+      `node -e "import('holdfast-server/testing')"`,
+    ])('refuses an SDK of another version: %s', async (command) => {
+      const copy = join(npm.path, 'mismatched/node_modules/holdfast-server')
+      cpSync(folderOf('holdfast-server'), copy, { recursive: true })
+      const manifest = join(copy, 'package.json')
+      writeFileSync(manifest, JSON.stringify({ ...readJson(manifest), version: '0.0.1' }))
+      const stderr = expect.stringContaining('holdfast-server 0.0.1 cannot run with holdfast')
+      await expect(npm.run(`cd mismatched; ${command}`)).rejects.toMatchObject({ stderr })
+    })
+  })
+
+  describe.each(['holdfast', 'holdfast-server'])('%s', (name) => {
+    it('neither has nor refers to source maps', () => {
+      const files = filesIn(join(folderOf(name), 'dist'))
+      const isMapped = (file: string) => /^\/\/# sourceMappingURL/m.test(readFileSync(file, 'utf8'))
+      expect(files.filter((file) => file.endsWith('.map') || isMapped(file))).toEqual([])
+    })
+
+    it('has only declarations that its entry points reach', () => {
+      const { exports } = readJson(join(folderOf(name), 'package.json'))
+      const entries = Object.values<{ types?: string }>(exports).flatMap(({ types }) => types ?? [])
+      const program = ts.createProgram(
+        entries.map((entry) => join(folderOf(name), entry)),
+        { module: ts.ModuleKind.NodeNext, noLib: true, types: [] },
+      )
+      const declarations = filesIn(join(folderOf(name), 'dist')).filter((file) => file.endsWith('.d.ts'))
+      expect(declarations.length).toBeGreaterThan(entries.length)
+      expect(declarations.filter((file) => program.getSourceFile(file) === undefined)).toEqual([])
+    })
+
+    it('has a README whose links lead to files in the package', () => {
+      const readme = join(folderOf(name), 'README.md')
+      const targets = [...readFileSync(readme, 'utf8').matchAll(/\]\(([^)#]+)/g)].map(([, target]) => target!)
+      expect(targets).toContain('LICENSE')
+      expect(targets.filter((target) => !existsSync(join(dirname(readme), target)))).toEqual([])
+    })
+  })
+
+  it("the two packages together declare each of the checkout's dependencies", () => {
+    const declared = (folder: string) => {
+      const { dependencies, optionalDependencies, peerDependencies } = readJson(join(folder, 'package.json'))
+      return Object.keys({ ...dependencies, ...optionalDependencies, ...peerDependencies })
+    }
+    const together = new Set([...declared(folderOf('holdfast')), ...declared(folderOf('holdfast-server'))])
+    // This one has only types, which no public declaration mentions.
+    const needed = declared(root).filter((name) => name !== '@standard-schema/spec')
+    expect([...together].sort()).toEqual(['holdfast', ...needed].sort())
+  })
+
+  describe('in CommonJS programs, as docs/guides/store.md says, they work', () => {
+    it('with require()', async () => {
+      const code =
+        "console.log(['', '-server', '-server/testing'].map((name) => typeof require('holdfast' + name)).join())"
+      expect(await npm.run(`node --input-type=commonjs -e "${code}"`)).toBe('object,object,object\n')
+    })
+
+    it.each([
+      ['commonjs', 'node10', ts.ModuleKind.CommonJS, ts.ModuleResolutionKind.Node10],
+      ['nodenext', 'nodenext', ts.ModuleKind.NodeNext, ts.ModuleResolutionKind.NodeNext],
+    ])('in TypeScript with module %s and resolution %s', (_, __, module, resolution) => {
+      expect(typeErrors(module, resolution)).toEqual([])
+    })
+
+    it('except with module node16, where TypeScript reports TS1479', () => {
+      expect(new Set(typeErrors(ts.ModuleKind.Node16, ts.ModuleResolutionKind.Node16))).toEqual(new Set([1479]))
+    })
+  })
+}

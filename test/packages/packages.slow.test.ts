@@ -1,0 +1,19 @@
+// Tests the tarballs of `npm run package` in empty projects. It needs the npm registry. The suites are loaded by this
+// one file, so that they share one installation.
+
+import { afterAll, beforeAll, describe } from 'vitest'
+import { isFullVolume } from '../support/volume.js'
+import { contentsSuite } from './contents.js'
+import { copiesSuite } from './copies.js'
+import { installProjects, projects, removeProjects } from './projects.js'
+import { runtimesSuite } from './runtimes.js'
+import { usageSuite } from './usage.js'
+
+beforeAll(installProjects)
+afterAll(removeProjects)
+
+describe('the contents of the packages', contentsSuite)
+describe('both packages, installed with npm', () => usageSuite(projects.npm, { isBrief: false }))
+describe("both packages, in pnpm's strict layout", () => usageSuite(projects.pnpm, { isBrief: !isFullVolume }))
+describe('two copies of the SDK', copiesSuite)
+describe('the SDK alone', runtimesSuite)

@@ -1,0 +1,3 @@
+import { fn } from 'holdfast/app'
+
+export const square = fn('square', { isolated: true, shards: 2 }, (_, n: number) => n * n)

@@ -1,0 +1,113 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { CliProcess } from '../cli/cli-process.js'
+import { root } from '../conventions/project.js'
+import { type Project, readPage } from './projects.js'
+
+/** Follows the tutorials in a project that has both packages. `isBrief` leaves out the long one. */
+export function usageSuite(project: Project, { isBrief }: { isBrief: boolean }): void {
+  const start = (program: string, ...args: string[]) => {
+    const env = { ...project.env, HOLDFAST_ENDPOINTS: endpoint }
+    return new CliProcess(args, { cwd: project.path, env }, join(project.path, 'node_modules', program))
+  }
+  const run = (command: string) => project.run(command, { HOLDFAST_ENDPOINTS: endpoint })
+  const get = async (url: string) => {
+    const response = await fetch(url)
+    expect(response.status, url).toBe(200)
+    return response.text()
+  }
+  const consolePage = async (path: string) => get(`${(await dev.until(/Console: (\S+)/))[1]}${path}`)
+  let endpoint: string | undefined
+  let dev: CliProcess
+  let host: CliProcess | undefined
+
+  beforeAll(async () => {
+    project.copy('examples/tutorial')
+    project.copy('examples/serverless')
+    dev = start('holdfast-server/cli/holdfast.mjs', ...'dev app.ts --app maths --nodes 1 --port 0'.split(' '))
+    endpoint = (await dev.until(/-e (127\.0\.0\.1:\d+)/))[1]
+    await dev.until(/release 1 of maths is active/)
+  })
+
+  afterAll(async () => {
+    await host?.stop('SIGTERM')
+    await dev?.stop('SIGINT')
+  })
+
+  describe('the serverless tutorial', () => {
+    it('invokes the isolated function', async () => {
+      expect(await run('holdfast invoke primes 100 --id first --timeout 1m')).toBe('25\n')
+    })
+
+    it('deploys a change', async () => {
+      await run(`sed 's/return count/return -count/' app.ts >changed.ts; holdfast deploy changed.ts --app maths`)
+      expect(await run('holdfast invoke primes 100 --timeout 1m')).toBe('-25\n')
+    })
+
+    it('draws a run on the command line', async () => {
+      expect(await run('holdfast workflow graph primes/first --format svg')).toContain('<svg')
+    })
+
+    it('draws a run in the console', async () => {
+      expect(await consolePage('/workflows/maths/primes/run?id=first')).toContain('<svg')
+    })
+
+    it.each(['console.css', 'uplot.js'])("serves the console's %s", async (name) => {
+      expect(await consolePage(`/assets/${name}`)).toContain('{')
+    })
+
+    it("serves the node's metrics", async () => {
+      const [, url] = await dev.until(/Metrics of each node: (\S+)/)
+      expect(await get(url!)).toContain('process_cpu_seconds_total')
+    })
+  })
+
+  if (!isBrief) describe('the tutorial', tutorialTests)
+
+  function tutorialTests(): void {
+    it('shows the real output of each command that follows a $ prompt', async () => {
+      const page = readPage('tutorial.md')
+      const steps = [...page.matchAll(/^\$ npx (.*)\n((?:[^$`].*\n)*)/gm)]
+      expect(steps).toHaveLength(5)
+      for (const [, command, output] of steps) {
+        if (command === 'tsx host.ts') {
+          host = start('tsx/dist/cli.mjs', 'host.ts')
+          expect((await host.until(/.*\n/))[0]).toBe(output)
+          continue
+        }
+        if (command!.startsWith('holdfast workflow signal')) {
+          // The order starts asynchronously, so wait until it has reached the state that the page shows.
+          const [table] = /^STEP[^`]*/m.exec(page)!
+          await expect.poll(() => run('holdfast workflow describe order/lamp-1'), { timeout: 120_000 }).toContain(table)
+        }
+        expect(await run(command!), command).toBe(output)
+      }
+    })
+
+    it('has a test that passes', async () => {
+      expect(await run('NO_COLOR=1 vitest run shop.test.ts --testTimeout 300000')).toMatch(/Tests +1 passed/)
+    })
+  }
+
+  it("runs the example of the SDK's README", async () => {
+    const readme = readFileSync(join(project.path, 'node_modules/holdfast/README.md'), 'utf8')
+    project.write('readme.js', /```ts\n(.*?)```/s.exec(readme)![1]!)
+    expect(await run('node readme.js')).toBe('hello\n')
+  })
+
+  it("runs the user's definitions with testEntity, simulate and startLocalCluster", async () => {
+    expect(JSON.parse(await run('node test-tools.js'))).toEqual(['in memory', 'Hello, simulation', 'Hello, cluster'])
+  })
+
+  it('has types that resolve, also within the declarations of both packages', async () => {
+    project.copy('test/packages/programs', 'typed')
+    project.write('typed/server.ts', "export { startNode } from 'holdfast-server'")
+    const compilerOptions = { module: 'nodenext', target: 'esnext', strict: true, noEmit: true, types: ['node'] }
+    project.write(
+      'typed/tsconfig.json',
+      JSON.stringify({ compilerOptions: { ...compilerOptions, skipLibCheck: false } }),
+    )
+    expect(await run(`node ${root}/node_modules/typescript-native/bin/tsc -p typed || true`)).toBe('')
+  })
+}

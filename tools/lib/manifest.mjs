@@ -1,0 +1,57 @@
+// Derives the package.json of a package from that of the checkout, and from what the package's files import.
+import { SDK, SERVER } from './packages.mjs'
+
+export function manifestOf(spec, checkout, importedPackages) {
+  const { version, license, repository, type, engines, os } = checkout
+  return {
+    name: spec.name,
+    version,
+    description: spec.description,
+    license,
+    repository,
+    type,
+    engines,
+    os,
+    ...(spec === SERVER && { bin: checkout.bin, imports: checkout.imports }),
+    ...entryPoints(spec),
+    ...dependencies(spec, checkout, importedPackages),
+  }
+}
+
+function entryPoints(spec) {
+  const exports = {}
+  // TypeScript's `node10` resolution ignores `exports`, and reads `types` and `typesVersions`.
+  const subpathTypes = {}
+  for (const [subpath, module] of Object.entries(spec.exports)) {
+    exports[subpath] = { types: `./dist/${module}.d.ts`, default: `./dist/${module}.js` }
+    if (subpath !== '.') subpathTypes[subpath.slice('./'.length)] = [exports[subpath].types]
+  }
+  if (spec === SDK) {
+    exports['./internal/*'] = './dist/src/*'
+    subpathTypes['internal/*'] = ['./dist/src/*']
+  }
+  exports['./package.json'] = './package.json'
+  return { main: exports['.'].default, types: exports['.'].types, typesVersions: { '*': subpathTypes }, exports }
+}
+
+function dependencies(spec, checkout, importedPackages) {
+  const fields = {}
+  const add = (field, name, value) => {
+    fields[field] = { ...fields[field], [name]: value }
+  }
+  for (const name of [...importedPackages].sort()) {
+    const peerRange = spec.optionalPeers.includes(name) ? checkout.dependencies[name] : checkout.peerDependencies[name]
+    if (name === SDK.name) {
+      // The server imports the SDK's internals, so it needs exactly this version.
+      add('peerDependencies', name, checkout.version)
+    } else if (peerRange !== undefined) {
+      add('peerDependencies', name, peerRange)
+      add('peerDependenciesMeta', name, { optional: true })
+    } else {
+      const field = ['dependencies', 'optionalDependencies'].find((each) => name in checkout[each])
+      if (field === undefined) throw new Error(`${spec.name} imports ${name}; add it to dependencies in package.json`)
+      add(field, name, checkout[field][name])
+    }
+  }
+  return fields
+}

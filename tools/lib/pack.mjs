@@ -1,0 +1,114 @@
+// Builds the tarballs of both packages from the compiled code (decision 0075). Their files have the same paths as in
+// the checkout.
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, relative } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { rolldown } from 'rolldown'
+import { importsIn, moduleOf, packageOf, readReachable } from './imports.mjs'
+import { npm } from './install.mjs'
+import { manifestOf } from './manifest.mjs'
+import { SDK, SERVER } from './packages.mjs'
+
+/** Writes both tarballs to `destination`, and returns their paths. The checkout must have been built. */
+export async function pack(root, destination) {
+  const dist = join(root, 'dist')
+  const sdkCode = readReachable(dist, [...Object.values(SDK.exports), ...SDK.programs], '.js')
+  const sdkTypes = readReachable(dist, Object.values(SDK.exports), '.d.ts')
+  const sdkFiles = new Map([...compiledFiles(sdkCode), ...declarationFiles(sdkTypes, new Map())])
+
+  const serverTypes = readReachable(dist, Object.values(SERVER.exports), '.d.ts')
+  const serverCode = await bundleServer(root, sharedModules(sdkCode))
+  const serverFiles = new Map([...serverCode, ...declarationFiles(serverTypes, sdkTypes)])
+
+  mkdirSync(destination, { recursive: true })
+  return [writeTarball(root, SDK, sdkFiles, destination), writeTarball(root, SERVER, serverFiles, destination)]
+}
+
+/** The SDK is not bundled, so its stack traces name the source's files without a source map. */
+function* compiledFiles(modules) {
+  for (const [module, { text }] of modules) {
+    yield [`dist/${module}.js`, text.replace(/^\/\/# sourceMappingURL=.*/m, '')]
+  }
+}
+
+/** Leaves out the declarations that the SDK has, and imports them from there, so that each type exists once. */
+function* declarationFiles(modules, inSdk) {
+  for (const [module, { text, imports }] of modules) {
+    if (inSdk.has(module)) continue
+    let rewritten = text
+    for (const { specifier, start, end } of imports.toReversed()) {
+      const imported = moduleOf(module, specifier)
+      if (inSdk.has(imported)) rewritten = rewritten.slice(0, start) + internalName(imported) + rewritten.slice(end)
+    }
+    yield [`dist/${module}.d.ts`, rewritten]
+  }
+}
+
+/** The specifier with which the server imports a module of the SDK. */
+function internalName(module) {
+  return `${SDK.name}/internal/${relative('src', module)}.js`
+}
+
+/**
+ * Returns the modules that the server imports from the SDK. It has its own copy of those that need an optional peer of
+ * the SDK, because a strict package manager hides the server's dependencies from the SDK.
+ */
+function sharedModules(sdkCode) {
+  const needsOptionalPeer = (module) =>
+    sdkCode.get(module).imports.some(({ specifier, isLazy }) => {
+      const imported = moduleOf(module, specifier)
+      if (imported === null) return SDK.optionalPeers.includes(packageOf(specifier))
+      return !isLazy && needing.has(imported)
+    })
+  const needing = new Set()
+  for (let before = -1; needing.size > before; ) {
+    before = needing.size
+    for (const module of [...sdkCode.keys()].filter(needsOptionalPeer)) needing.add(module)
+  }
+  const entries = Object.values(SDK.exports)
+  return new Set([...sdkCode.keys()].filter((module) => entries.includes(module) || !needing.has(module)))
+}
+
+/** Bundles the command line tool (decision 0024) together with the other entry points, so that they share chunks. */
+async function bundleServer(root, shared) {
+  const { default: cli } = await import(pathToFileURL(join(root, 'rolldown.config.js')).href)
+  const input = {}
+  for (const [name, source] of Object.entries(cli.input)) input[`${cli.output.dir}/${name}`] = source
+  for (const module of [...Object.values(SERVER.exports), ...SERVER.programs]) input[`dist/${module}`] = `${module}.ts`
+  const importFromSdk = {
+    name: 'import-from-sdk',
+    resolveId(specifier, importer) {
+      const module = importer && moduleOf(relative(root, importer), specifier)
+      return shared.has(module) ? { id: internalName(module), external: true } : null
+    },
+  }
+  const { external, platform } = cli
+  const bundle = await rolldown({ cwd: root, input, external, platform, plugins: [importFromSdk] })
+  const { output } = await bundle.generate({ chunkFileNames: `${cli.output.dir}/[name].js`, comments: false })
+  await bundle.close()
+  return output.map(({ fileName, code }) => [fileName, code])
+}
+
+function writeTarball(root, spec, files, destination) {
+  const specifiers = [...files].flatMap(([path, text]) => importsIn(path, text).map(({ specifier }) => specifier))
+  const imported = new Set(specifiers.map(packageOf).filter((name) => name !== null && name !== spec.name))
+  const manifest = manifestOf(spec, JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')), imported)
+
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-pack-'))
+  try {
+    for (const [path, text] of files) {
+      mkdirSync(dirname(join(folder, path)), { recursive: true })
+      writeFileSync(join(folder, path), text)
+    }
+    for (const path of [...spec.files, 'LICENSE']) cpSync(join(root, path), join(folder, path), { recursive: true })
+    cpSync(join(root, 'tools', 'packages', `${spec.name}.md`), join(folder, 'README.md'))
+    writeFileSync(join(folder, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
+    const [command, ...args] = [...npm(), 'pack', '--loglevel=error', '--pack-destination', destination]
+    execFileSync(command, args, { cwd: folder, stdio: ['ignore', 'ignore', 'inherit'] })
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+  return join(destination, `${manifest.name}-${manifest.version}.tgz`)
+}
