@@ -90,9 +90,21 @@ function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }: NodeR
 function restoreBody({ body, headers }: NodeRequest): Uint8Array {
   if (headers['transfer-encoding'] === undefined && Number(headers['content-length'] ?? 0) === 0) return Buffer.alloc(0)
   if (body instanceof Uint8Array) return body
-  if (body !== undefined && headers['content-type']?.includes('json')) return Buffer.from(JSON.stringify(body))
+  if (body !== undefined && headers['content-type']?.includes('json'))
+    return Buffer.from(JSON.stringify(body, refuseRounded))
   if (typeof body === 'string') return Buffer.from(body)
   throw new HttpError(415, 'INVALID_ARGUMENT', 'the body was not parsed as JSON; send Content-Type: application/json')
+}
+
+/** `JSON.parse` rounds integers beyond 2^53, and the original digits are gone. */
+function refuseRounded(_key: string, value: unknown): unknown {
+  if (typeof value !== 'number' || Math.abs(value) <= Number.MAX_SAFE_INTEGER) return value
+  const problem = `the server's JSON parser may have rounded the number ${value}`
+  throw new HttpError(
+    400,
+    'INVALID_ARGUMENT',
+    `${problem}; send {"$bigint": "…"}, or mount the handler before the parser`,
+  )
 }
 
 export class FetchTransport implements Transport {

@@ -115,6 +115,12 @@ it.each([
   expect((await events.next()).done).toBe(true)
 })
 
+it('refuses a number that the JSON parser of Express has rounded', async () => {
+  const url = await withExpress(express.json())(app.httpHandler({ expose: [CART] }))
+  const response = await fetch(`${url}/cart/ann/add`, { ...post(), body: '[{"quantity":1,"sku":9007199254740993}]' })
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('may have rounded')])
+})
+
 function clientOf(options: HttpHandlerOptions) {
   const api = app.httpHandler({ authenticate: ({ headers }) => headers.get('from'), ...options })
   return async (path: string, init?: RequestInit) => {
