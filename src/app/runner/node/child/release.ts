@@ -1,10 +1,13 @@
 import { availableParallelism } from 'node:os'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../../../client/index.js'
+import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isAppConfig, parseConfig } from '../../../deploy/define-app.js'
 import { type Manifest, manifestOf } from '../../../deploy/manifest.js'
 import { isRunnable } from '../../../entity/definition.js'
+import { messageOf } from '../../../entity/outcome.js'
 import { checkHttpOptions } from '../../../http/service.js'
 import { openTracer } from '../../../monitoring/opentelemetry.js'
 import { observeTaskDefinitions, tasksIn } from '../../../workflow/task.js'
@@ -46,11 +49,29 @@ export async function inspectRelease(file: string, onMigrating: () => void): Pro
   const manifest = manifestOf([module], settings, warnings, availableParallelism())
   if (migrate !== undefined) {
     onMigrating()
-    // The runner kills this process once it has the outcome, which also ends the timer and the client.
+    // The runner kills this process once it has the outcome, which also ends the timer.
     setInterval(onMigrating, HEARTBEAT_INTERVAL_MS)
-    await migrate(await connect())
+    await runMigration(migrate)
   }
   return manifest
+}
+
+/** Runs the hook, and fails if it leaves work behind. The runner would kill that work, and activate the release. */
+async function runMigration(migrate: (db: Holdfast) => Promise<unknown>): Promise<void> {
+  const db = await connect()
+  const unhandled = new Promise<never>((_, reject) => {
+    process.on('unhandledRejection', (error) => {
+      const problem = `migrate did not await a promise that was rejected: ${messageOf(error)}`
+      reject(new HoldfastError('COMMAND_FAILED', `${problem}; await everything that the hook starts`))
+    })
+  })
+  const run = async () => {
+    await migrate(db)
+    // Closing the client rejects the calls that the hook has not awaited.
+    await db.close()
+    await nextTurn()
+  }
+  await Promise.race([run(), unhandled])
 }
 
 function checkMemory(limitMb: number): void {
