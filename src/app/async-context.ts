@@ -25,10 +25,11 @@ export function inCleanContext<T>(action: () => T): T {
 }
 
 export function inHandlerScope<T>(scope: HandlerScope, action: () => T): T {
-  return inCleanContext(() => shared.scopes.run(scope, action))
+  const run = () => shared.scopes.run(scope, action)
+  return scope.keepsCallerContext ? run() : inCleanContext(run)
 }
 
-/** Returns the scope of the task or consumer call that started the running code, directly or asynchronously. */
+/** Returns the scope of the handler that started the running code, directly or asynchronously. */
 export function currentHandlerScope(): HandlerScope | undefined {
   return shared.scopes.getStore()
 }

@@ -12,6 +12,7 @@ import type { Logger, Random } from '../common/base/ports.js'
 import { formatAddress, isLoopback, isWildcard, parseAddress, parseDialAddress } from '../common/process/addresses.js'
 import { NodeLogger } from '../common/process/node-logger.js'
 import { inCleanContext } from './async-context.js'
+import { refuseHostInRelease } from './deploy/release-process.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { type AppLimits, appLimits } from './entity/limits.js'
 import { APP_OPTION_TYPES, openApp, workerTimeouts } from './host/app.js'
@@ -176,12 +177,13 @@ export async function startApp(
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
+  if (modules.length > 0 && deployment === undefined) refuseHostInRelease()
   const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
   const logger = options.logger === undefined ? consoleLogger : fromLeveledLogger(options.logger)
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
   const metricsAddress = resolveMetricsAddress(options, hasTls)
-  const tracer = options.tracing ? await openTracer(options.name) : undefined
+  const tracer = options.tracing ? await openTracer(options.name, logger) : undefined
   const monitoring = metricsAddress && (await loadMonitoring())
   const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
   // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
@@ -234,6 +236,7 @@ export async function startApp(
     clock: realClock,
     logger,
     tracer,
+    userCode,
     limits: gatewayLimits,
     newRunId: randomUUID,
   }

@@ -1,10 +1,11 @@
 import type { Logger } from '../common/base/ports.js'
-import { containRejections, currentHandlerScope, inCleanContext, inHandlerScope } from './async-context.js'
-import type { EntityKey } from './entity/rows.js'
+import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'
+import { type EntityKey, entityName } from './entity/rows.js'
+import { logUnhandledRejection } from './host/call-handler.js'
 import type { HandlerScope, Invocation, UserCodeRunner } from './host/ports.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
 
-/** The production `UserCodeRunner`. It adds listeners to the process only once a task or consumer has run. */
+/** The production `UserCodeRunner`. It adds listeners to the process only once user code has run. */
 export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly #watchdog: WatchdogThread | null
   readonly #logger: Logger
@@ -17,19 +18,17 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   }
 
   runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T {
+    this.#listen()
     this.#watchdog?.enter(entity, invocation)
     try {
-      return inCleanContext(action)
+      return inHandlerScope(new EntityScope(this.#logger, entity, invocation?.handler), action)
     } finally {
       this.#watchdog?.leave()
     }
   }
 
   runHandler<T>(scope: HandlerScope, action: () => T): T {
-    if (this.#stopContaining === null) {
-      this.#stopContaining = containRejections()
-      process.on('exit', this.#onExit)
-    }
+    this.#listen()
     this.#scopes.add(scope)
     const run = () => inHandlerScope(scope, action)
     return this.#watchdog === null ? run() : this.#watchdog.trackHandler(run)
@@ -42,7 +41,13 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
     process.off('exit', this.#onExit)
   }
 
-  /** Ignores the handlers of other apps in this process. */
+  #listen(): void {
+    if (this.#stopContaining !== null) return
+    this.#stopContaining = containRejections()
+    process.on('exit', this.#onExit)
+  }
+
+  /** Ignores the handlers of other apps in this process, and entities, which the watchdog tracks separately. */
   #currentScope(): HandlerScope | undefined {
     const scope = currentHandlerScope()
     return scope !== undefined && this.#scopes.has(scope) ? scope : undefined
@@ -53,5 +58,27 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
     const scope = this.#currentScope()
     if (scope === undefined) return
     this.#logger.log('error', `${scope.description} ended the process with exit code ${code}`)
+  }
+}
+
+/** The scope of an entity's code. Its step is over before a promise can be rejected, so a rejection is only logged. */
+class EntityScope implements HandlerScope {
+  readonly timeoutMs = Number.POSITIVE_INFINITY
+  readonly #logger: Logger
+  readonly #entity: EntityKey
+  readonly #handler: string
+
+  constructor(logger: Logger, entity: EntityKey, handler = 'the code') {
+    this.#logger = logger
+    this.#entity = entity
+    this.#handler = handler
+  }
+
+  get description(): string {
+    return `${this.#handler} of ${entityName(this.#entity)}`
+  }
+
+  onUnhandledRejection(error: unknown): void {
+    logUnhandledRejection(this.#logger, this.description, error)
   }
 }

@@ -62,6 +62,8 @@ export class WatchdogThread {
   readonly #worker: Worker
   readonly #probeKey = `holdfast.watchdog.${randomUUID()}`
   readonly #pulseTimer: NodeJS.Timeout
+  /** The handler's name at the start of `#invocationBytes`. Most invocations have the same one as the last. */
+  #sharedHandler = { name: '', bytes: 0 }
 
   constructor(data: WatchdogOptions, logger: Logger, currentScope: () => HandlerScope | undefined) {
     const workerData: WatchdogData = {
@@ -118,7 +120,8 @@ export class WatchdogThread {
   #share({ handler, input }: Invocation): void {
     const shared = this.#invocationBytes
     const bytes = typeof input === 'string' ? Buffer.from(input) : input
-    const start = shared.write(handler)
+    if (handler !== this.#sharedHandler.name) this.#sharedHandler = { name: handler, bytes: shared.write(handler) }
+    const start = this.#sharedHandler.bytes
     if (start + bytes.length > shared.length) return
     shared.set(bytes, start)
     this.#running[3] = start

@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
+import { expectUnshared, type Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
@@ -49,14 +50,20 @@ export class HandlerContext {
   readonly #commit: Commit
   /** Null for built-in types, whose code is trusted. */
   readonly #access: ReadOnlyAccess | null
+  readonly #owner: Owner
   #hasReturned = false
   #reducerError: HoldfastError | null = null
 
   /**
    * Runs a handler and returns its result. If this throws and the commit has events, the state may have been modified.
    */
-  static run(entity: ContextEntity, commit: Commit, handler: (ctx: HandlerContext) => unknown): unknown {
-    const ctx = new HandlerContext(entity, commit)
+  static run(
+    entity: ContextEntity,
+    commit: Commit,
+    handler: (ctx: HandlerContext) => unknown,
+    owner: Owner = Symbol(),
+  ): unknown {
+    const ctx = new HandlerContext(entity, commit, owner)
     try {
       const result = expectSynchronous('it', ctx.#access === null ? handler(ctx) : protectBuiltIns(() => handler(ctx)))
       // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
@@ -77,7 +84,7 @@ export class HandlerContext {
     return (context as HandlerContext)[TRACEPARENT]()
   }
 
-  private constructor(entity: ContextEntity, commit: Commit) {
+  private constructor(entity: ContextEntity, commit: Commit, owner: Owner) {
     this.id = entity.key.id
     this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
     this.state = this.#access?.wrap(entity.state) ?? entity.state
@@ -86,6 +93,7 @@ export class HandlerContext {
     this.nowMs = commit.timeMs
     this.#entity = entity
     this.#commit = commit
+    this.#owner = owner
   }
 
   [SENDER](): Sender {
@@ -116,6 +124,7 @@ export class HandlerContext {
     // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
     const bytes =
       data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
+    if (bytes !== null) expectUnshared('an event', data, this.#owner)
     const copy = () => (bytes === null ? data : decode(bytes))
     commit.events ??= []
     commit.events.push(data === undefined ? [name] : [name, copy()])
@@ -161,6 +170,7 @@ export class HandlerContext {
         const commit = this.#currentCommit()
         const { limits } = this.#entity
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
+        if (this.#access !== null) expectUnshared('a message', values, this.#owner)
         addMessage(this.#entity, commit, { type, to, name, args })
       }
     }

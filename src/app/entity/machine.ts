@@ -8,6 +8,7 @@ import { applyDelta } from './delta/format.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { type ReducerCost, reduce } from './isolation/draft.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
+import { expectUnshared, type Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
 import { addMessage, deadLetterKey, parseMessageId } from './message.js'
 import { applyWithOverflow, withoutOverflow } from './outbox-rows.js'
@@ -245,18 +246,20 @@ export class EntityMachine {
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
     const commit: Commit = { timeMs, call }
     if (traceparent !== undefined) commit.traceparent = traceparent
+    const owner = Symbol()
     try {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal
       if (this.isOutboxExhausted) throw outboxExhaustedError(this.limits)
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
-      const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...values))
+      const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...values), owner)
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
+      this.#expectUnshared('the reply', reply, owner)
       return { step: this.#buildHandlerStep(commit), outcome, failure: null }
     } catch (error) {
       this.#abortStep(commit)
-      const { outcome, failure } = this.#outcomeOf(error, 'commands', name)
+      const { outcome, failure } = this.#outcomeOf(error, 'commands', name, owner)
       return { step: this.#buildStep({ timeMs, call, outcome }), outcome: encode(outcome), failure }
     }
   }
@@ -387,7 +390,9 @@ export class EntityMachine {
         this.definition.category === 'entity'
           ? protectBuiltIns(() => evaluate(new ReadOnlyAccess().wrap(this.state)))
           : evaluate(this.state)
-      return encodeChecked('its value', { reply }, this.limits)
+      const outcome = encodeChecked('its value', { reply }, this.limits)
+      this.#expectUnshared('its value', reply)
+      return outcome
     } catch (error) {
       return encode(this.#outcomeOf(error, 'views', name).outcome)
     }
@@ -417,8 +422,17 @@ export class EntityMachine {
   }
 
   #copyOfState(source: string, state: unknown): unknown {
-    if (typeof expectSynchronous(source, state) === 'object' && state !== null) return decode(encodeStrictly(state))
-    throw invalidArgument(`the state from ${source}`, state, 'an object or an array, which reducers can change')
+    const what = `the state from ${source}`
+    if (typeof expectSynchronous(source, state) !== 'object' || state === null)
+      throw invalidArgument(what, state, 'an object or an array, which reducers can change')
+    const bytes = encodeStrictly(state)
+    this.#expectUnshared(what, state)
+    return decode(bytes)
+  }
+
+  /** The code of built-in types is trusted, and its replies refer to a state that it changes in place. */
+  #expectUnshared(what: string, value: unknown, owner?: Owner): void {
+    if (this.definition.category === 'entity') expectUnshared(what, value, owner)
   }
 
   /** Deltas apply to the version that the snapshot has, because the commit that raises it always has a snapshot. */
@@ -483,9 +497,11 @@ export class EntityMachine {
     error: unknown,
     section: 'commands' | 'views',
     name: string,
+    owner?: Owner,
   ): { outcome: Outcome; failure: HoldfastError | null } {
     if (error instanceof RejectedError) {
       try {
+        this.#expectUnshared('the rejection', error.details, owner)
         // Encode the rejection at the same nesting depth as in its commit, because encoding the commit must not fail.
         return decode(encodeChecked('the rejection', { outcome: rejectionOutcome(error), failure: null }, this.limits))
       } catch (encodingError) {

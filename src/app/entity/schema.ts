@@ -1,4 +1,5 @@
 import { parsedValue, type Schema, type StandardResult, ValidationError } from '../../common/base/schema.js'
+import { protectBuiltIns } from './isolation/built-ins.js'
 import { expectSynchronous } from './values.js'
 
 /**
@@ -8,8 +9,8 @@ import { expectSynchronous } from './values.js'
  */
 export function validate(what: string, schema: Schema | undefined, value: unknown): unknown {
   if (schema === undefined) return value
-  const result = expectSynchronous(`the schema of ${what}`, schema['~standard'].validate(value)) as StandardResult
-  return parsedValue(what, result)
+  const result = protectBuiltIns(() => schema['~standard'].validate(value))
+  return parsedValue(what, expectSynchronous(`the schema of ${what}`, result) as StandardResult)
 }
 
 /** Validates each argument of a command. Arguments beyond the schemas are refused, because nothing has checked them. */

@@ -36,7 +36,7 @@ export interface HostNetwork {
   connect(address: string, events: HostConnectionEvents): HostConnection
 }
 
-/** One call of a task's or consumer's handler, including all the asynchronous work that it starts. */
+/** One call of a task, a consumer or an HTTP hook, including all the asynchronous work that it starts. */
 export interface HandlerScope {
   /** Names the handler and its input in logs. */
   readonly description: string
@@ -45,6 +45,8 @@ export interface HandlerScope {
   readonly logFields?: { readonly run: string; readonly task: string }
   /** For a task, what the watchdog needs to record a failed attempt. */
   readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
+  /** Set for an HTTP hook, which needs the `AsyncLocalStorage` values of its request. */
+  readonly keepsCallerContext?: true
   /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */
   onUnhandledRejection(error: unknown): void
 }

@@ -4,10 +4,12 @@ import { ANONYMOUS } from '../../common/access/policy.js'
 import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../entity/definition.js'
+import { watchForChanges } from '../entity/isolation/shared-objects.js'
 import { RejectedError } from '../entity/outcome.js'
 import type { Exchange } from './exchange.js'
 import type { ExposeOptions, HttpAccess } from './expose.js'
 import type { GatewayGuard } from './guard.js'
+import { callHook } from './hooks.js'
 import type { HttpHandlerOptions } from './options.js'
 import { hasOwner, isOwnedBy } from './run-ids.js'
 
@@ -17,6 +19,8 @@ interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenti
   readonly type: string
   readonly permission: AppVerb
 }
+
+const CHANGED_INPUT = 'authorize changed its input, which is only a copy; check the input, and refuse a wrong one'
 
 export type Action = Omit<HttpAccess, 'caller' | 'isOwner'>
 
@@ -85,7 +89,13 @@ export class Access {
     if (isForeign && operation === 'start') return false
     // Without `authenticate`, callers are users of the cluster, whose permissions cover all runs of a workflow.
     if (authorize === undefined) return !isForeign || authenticate === undefined
-    return (await this.#callHook(() => authorize({ ...action, caller: this.caller, isOwner }))) === true
+    const verdict = await this.#callHook('authorize', async () => {
+      const hasChanged = watchForChanges(action.input)
+      const result = await authorize({ ...action, caller: this.caller, isOwner })
+      if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', CHANGED_INPUT)
+      return result
+    })
+    return verdict === true
   }
 
   async #authenticate(): Promise<string | null> {
@@ -95,7 +105,7 @@ export class Access {
       const user = this.#principal?.user ?? ANONYMOUS
       return user === ANONYMOUS || user === ANYBODY.user ? null : user
     }
-    const result = (await this.#callHook(() => authenticate(request, native as never))) ?? null
+    const result = (await this.#callHook('authenticate', () => authenticate(request, native as never))) ?? null
     if (result === null) return null
     const { caller, expiresAt } =
       typeof result === 'object' ? result : { caller: result, expiresAt: Number.POSITIVE_INFINITY }
@@ -104,9 +114,9 @@ export class Access {
     return caller
   }
 
-  async #callHook<T>(hook: () => T | Promise<T>): Promise<T> {
+  async #callHook<T>(name: string, hook: () => T | Promise<T>): Promise<T> {
     try {
-      return await hook()
+      return await callHook(this.#exchange.shared, `the ${name} hook`, hook)
     } catch (error) {
       if (error instanceof RejectedError)
         throw new HoldfastError(error.code === 'UNAUTHENTICATED' ? error.code : 'PERMISSION_DENIED', error.code)

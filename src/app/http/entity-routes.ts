@@ -4,6 +4,7 @@ import type { EntityDefinition } from '../entity/definition.js'
 import { validateArguments } from '../entity/schema.js'
 import { sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
+import { validateCopy } from './hooks.js'
 import { idempotencyKeyOf, lastEventId, parseArguments, wantsStream } from './request.js'
 import type { Route, RouteContext } from './route.js'
 
@@ -43,7 +44,8 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
 async function serveCommand({ app, exchange, access, id }: RouteContext, definition: EntityDefinition, name: string) {
   const args = parseArguments('the body', await access.admit())
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
-  const input = validateArguments(name, definition.commandSchemas.get(name), args)
+  const schemas = definition.commandSchemas.get(name)
+  const input = await validateCopy(exchange.shared, args, (copy) => validateArguments(name, schemas, copy))
   const { caller } = access
   const idempotencyKey = idempotencyKeyOf(exchange.request, caller)
   const handle = app.entity(definition.type, id).withOptions({ idempotencyKey })

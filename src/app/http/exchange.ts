@@ -1,13 +1,10 @@
 import { onAbort } from '../../common/base/abort.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Clock } from '../../common/base/ports.js'
-import type { GatewayLimits } from './limits.js'
+import type { HookDeps } from './hooks.js'
 import type { Transport } from './transport.js'
 
 /** State shared by all requests of one service, including their total memory use. */
-export interface ServiceState {
-  readonly clock: Clock
-  readonly limits: GatewayLimits
+export interface ServiceState extends HookDeps {
   readonly streamMsMax: number
   heldBytes: number
   newRunId(): string

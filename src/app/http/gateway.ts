@@ -7,6 +7,7 @@ import type { TlsAcceptor } from '../../common/security/acceptor.js'
 import { withTls } from '../../common/security/http.js'
 import { notFound } from './errors.js'
 import { nodeRequestLine } from './handler.js'
+import { callWithoutTimeout } from './hooks.js'
 import { HTTP_OPTION_TYPES, type HttpOptions } from './options.js'
 import { rejectCrossOrigin, rejectUnknownHost } from './request.js'
 import { createLimitedServer, listenOn } from './server.js'
@@ -71,7 +72,10 @@ export class HttpGateway {
       rejectCrossOrigin(request, publicOrigins)
       exchange.admit()
       response.setHeader('Holdfast-Time', exchange.shared.nowMs())
-      await fallback(request, response)
+      const handled = callWithoutTimeout(exchange.shared, 'the fallback', () => fallback(request, response))
+      // A fallback that never returns must not keep its request in the memory budget after the client has left.
+      await Promise.race([handled, exchange.transport.closed])
+      void handled.catch(exchange.shared.logError)
     })
   }
 }

@@ -14,6 +14,8 @@ export const gatewayLimits = {
   requestBytes: 8 * KiB,
   /** A connection is closed if the client takes this long to send a request, or to read a response or event. */
   stallMs: 10_000,
+  /** A request fails if `authenticate` or `authorize` takes this long. */
+  hookMs: 10_000,
   /** The interval of keepalive comments, without which proxies would close idle streams. */
   keepAliveMs: 15_000,
   /** How often the caller of an open stream is authenticated and authorized again. */

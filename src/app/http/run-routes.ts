@@ -1,4 +1,5 @@
 /** The routes of workflows and functions. */
+
 import { valueToJson } from '../../client/data/value-json.js'
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
@@ -10,6 +11,7 @@ import type { RunStatus } from '../workflow/types.js'
 import type { WorkflowDefinition } from '../workflow/workflow.js'
 import { toErrorResponse } from './errors.js'
 import { type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { validateCopy } from './hooks.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
 import { generatedRunId } from './run-ids.js'
@@ -111,7 +113,7 @@ function signalRoute({ type, runSchemas }: WorkflowDefinition, name: string): Ru
     statuses: [204],
     async serve({ app, exchange, access, id }) {
       const data = parseValue('the body', await access.admit())
-      const input = validate(`the signal ${name}`, schema, data)
+      const input = await validateCopy(exchange.shared, data, (copy) => validate(`the signal ${name}`, schema, copy))
       await access.change({ operation: 'signal', id, name, input }, () => app.getRun(type, id).signal(name, data))
       await exchange.sendNoContent()
     },
@@ -121,7 +123,9 @@ function signalRoute({ type, runSchemas }: WorkflowDefinition, name: string): Ru
 async function serveStart(context: RunContext): Promise<void> {
   const { app, exchange, access, workflow } = context
   const body = parseValue('the body', await access.admit())
-  const input = validate('the input', workflow.runSchemas.input, body)
+  const input = await validateCopy(exchange.shared, body, (copy) =>
+    validate('the input', workflow.runSchemas.input, copy),
+  )
   const id =
     context.id ||
     generatedRunId(access.caller, idempotencyKeyOf(exchange.request, access.caller) ?? exchange.shared.newRunId())

@@ -2,7 +2,6 @@ import { TrieRouter } from 'hono/router/trie-router'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Clock, Logger } from '../../common/base/ports.js'
 import { CHALLENGE } from '../../common/security/http.js'
 import { definitionOf } from '../entity/definition.js'
 import { messageOf, RejectedError } from '../entity/outcome.js'
@@ -16,7 +15,7 @@ import { failStream } from './event-stream.js'
 import { Exchange, type ServiceState } from './exchange.js'
 import type { Exposure } from './expose.js'
 import type { GatewayGuard } from './guard.js'
-import type { GatewayLimits } from './limits.js'
+import type { HookDeps } from './hooks.js'
 import { describeRoutes } from './openapi.js'
 import type { HttpHandlerOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
@@ -25,15 +24,12 @@ import type { Route } from './route.js'
 import { runRoutes } from './run-routes.js'
 import type { Transport } from './transport.js'
 
-export interface HttpDeps {
+export interface HttpDeps extends HookDeps {
   readonly app: App
   readonly name: string
   /** Checks cluster permissions. Only a gateway with TLS has one. */
   readonly guard?: GatewayGuard | null
-  readonly clock: Clock
-  readonly logger: Logger
   readonly tracer?: Tracer | undefined
-  readonly limits: GatewayLimits
   /** Returns an id that other clients cannot guess. */
   readonly newRunId: () => string
 }
@@ -75,6 +71,8 @@ export class HttpService {
     this.#shared = {
       clock: deps.clock,
       limits: deps.limits,
+      logger: deps.logger,
+      userCode: deps.userCode,
       streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
       heldBytes: 0,
       newRunId: deps.newRunId,

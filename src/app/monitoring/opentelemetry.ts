@@ -1,5 +1,6 @@
 import type { SpanContext } from '@opentelemetry/api'
 import { HoldfastError } from '../../common/base/errors.js'
+import { type Logger, silentLogger } from '../../common/base/ports.js'
 import type { Tracer } from '../host/tracing.js'
 
 const TRACEPARENT = /^00-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})$/
@@ -9,7 +10,7 @@ const TRACEPARENT = /^00-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})$/
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the optional peer dependency is not installed.
  */
-export async function openTracer(app: string): Promise<Tracer> {
+export async function openTracer(app: string, logger: Logger = silentLogger): Promise<Tracer> {
   const api = await import('@opentelemetry/api').catch((cause: unknown) => {
     throw new HoldfastError('INVALID_ARGUMENT', 'tracing needs a package: npm install @opentelemetry/api', { cause })
   })
@@ -17,6 +18,7 @@ export async function openTracer(app: string): Promise<Tracer> {
   const tracer = trace.getTracer('holdfast')
   const format = (span: SpanContext | undefined) =>
     span && trace.isSpanContextValid(span) ? `00-${span.traceId}-${span.spanId}-0${span.traceFlags & 1}` : undefined
+  let hasWarned = false
   return {
     activeTraceparent: () => format(trace.getSpanContext(context.active())),
     startSpan(name, { kind, parent, attributes }) {
@@ -24,8 +26,14 @@ export async function openTracer(app: string): Promise<Tracer> {
       const options = { kind: api.SpanKind[kind], attributes: { 'holdfast.app': app, ...attributes } }
       // Never use the active context: requests are batched, so it may be that of an unrelated caller.
       const span = tracer.startSpan(name, options, remote ? trace.setSpanContext(ROOT_CONTEXT, remote) : ROOT_CONTEXT)
+      const traceparent = format(span.spanContext())
+      // Only the placeholder for a missing SDK makes spans without ids. A program may register its SDK until now.
+      if (traceparent === undefined && !hasWarned) {
+        hasWarned = true
+        logger.log('warn', 'tracing is on, but records nothing; register an OpenTelemetry SDK in this process')
+      }
       return {
-        traceparent: format(span.spanContext()),
+        traceparent,
         run: (action) => context.with(trace.setSpan(context.active(), span), action),
         end(results, error) {
           if (error !== undefined) span.setStatus({ code: api.SpanStatusCode.ERROR, message: error })

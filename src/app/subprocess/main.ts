@@ -1,4 +1,5 @@
 /** The entry point of a subprocess, which runs attempts of an isolated task, one at a time. */
+
 import { writeFileSync } from 'node:fs'
 import { format, inspect } from 'node:util'
 import { connect } from '../../client/index.js'
@@ -7,8 +8,9 @@ import { toLeveledLogger } from '../../common/base/logger.js'
 import { createApp } from '../create-app.js'
 import { setMaskedTexts } from '../entity/masking.js'
 import { messageOf } from '../entity/outcome.js'
-import { decodeArguments, encode } from '../entity/values.js'
+import { encode } from '../entity/values.js'
 import { UnstorableResultError } from '../host/isolation.js'
+import { callTask } from '../host/runs/call-task.js'
 import { encodeProgress } from '../host/runs/heartbeats.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
 import { sizeOfResult } from '../workflow/commands.js'
@@ -82,7 +84,7 @@ async function run({ task, args, fields, traceparent }: RunRequest): Promise<unk
   controller = new AbortController()
   const context: TaskContext = { ...fields, db, app, log, progress, signal: controller.signal }
   const { handler } = tasks.get(task)!
-  const call = async () => handler(context, ...decodeArguments(args))
+  const call = () => callTask(handler, context, args)
   return (traceparent === undefined ? call() : runInTrace(traceparent, call)).finally(close)
 }
 

@@ -3,6 +3,10 @@
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
+import { protectBuiltIns } from '../entity/isolation/built-ins.js'
+import { expectUnshared, type Owner } from '../entity/isolation/shared-objects.js'
+import { appLimits } from '../entity/limits.js'
+import { decode, encodeChecked } from '../entity/values.js'
 import type { CompensationOptions, LoopOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
 import {
   CHILDREN_MAX,
@@ -59,8 +63,12 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       `the input ${ref.nodes[ref.edge.node]!.target} is a Ref of another run; create it with this run's builder`,
     )
   }
-  const inputOf = (value: unknown): NodeInput => (value instanceof Ref ? edgeOf(value) : { value: withoutRefs(value) })
+  const owner = Symbol()
+  const inputOf = (value: unknown): NodeInput =>
+    value instanceof Ref ? edgeOf(value) : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner) }
+  let hasReturned = false
   const add: AddNode = (spec, ...inputs) => {
+    if (hasReturned) throw invalid('the builder was used after the workflow function returned; add all steps at once')
     if (nodes.length === NODES_MAX) throw tooMany()
     nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) }))
     return new Ref(nodes, { node: nodes.length - 1 })
@@ -87,7 +95,8 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       )
     },
   })
-  const returned = build(builder, input)
+  const returned = protectBuiltIns(() => build(builder, input))
+  hasReturned = true
   if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
     void (returned as PromiseLike<unknown>).then(undefined, () => {})
     throw invalid(
@@ -96,6 +105,18 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
   }
   expectTimeoutPolicies(nodes)
   return { nodes, result: inputOf(returned), ...settings }
+}
+
+/**
+ * Copies a value that user code has produced for a run, because the code may go on to change it.
+ *
+ * @throws HoldfastError if the value cannot be stored, or holds the changes of another run.
+ */
+export function copyIntoRun(what: string, value: unknown, owner?: Owner): unknown {
+  if (typeof value !== 'object') return value
+  const bytes = encodeChecked(what, value, appLimits)
+  expectUnshared(what, value, owner)
+  return decode(bytes)
 }
 
 /** Skipping is no safe default for a saga: an order that is never confirmed would complete, and keep the payment. */

@@ -6,7 +6,7 @@ import { appLimits } from '../entity/limits.js'
 import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
 import { validate } from '../entity/schema.js'
 import { decode, encodeChecked } from '../entity/values.js'
-import { buildGraph } from './builder.js'
+import { buildGraph, copyIntoRun } from './builder.js'
 import type { Ref, WorkflowBuilder } from './builder-types.js'
 import { commands, parentLink, type RunContext, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
@@ -80,7 +80,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   const graphOf = (input: unknown) =>
     buildGraph(build, settings, validate('the input', inputSchema, copyOf('the input', input)))
   const parseSignal = (signal: string, data: unknown) =>
-    signals.has(signal) ? copyOf('the data', validate(`the signal ${signal}`, signals.get(signal), data)) : data
+    signals.has(signal) ? copyIntoRun('the data', validate(`the signal ${signal}`, signals.get(signal), data)) : data
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
     // A caller's graph may have been built from an input that this host's schema does not accept.

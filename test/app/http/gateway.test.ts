@@ -15,6 +15,7 @@ import {
   RejectedError,
   type RunningApp,
 } from '../../../src/app/index.js'
+import { ProcessUserCodeRunner } from '../../../src/app/user-code.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
@@ -127,8 +128,16 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
     return () => void timers.delete(action)
   }
   const ports = { clock: { ...realClock, setTimer }, logger: silentLogger, limits: { ...gatewayLimits, ...limits } }
+  const userCode = new ProcessUserCodeRunner(null, silentLogger)
+  onTestFinished(() => userCode.close())
   const gateway = new HttpGateway(
-    { ...ports, name: 'fake', newRunId: () => '', app: { entity: () => handle, nowMs: () => 0 } as unknown as App },
+    {
+      ...ports,
+      userCode,
+      name: 'fake',
+      newRunId: () => '',
+      app: { entity: () => handle, nowMs: () => 0 } as unknown as App,
+    },
     { expose: [expose(Fake, { commands: ['fail', 'slow'], views: ['c'] })], ...options },
   )
   onTestFinished(() => gateway.close())
@@ -343,6 +352,15 @@ describe('gateway limits', () => {
     expect((await query()).code).toBe(rejection)
     stream.destroy()
     await vi.waitUntil(async () => (await query()) === 0, LONG)
+  })
+
+  it('frees the memory of a request whose fallback never returns, once its client has left', async () => {
+    const fallback: HttpOptions['fallback'] = (_, response) => new Promise(() => response.flushHeaders())
+    const { url } = await fakeGateway({}, { heldBytesMax: gatewayLimits.requestBytes * 1.5 }, { fallback })
+    const hanging = await send('GET /page', { url })
+    expect((await fetchJson('GET /a/b/c', { url })).status).toBe(503)
+    hanging.destroy()
+    await vi.waitUntil(async () => (await fetchJson('GET /a/b/c', { url })).status === 200, LONG)
   })
 
   it('finishes calls in flight when it closes, but does not wait for incomplete bodies', async () => {

@@ -65,6 +65,12 @@ it.each([
   expect(result).toEqual({ error: expect.stringContaining(message) })
 })
 
+it('refuses a release that starts a host of its own', async () => {
+  const imports = "import { connect } from 'holdfast'\nimport { createApp } from 'holdfast/app'\n"
+  const source = await sourceOf(`${imports}${APP}await createApp(await connect(), { name: 'shop', functions: [a] })`)
+  expect(await setUp().processes.inspect(source)).toEqual({ error: expect.stringContaining('a host of its own') })
+})
+
 it('kills a process whose memory outside the heap exceeds the limit', async () => {
   const source = await sourceOf('export const leak = Buffer.alloc(200 << 20, 1)\nawait new Promise(() => {})')
   const result = await setUp({ loadMs: 20_000 }).processes.inspect(source)

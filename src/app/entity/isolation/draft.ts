@@ -3,33 +3,16 @@ import { isBytes } from '../../../common/base/bytes.js'
 import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
 import { valueAt } from '../delta/undo-log.js'
 import { cloneValue, encode } from '../values.js'
-import { type Contents, contentsOf, hasContents, restoreContents } from './contents.js'
+import { type Contents, hasContents, restoreContents } from './contents.js'
 import { DraftNode } from './draft-node.js'
 import { isLeaf } from './read-only.js'
+import { addRecord, changedConstantError, findRecord } from './shared-objects.js'
 import { isObject, type StateAccess, type StateNode, stateError, targetOf } from './state-proxy.js'
 
 /** Below the codec's limit, because snapshots and replies add levels around the state. */
 const DEPTH_MAX = 100
 /** The maximum encoding overhead of one value, not counting its text, bytes or children. */
 const PART_BYTES_MAX = 16
-
-/** The contents of each external object (see `Draft`) when it was first put into a state, to detect later changes. */
-const originalContents = new WeakMap<object, Contents>()
-/** The objects whose contents were recorded before any reducer ran. Other records may include an entity's data. */
-const restorable = new WeakSet<object>()
-
-/**
- * Records a result of `initialState` when a host starts. If it contains a module-level constant, the first reducer that
- * changes and then stores the constant fails, and the constant is restored. Otherwise every new entity would start with
- * that reducer's data.
- */
-export function recordInitialState(value: unknown): void {
-  if (!isObject(value) || originalContents.has(value)) return
-  const contents = contentsOf(value)
-  originalContents.set(value, contents)
-  restorable.add(value)
-  if (Array.isArray(contents)) for (const inner of contents) recordInitialState(inner)
-}
 
 /** The accumulated cost of reducers. */
 export interface ReducerCost {
@@ -131,7 +114,7 @@ class Draft implements StateAccess, ReducerTrace {
   /** Validates what the reducer has changed, and replaces external objects with copies. */
   finish(state: object): void {
     this.#visit(state)
-    if (this.#hasChangedConstant) throw changedConstantError()
+    if (this.#hasChangedConstant) throw changedConstantError('it stored')
   }
 
   close(): void {
@@ -151,14 +134,13 @@ class Draft implements StateAccess, ReducerTrace {
       throw stateError('it stored a part of a state that was kept from another handler; pass the data in the event')
     }
     if (this.#nodes.has(value) || this.#external.has(value) || this.#ownLeaves?.has(value)) return value
-    const original = originalContents.get(value)
-    if (original !== undefined && !hasContents(value, original)) {
-      if (!restorable.has(value)) throw changedConstantError()
+    const record = findRecord(value)
+    if (record !== undefined && !hasContents(value, record.contents)) {
+      if (!record.isRestorable) throw changedConstantError('it stored')
       // Fail only in `finish`, so that `close` restores all the constants that the reducer has changed.
       this.#hasChangedConstant = true
     }
-    const contents = original ?? contentsOf(value)
-    originalContents.set(value, contents)
+    const contents = record?.contents ?? addRecord(value, null)
     this.#external.set(value, contents)
     if (Array.isArray(contents)) for (const inner of contents) if (isObject(inner)) this.#admit(inner)
     return value
@@ -257,9 +239,4 @@ class Draft implements StateAccess, ReducerTrace {
 
 function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
   return leaf instanceof Date ? new Date(+leaf) : new Uint8Array(leaf)
-}
-
-function changedConstantError(): Error {
-  const advice = 'create a new object each time, or copy the shared one with cloneValue() before changing it'
-  return stateError(`it stored a shared object, such as a module-level constant, that has been changed; ${advice}`)
 }

@@ -5,9 +5,10 @@ import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import type { PartitionContext } from '../../consumer/partition.js'
 import type { ConsumerContext } from '../../consumer/types.js'
 import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
-import { messageOf } from '../../entity/outcome.js'
+import { expectUnshared } from '../../entity/isolation/shared-objects.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { decode, encodeChecked } from '../../entity/values.js'
+import { callHandler, logUnhandledRejection } from '../call-handler.js'
 import type { Shard } from '../owner/shard.js'
 import type { HandlerScope } from '../ports.js'
 import type { StoredCommit } from './source.js'
@@ -23,7 +24,19 @@ export class BatchEffects {
   readonly sends: ((ctx: PartitionContext) => void)[] = []
   rowBytes = 0
   messageBytes = 0
+  /** Whether the handler has changed an object between two of its writes or messages. */
+  hasReusedObject = false
+  readonly #owner = Symbol()
+
+  /** @throws HoldfastError `COMMAND_FAILED` if the value holds the changes of another call. */
+  expectUnshared(what: string, value: unknown): void {
+    const isReused = expectUnshared(what, value, this.#owner)
+    this.hasReusedObject ||= isReused
+  }
 }
+
+/** The consumers whose handler has been called twice for one batch, to find out whose objects it reuses. */
+const probed = new WeakSet<ConsumerDefinition>()
 
 /**
  * Calls a consumer's handler with one batch, and returns the effects that it buffered.
@@ -35,6 +48,19 @@ export async function runHandler(
   commits: readonly StoredCommit[],
   stop: AbortSignal,
 ): Promise<BatchEffects> {
+  const definition = shard.definition as ConsumerDefinition
+  const effects = await callOnce(shard, commits, stop)
+  if (!effects.hasReusedObject || commits.length === 1 || probed.has(definition)) return effects
+  // The object may be a local total, or a constant that now mixes the data of several entities. Only a constant turns
+  // up again in a second call, which then fails.
+  probed.add(definition)
+  const what = `consumer ${definition.type} changed an object between two writes or messages`
+  shard.host.ports.logger.log('warn', `${what}; it gets this batch again, to check that the object is not shared`)
+  stop.throwIfAborted()
+  return callOnce(shard, commits, stop)
+}
+
+async function callOnce(shard: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<BatchEffects> {
   const { handler, timeoutMs, type, source } = shard.definition as ConsumerDefinition
   const { clock, logger, userCode } = shard.host.ports
   const effects = new BatchEffects()
@@ -50,9 +76,7 @@ export async function runHandler(
     description: `consumer ${type} (batch from commit ${commits[0]!.revision} of ${source.type}/${commits[0]!.id})`,
     timeoutMs,
     onUnhandledRejection(error) {
-      logger.log('error', `${scope.description} did not await a promise that was rejected: ${messageOf(error)}`, {
-        error,
-      })
+      logUnhandledRejection(logger, scope.description, error)
       if (!isFinished) abort(error)
     },
   }
@@ -73,7 +97,7 @@ export async function runHandler(
     await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason))
       const context = createContext(shard, activeEffects, signal)
-      userCode.runHandler(scope, () => Promise.resolve(handler(batch, context))).then(resolve, reject)
+      callHandler(shard.host.ports, scope, () => handler(batch, context)).then(resolve, reject)
     })
     return effects
   } finally {
@@ -102,7 +126,11 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
   return {
     partition: shard.key[2],
     signal,
-    put: (key, value) => write(key, encodeChecked('a row', value, limits)),
+    put(key, value) {
+      const bytes = encodeChecked('a row', value, limits)
+      activeEffects().expectUnshared('a row', value)
+      write(key, bytes)
+    },
     delete: (key) => write(key, null),
     async get<T>(userKey: RowKey) {
       const { slot: encodedKey, key } = locate(userKey)
@@ -118,6 +146,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
         // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
         // committing.
         const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
+        effects.expectUnshared('a message', args)
         effects.messageBytes += MESSAGE_BYTES + bytes.length
         effects.sends.push((ctx) =>
           (ctx.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),

@@ -10,11 +10,13 @@ import type { JobOutcome } from '../../workflow/jobs.js'
 import type { Progress } from '../../workflow/run.js'
 import { NonRetryableError, RetryAfter, retryDelayMs, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/task-types.js'
+import { callHandler, logUnhandledRejection } from '../call-handler.js'
 import { type TaskIsolation, UnstorableResultError } from '../isolation.js'
 import type { Job, Respond } from '../messages.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
 import type { Span } from '../tracing.js'
 import type { App } from '../types.js'
+import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
 
 /** A handler that ignores its abort signal keeps its slot for this long. */
@@ -88,7 +90,6 @@ export class JobExecution {
 
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
-    const { userCode } = this.#host.ports
     this.#phase = 'running'
     const isolation = this.#isolation()
     if (isolation === undefined) this.#startTimers()
@@ -96,9 +97,9 @@ export class JobExecution {
     let value: unknown
     try {
       const context = new Context(this.#host, this)
-      // Resolve inside the scope, because a lazy thenable such as a query builder starts its work in `then`.
+      // Resolve inside the span, because a lazy thenable such as a query builder starts its work in `then`.
       const call = () => Promise.resolve(this.#callHandler(context, isolation))
-      value = await userCode.runHandler(this.#scope, span ? () => span.run(call) : call)
+      value = await callHandler(this.#host.ports, this.#scope, span ? () => span.run(call) : call)
     } catch (error) {
       return this.#end(() => this.#outcomeOfError(error))
     }
@@ -148,7 +149,7 @@ export class JobExecution {
   #callHandler(context: TaskContext, isolation: TaskIsolation | undefined): unknown {
     const { handler } = this.#task
     const { args } = this.job
-    if (isolation === undefined) return handler(context, ...decodeArguments(args))
+    if (isolation === undefined) return callTask(handler, context, args)
     const onStart = (kill: () => void) => {
       this.#killSubprocess = kill
       this.#startTimers()
@@ -217,8 +218,7 @@ export class JobExecution {
   }
 
   #onUnhandledRejection(error: unknown): void {
-    const message = `${this.#scope.description} did not await a promise that was rejected: ${messageOf(error)}`
-    this.#host.ports.logger.log('error', message, { error })
+    logUnhandledRejection(this.#host.ports.logger, this.#scope.description, error)
     if (this.#phase !== 'running') return
     const outcome = this.#outcomeOfError(error)
     // The handler is still running, so it may yet have an effect.

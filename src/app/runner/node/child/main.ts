@@ -7,6 +7,7 @@ import '../../../index.js'
 import { inspect } from 'node:util'
 import { packageRoot } from '../../../../common/process/package.js'
 import { serverRoot } from '../../../../common/process/server-package.js'
+import { markReleaseProcess } from '../../../deploy/release-process.js'
 import { maskSecrets, setMaskedTexts } from '../../../entity/masking.js'
 import { type FromChild, TEXT_LENGTH_MAX, type ToChild } from '../protocol.js'
 import { runHost } from './host.js'
@@ -34,6 +35,7 @@ process.on('uncaughtExceptionMonitor', (error) => {
 async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
   Object.assign(process.env, request.env)
   setMaskedTexts(request.maskedTexts)
+  markReleaseProcess()
   // Enabled this late, Node.js parses the source map of the bundle but not those of the library.
   process.setSourceMapsEnabled(true)
   captureConsole()

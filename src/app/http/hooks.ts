@@ -1,0 +1,47 @@
+import { HoldfastError } from '../../common/base/errors.js'
+import { callHandler, logUnhandledRejection } from '../host/call-handler.js'
+import type { AppPorts, HandlerScope } from '../host/ports.js'
+import type { GatewayLimits } from './limits.js'
+
+/** What it takes to run user code for an HTTP request. */
+export interface HookDeps extends Pick<AppPorts, 'userCode' | 'logger' | 'clock'> {
+  readonly limits: GatewayLimits
+}
+
+/**
+ * Calls the user's code for a request, in the request's async context. The call fails if the code leaves a rejection
+ * unhandled, or is not done after `hookMs`. Otherwise its request would count toward the memory limit forever.
+ */
+export function callHook<T>(deps: HookDeps, description: string, hook: () => T | Promise<T>): Promise<T> {
+  const { clock, limits } = deps
+  return new Promise((resolve, reject) => {
+    const cancel = clock.setTimer(limits.hookMs, () => {
+      reject(new HoldfastError('DEADLINE_EXCEEDED', `${description} did not return within ${limits.hookMs} ms`))
+    })
+    void callWithoutTimeout(deps, description, hook).then(resolve, reject).finally(cancel)
+  })
+}
+
+/** Like `callHook`, for code that may take as long as its client waits. */
+export function callWithoutTimeout<T>(deps: HookDeps, description: string, hook: () => T | Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const scope: HandlerScope = {
+      description,
+      timeoutMs: deps.limits.hookMs,
+      keepsCallerContext: true,
+      onUnhandledRejection(error) {
+        logUnhandledRejection(deps.logger, description, error)
+        reject(error)
+      },
+    }
+    callHandler(deps, scope, hook).then(resolve, reject)
+  })
+}
+
+/**
+ * Validates a request's body with the user's schemas. They get a copy, because the host validates the original again:
+ * a transform that works in place would otherwise be applied twice.
+ */
+export function validateCopy<T>(deps: HookDeps, body: T, validate: (copy: T) => unknown): Promise<unknown> {
+  return callHook(deps, 'a schema', () => validate(structuredClone(body)))
+}
