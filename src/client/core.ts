@@ -116,6 +116,11 @@ export class ClientCore {
     return this.#dispatcher.seen
   }
 
+  /** The number of the latest call. See `CoreCallOptions.orderedAfter`. */
+  get serial(): number {
+    return this.#dispatcher.serial
+  }
+
   /** Takes over a version that another client has seen, so that this client's later writes get higher versions. */
   see(version: Version): void {
     this.#dispatcher.see(version)

@@ -89,7 +89,7 @@ describe('the outcome of a write', () => {
     cluster.runDeferred()
     cluster.node(1).takeOne('write').reject(code)
     cluster.clock.advance(500)
-    const isRetried = cluster.nodes.some((node) => node.arrived.length > 0)
+    const isRetried = cluster.nodes.some((node) => node.arrived.some(({ request }) => request.kind === 'write'))
     expect(isRetried).toBe(errorCatalogue[code].retry === 'sdk' || code === 'OUTCOME_UNKNOWN')
   })
 

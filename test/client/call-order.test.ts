@@ -7,7 +7,10 @@ import type { WriteRequest } from '../../src/common/protocol/requests.js'
 import { FakeCluster, flushMicrotasks, outcomeOf, type ReceivedRequest, raw, route } from './fake-cluster.js'
 
 const writesAt = (cluster: FakeCluster, node: number): ReceivedRequest<WriteRequest>[] =>
-  cluster.node(node).arrived.splice(0) as ReceivedRequest<WriteRequest>[]
+  cluster
+    .node(node)
+    .arrived.splice(0)
+    .filter(({ request }) => request.kind === 'write') as ReceivedRequest<WriteRequest>[]
 
 /** Sequence and order information of each request. */
 const orderingOf = (arrivals: readonly ReceivedRequest<WriteRequest>[]) =>
@@ -98,24 +101,29 @@ describe('pipelined writes to one key', () => {
     expect(orderingOf(writesAt(cluster, 1))).toEqual([[4, [], []]])
   })
 
-  it('forget abandoned writes once no older call is open', async () => {
-    const cluster = new FakeCluster()
-    const oldest = cluster.write(raw('z'))
-    cluster.runDeferred()
-    const [first] = writesAt(cluster, 1)
+  it('are rejected while their range has too many writes to fence, and those to other ranges are not', async () => {
+    const cluster = new FakeCluster({
+      routes: [route({ range: 2, end: raw('m') }, 1), route({ range: 3, start: raw('m') }, 1)],
+    })
     for (let at = 0; at <= limits.clientRequestsInFlightMax; at++) {
       const abort = new AbortController()
       cluster.write(raw(`a${at}`), { signal: abort.signal })
       cluster.runDeferred()
       abort.abort()
+      // The node has rejected nothing, but its connection must not fill up.
+      if (at % 1_000 === 0) cluster.node(1).drop()
+      if (at % 1_000 === 0) cluster.clock.advance(300)
     }
-    const rejected = cluster.write()
+    const [rejected, elsewhere] = [cluster.write(), cluster.write(raw('z'))]
     await flushMicrotasks()
-    expect(rejected.error).toMatchObject({ code: 'OVERLOADED' })
-    first!.replyWritten(2_000_000)
+    expect([rejected.error, elsewhere.error]).toMatchObject([{ code: 'OVERLOADED' }, undefined])
+    cluster.answerAll((incoming) => {
+      const { id, kind } = incoming.request
+      if (kind === 'push') incoming.reply({ id, kind: 'pushed', version: 2_000_000 as Version, commit: null })
+    })
+    cluster.clock.advance(1_000)
     const next = cluster.write()
     await flushMicrotasks()
-    expect(oldest.value).toBeDefined()
     expect(next.error).toBeUndefined()
   })
 
@@ -202,6 +210,20 @@ describe('pipelined writes to one key', () => {
 })
 
 describe('a read', () => {
+  it('does not wait forever for a fence that the user may not set', () => {
+    const cluster = clusterWithRoutes()
+    const abort = new AbortController()
+    cluster.write(raw('a'), { signal: abort.signal })
+    cluster.runDeferred()
+    cluster.node(1).takeOne('write')
+    abort.abort()
+    get(cluster, ['a'])
+    cluster.clock.advance(1)
+    cluster.node(1).takeOne('push').reject('PERMISSION_DENIED')
+    cluster.runDeferred()
+    expect(cluster.node(1).arrived).toMatchObject([{ request: { kind: 'get' } }])
+  })
+
   it('is sent after earlier writes of its keys, and does not wait for others', async () => {
     const cluster = clusterWithRoutes()
     cluster.write(raw('a'))
@@ -274,8 +296,9 @@ describe('a read', () => {
       const { id, kind } = incoming.request
       const rows = [null, null, null, null]
       if (kind === 'get') incoming.reply({ id, kind: 'rows', rows, version: 2_000_000 as Version })
+      if (kind === 'push') incoming.reply({ id, kind: 'pushed', commit: null, version: 2_000_000 as Version })
     })
-    cluster.runDeferred()
+    cluster.clock.advance(1)
     await flushMicrotasks()
     expect(read.value).toEqual([null, null, null, null])
   })

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { silenceMsOf } from '../../src/client/routing/link.js'
+import type { Version } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
 import { FakeCluster, flushMicrotasks, outcomeOf, type ReceivedRequest, raw, route } from './fake-cluster.js'
 
@@ -310,10 +311,11 @@ describe('retries', () => {
     cluster.clock.advance(150)
     await flushMicrotasks()
     expect(abandoned.error).toMatchObject({ code: 'OUTCOME_UNKNOWN' })
-    cluster.node(1).arrived = []
+    const [, fence] = cluster.node(1).arrived.splice(0)
+    fence!.reply({ id: fence!.request.id, kind: 'pushed', commit: null, version: 2_000_000 as Version })
     cluster.write(raw('b'))
     cluster.runDeferred()
-    expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({ sequence: 2, lowestPending: 2 })
+    expect(cluster.node(1).takeOne('write').request.origin).toMatchObject({ sequence: 3, lowestPending: 3 })
   })
 })
 

@@ -97,7 +97,8 @@ describe('a two-phase commit', () => {
     cluster.write(raw('a'), { timeout: 50 })
     cluster.write(raw('z'), { timeout: 50 })
     cluster.clock.advance(100)
-    cluster.node(PARTICIPANT).takeOne('write')
+    // The fences of writes 2 and 3 get no answer either.
+    for (const node of cluster.nodes) node.arrived = []
     const { next, answerProbe } = startBatch(cluster)
     await answerProbe()
     const prepare = await next(PARTICIPANT, 'write')

@@ -1,7 +1,9 @@
-breaks: a later write rules out a commit of unknown outcome
-standsFor: a delayed commit that overwrites a later put
+breaks: a commit of unknown outcome is fenced like any other write
+standsFor: a delayed commit that overwrites a later put, or lands after a later read
+simulation: transactions
 edits:
-  - file: src/client/transactions/commit-coordinator.ts
-    text: |2
-          if (error.mayHaveBeenApplied) calls.order.abandonCommit(this.#call, commit)
-    replacement: ''
+  - file: src/client/calls/call-order.ts
+    text: |-
+      && !body.transaction?.prepare
+    replacement: |-
+      && body.transaction === undefined

@@ -3,7 +3,7 @@ standsFor: a read-only transaction that is serializable, but not strictly
 edits:
   - file: src/client/transactions/read-set.ts
     text: |-
-      isUnordered: isReserving,
+      orderedAfter,
     replacement: |-
       weak: isReserving ? undefined : { kind: 'follower' },
-            isUnordered: isReserving,
+            orderedAfter,

@@ -1,9 +1,11 @@
-import type { Key } from '../../common/base/ids.js'
+import type { Span } from '../../common/base/descriptor.js'
+import type { Key, SessionId } from '../../common/base/ids.js'
 import { InFlightMap } from '../../common/base/in-flight-map.js'
 import { contains } from '../../common/base/span.js'
 import { requestKeys } from '../../common/protocol/operations.js'
-import type { WriteOrder } from '../../common/protocol/write.js'
+import { anchorOf, type WriteBody, type WriteOrder } from '../../common/protocol/write.js'
 import type { Call, CallBody, WritePosition } from './call.js'
+import type { Fence, WriteFences } from './write-fences.js'
 
 const NO_CALLS: readonly Call[] = []
 const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writes: [], returnCurrent: false }
@@ -25,42 +27,49 @@ const EMPTY_BODY: CallBody = { kind: 'write', origin: null, conditions: [], writ
  * A read is sent once the earlier writes to its keys have ended. Nothing waits for a read, so it may see writes that
  * were called after it. The commit of a transaction is treated like a read.
  *
+ * Reads and commits have no list of abandoned writes, so they also wait until those are fenced (see `WriteFences`). A
+ * commit that is abandoned joins the lists of its keys at that moment.
+ *
  * A batch across ranges is not pipelined, because each of its attempts has new sequence numbers. It begins when the
  * earlier writes have ended, and later writes wait for its end.
  */
 export class CallOrder {
   readonly #newestWriteByKey = new InFlightMap<Key, WritePosition>()
-  /** Writes that ended with an unknown outcome, and that later writes must still list. */
-  readonly #abandoned = new Set<Call>()
+  readonly #session: SessionId
+  readonly #fences: WriteFences
   #sendCount = 0
-  #lowest = 0
+  #serial = 0
 
-  /** The number of abandoned writes that a range may still execute. */
-  get abandonedCount(): number {
-    return this.#abandoned.size
+  constructor(session: SessionId, fences: WriteFences) {
+    this.#session = session
+    this.#fences = fences
   }
 
-  /**
-   * Forgets the abandoned writes below `lowest`, the lowest sequence number that the client still waits for. Every
-   * request carries that number, and ranges reject writes below it, so these need not be listed any more.
-   */
-  discardBelow(lowest: number): void {
-    if (lowest === this.#lowest) return
-    this.#lowest = lowest
-    for (const each of this.#abandoned) if (each.sequence < lowest) this.#remove(each)
+  /** The `serial` of the latest call. */
+  get serial(): number {
+    return this.#serial
   }
 
-  /** Registers a new call. */
-  enter(call: Call): void {
+  /** Registers a new call. A read or commit does not wait for open writes whose `serial` is above `orderedAfter`. */
+  enter(call: Call, orderedAfter = this.#serial): void {
+    this.enterUnordered(call)
     const { body } = call
     if (body.kind === 'write' && body.transaction === undefined) {
-      const positions: WritePosition[] = []
-      for (const { key } of body.writes) this.#append(call, key, positions)
-      for (const { key } of body.conditions) this.#append(call, key, positions)
-      call.positions = positions
-    } else if (this.#newestWriteByKey.size > 0) {
-      for (const write of this.#writesFor(body)) awaitWrite(call, write)
+      call.positions = this.#appendAll(call, body)
+      call.listsEarlierWrites = true
+      return
     }
+    call.mustAwaitFences = true
+    if (this.#newestWriteByKey.size === 0) return
+    const keys = keysToAwait(body, (span) => this.#writtenKeysIn(span))
+    const writes = keys.map((key) => latestOpenWrite(this.#newestWriteByKey.get(key) ?? null, orderedAfter))
+    for (const write of distinct(writes)) awaitWrite(call, write)
+  }
+
+  /** Registers a call that waits for no other. If it is a write and is abandoned, it is fenced like any other. */
+  enterUnordered(call: Call): void {
+    this.#serial++
+    call.serial = this.#serial
   }
 
   /**
@@ -69,6 +78,7 @@ export class CallOrder {
    */
   mustWait(call: Call): boolean {
     if (call.blockerCount > 0) return true
+    if (call.mustAwaitFences) return this.#maybeAwaitFence(call)
     for (const position of call.positions) {
       const before = latestOpenWrite(position.earlier)
       if (before === null) continue
@@ -123,25 +133,16 @@ export class CallOrder {
    * the write, which also settles the earlier writes that it listed.
    */
   markEnded(call: Call, wasExecuted: boolean): readonly Call[] {
-    if (call.positions.length === 0 && call.coordinator === null) return NO_CALLS
+    call.awaitedFence?.waiters.delete(call)
+    const isInDoubt = !wasExecuted && call.unanswered > 0 && changesData(call)
+    if (!call.listsEarlierWrites && !isInDoubt) return NO_CALLS
     const readers = call.blockedReads === null ? NO_CALLS : this.#unblockReads(call, wasExecuted)
-    if (wasExecuted || call.unanswered === 0) this.markSettled(call, wasExecuted)
-    else this.#abandon(call)
+    let fenceWaiters = NO_CALLS
+    if (isInDoubt) this.#abandon(call, call.body as WriteBody)
+    else fenceWaiters = this.markSettled(call, wasExecuted)
     const blockedWrites = takeBlockedWrites(call)
-    return readers.length === 0 ? blockedWrites : [...blockedWrites, ...readers]
-  }
-
-  /**
-   * Puts the unanswered commit of a batch across ranges in the batch's place on the keys of its home range, so that
-   * later writes there list it as abandoned. In the other ranges, they wait for its locks.
-   */
-  abandonCommit(batch: Call, commit: Call): void {
-    if (batch.positions.length === 0 || commit.body.kind !== 'write') return
-    const homeKeys = new Set(requestKeys(commit.body))
-    commit.positions = batch.positions.filter(({ key }) => homeKeys.has(key))
-    batch.positions = batch.positions.filter(({ key }) => !homeKeys.has(key))
-    for (const position of commit.positions) position.call = commit
-    this.#abandon(commit)
+    if (readers.length + fenceWaiters.length === 0) return blockedWrites
+    return [...blockedWrites, ...readers, ...fenceWaiters]
   }
 
   /**
@@ -161,16 +162,44 @@ export class CallOrder {
     return readers.filter(({ blockerCount }) => blockerCount === 0)
   }
 
-  /** Forgets a write once no attempt of it can be executed any more. */
-  markSettled(call: Call, wasExecuted: boolean): void {
-    if (wasExecuted && this.#abandoned.size > 0) {
+  /** Forgets a write once no attempt of it can be executed any more, and returns the calls that may now be sent. */
+  markSettled(call: Call, wasExecuted: boolean): readonly Call[] {
+    if (this.#fences.size === 0) {
+      this.#remove(call)
+      return NO_CALLS
+    }
+    const settled = new Set([call])
+    if (wasExecuted && call.listsEarlierWrites) {
       // By executing this write, the range has also ruled out the abandoned writes that it listed.
       for (const { earlier } of call.positions) {
         for (let position = earlier; position?.call.isDone === true; position = position.earlier)
-          this.#remove(position.call)
+          settled.add(position.call)
       }
     }
-    this.#remove(call)
+    for (const write of settled) this.#remove(write)
+    return [...settled].flatMap((write) => this.#fences.remove(write))
+  }
+
+  /** Makes a read or commit wait for one abandoned write to its keys, if any is left. Returns whether it did. */
+  #maybeAwaitFence(call: Call): boolean {
+    const fence = this.#findFence(call)
+    fence?.waiters.add(call)
+    call.awaitedFence = fence
+    call.mustAwaitFences = fence !== null
+    return fence !== null
+  }
+
+  #findFence(call: Call): Fence | null {
+    if (this.#fences.size === 0) return null
+    const keys = keysToAwait(call.body, (span) => this.#fences.keysIn(span))
+    return this.#fences.find(keys, call)
+  }
+
+  #appendAll(call: Call, { writes, conditions }: WriteBody): readonly WritePosition[] {
+    const positions: WritePosition[] = []
+    for (const { key } of writes) this.#append(call, key, positions)
+    for (const { key } of conditions) this.#append(call, key, positions)
+    return positions
   }
 
   #append(call: Call, key: Key, positions: WritePosition[]): void {
@@ -182,33 +211,30 @@ export class CallOrder {
     positions.push(position)
   }
 
-  /** The writes that a read must see. */
-  #writesFor(body: CallBody): readonly Call[] {
-    if (body.kind === 'write') return this.#writesTo(requestKeys(body))
-    if ((body.kind !== 'get' && body.kind !== 'scan') || body.weak?.kind === 'stale') return []
-    if (body.kind === 'get') return this.#writesTo(body.keys)
-    // Later pages of a scan are read at the version of the first.
-    if (body.at !== null && body.at !== undefined) return []
-    return distinct(
-      this.#newestWriteByKey
-        .values()
-        .filter(({ key }) => contains(body, key))
-        .map(latestOpenWrite),
-    )
+  #writtenKeysIn(span: Span): Key[] {
+    const keys = this.#newestWriteByKey.values().map(({ key }) => key)
+    return keys.filter((key) => contains(span, key))
   }
 
-  #writesTo(keys: readonly Key[]): readonly Call[] {
-    return distinct(keys.map((key) => latestOpenWrite(this.#newestWriteByKey.get(key) ?? null)))
-  }
-
-  #abandon(call: Call): void {
+  /** Fences a write of unknown outcome. Until that is done, later writes list it as abandoned. */
+  #abandon(call: Call, body: WriteBody): void {
+    const { stepOf, sequence, firstSent } = call
+    if (stepOf?.listsEarlierWrites) takeHomePositions(call, stepOf, body)
+    else if (!call.listsEarlierWrites) call.positions = this.#appendAll(call, body)
+    const { writes } = (stepOf?.body ?? body) as WriteBody
+    const transactionId = { session: this.#session, sequence, firstSent }
+    this.#fences.add({
+      write: call,
+      push: { kind: 'push', transactionId, anchor: anchorOf(body), participants: [] },
+      range: call.route!.descriptor,
+      keys: [...new Set(writes.map(({ key }) => key))],
+    })
     // Only the sequence number and positions are still needed, so release the values.
     call.body = EMPTY_BODY
-    this.#abandoned.add(call)
+    call.stepOf = null
   }
 
   #remove(call: Call): void {
-    this.#abandoned.delete(call)
     const { positions } = call
     call.positions = []
     for (const { key, earlier, later } of positions) {
@@ -230,6 +256,32 @@ function positionsOf({ positions, stepOf, body }: Call): readonly WritePosition[
   return stepOf.positions.filter(({ key }) => keys.has(key))
 }
 
+/**
+ * Puts the unanswered commit of a batch across ranges in the batch's place on the keys of its home range, so that later
+ * writes there list it as abandoned. In the other ranges, they wait for its locks.
+ */
+function takeHomePositions(commit: Call, batch: Call, body: WriteBody): void {
+  const homeKeys = new Set(requestKeys(body))
+  commit.positions = batch.positions.filter(({ key }) => homeKeys.has(key))
+  commit.listsEarlierWrites = true
+  batch.positions = batch.positions.filter(({ key }) => !homeKeys.has(key))
+  for (const position of commit.positions) position.call = commit
+}
+
+/** Whether this is a registered call that changes data when it is executed. A prepare alone changes nothing. */
+function changesData({ serial, body }: Call): boolean {
+  return serial > 0 && body.kind === 'write' && body.writes.length > 0 && !body.transaction?.prepare
+}
+
+/** The keys whose earlier writes a read or commit must see. `keysIn` lists the candidates in the span of a scan. */
+function keysToAwait(body: CallBody, keysIn: (span: Span) => readonly Key[]): readonly Key[] {
+  if (body.kind === 'write') return requestKeys(body)
+  if ((body.kind !== 'get' && body.kind !== 'scan') || body.weak?.kind === 'stale') return []
+  if (body.kind === 'get') return body.keys
+  // Later pages of a scan are read at the version of the first.
+  return body.at === null || body.at === undefined ? keysIn(body) : []
+}
+
 /** Counts each write once per read: batches that share keys can lead to the same write in many ways. */
 function awaitWrite(reader: Call, write: Call): void {
   write.blockedReads ??= new Set()
@@ -238,10 +290,10 @@ function awaitWrite(reader: Call, write: Call): void {
   reader.blockerCount++
 }
 
-/** The write at this position, or the latest one before it that has not ended. */
-function latestOpenWrite(position: WritePosition | null): Call | null {
+/** The write at this position, or the latest one before it that has not ended and is not after `serialMax`. */
+function latestOpenWrite(position: WritePosition | null, serialMax = Number.POSITIVE_INFINITY): Call | null {
   let open = position
-  while (open?.call.isDone === true) open = open.earlier
+  while (open !== null && (open.call.isDone || open.call.serial > serialMax)) open = open.earlier
   return open?.call ?? null
 }
 

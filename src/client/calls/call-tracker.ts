@@ -8,7 +8,7 @@ import type { Limits } from '../../common/base/limits.js'
 import { afterPendingInput } from '../../common/base/pending-input.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { HashedTimerWheel } from '../../common/base/timer-wheel.js'
-import { requestBytes } from '../../common/protocol/operations.js'
+import { requestBytes, requestKeys } from '../../common/protocol/operations.js'
 import type { Reply } from '../../common/protocol/requests.js'
 import type { TransactionId } from '../../common/protocol/transactions.js'
 import { cancelled, finalError, isDefinite } from '../errors.js'
@@ -17,6 +17,7 @@ import { Call, type CallBody, type CallOwner, type CallResult, type Completion, 
 import { CallOrder } from './call-order.js'
 import type { SendContext } from './requests.js'
 import { SequenceAllocator } from './sequences.js'
+import { WriteFences } from './write-fences.js'
 
 /**
  * A call that still waits for admission fails when only this part of its timeout remains. Otherwise an overloaded client
@@ -48,13 +49,20 @@ export class CallTracker {
   readonly #open = new InFlightMap<Call, Call>()
   readonly #sequences = new SequenceAllocator()
   readonly #admission: Admission<Call>
-  readonly order = new CallOrder()
+  readonly #fences: WriteFences
+  readonly order: CallOrder
   #highestSeenVersion: Version = NO_VERSION
   #isClosed = false
 
   constructor(deps: CallTrackerDeps) {
     this.#deps = deps
     this.#admission = new Admission(deps.limits, (call) => this.#onAdmitted(call))
+    this.#fences = new WriteFences({
+      clock: deps.clock,
+      push: (body, onEnd) => this.notify(body, onEnd),
+      onFenced: (write) => this.#unblock(this.order.markSettled(write, false)),
+    })
+    this.order = new CallOrder(deps.session, this.#fences)
   }
 
   /**
@@ -91,8 +99,12 @@ export class CallTracker {
       this.#deps.dispatch(call)
       return
     }
-    if (options.isUrgent === true) return this.#admission.admit(call)
-    if (!this.#deps.isShared && options.isUnordered !== true) this.order.enter(call)
+    if (options.isUrgent === true) {
+      if (!this.#deps.isShared) this.order.enterUnordered(call)
+      this.#admission.admit(call)
+      return
+    }
+    if (!this.#deps.isShared) this.order.enter(call, options.orderedAfter)
     const entered = this.#admission.enter(call)
     if (entered === null) this.fail(call, new HoldfastError('OVERLOADED', 'too many calls are waiting already'))
     else if (!entered) this.#deps.wheel.arm(call, call.deadlineAtMs - timeoutMs * RESERVED_TIMEOUT_FRACTION)
@@ -114,13 +126,14 @@ export class CallTracker {
     const step = this.#create(body, call.deadlineAtMs, completion)
     step.admitted = true
     step.stepOf = call
+    step.serial = call.serial
     this.#admission.adopt(step)
     return step
   }
 
-  /** Sends a request in the background, and ignores its outcome. It frees keys that admitted calls may be waiting for. */
-  notify(body: CallBody, onEnd: () => void = () => {}): void {
-    this.start(body, { timeout: NOTIFY_TIMEOUT_MS, isUrgent: true }, { resolve: onEnd, reject: onEnd })
+  /** Sends a request in the background. It frees keys that admitted calls may be waiting for. */
+  notify(body: CallBody, onEnd: (error: HoldfastError | null) => void = () => {}): void {
+    this.start(body, { timeout: NOTIFY_TIMEOUT_MS, isUrgent: true }, { resolve: () => onEnd(null), reject: onEnd })
   }
 
   /** Returns the id under which a write is sent, and reserves it if the write has none yet. */
@@ -161,15 +174,12 @@ export class CallTracker {
 
   /**
    * Handles a late reply to a write that already ended with an unknown outcome. Once its outcome is certain, later
-   * writes to its keys no longer need to guard against it (see `CallOrder`).
+   * calls on its keys no longer need to guard against it (see `CallOrder`).
    */
   onLateReply(call: Call, reply: Reply): void {
-    if (reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED') {
-      this.order.markSettled(call, true)
-    } else if (isDefinite(reply.error.code)) {
-      call.unanswered--
-      if (call.unanswered === 0) this.order.markSettled(call, false)
-    }
+    if (reply.kind === 'error' && isDefinite(reply.error.code)) call.unanswered--
+    const wasExecuted = reply.kind !== 'error' || reply.error.code === 'CONDITION_FAILED'
+    if (wasExecuted || call.unanswered === 0) this.#unblock(this.order.markSettled(call, wasExecuted))
   }
 
   /** Ends the call with `error`, or with OUTCOME_UNKNOWN if an earlier attempt may have been executed. */
@@ -190,6 +200,7 @@ export class CallTracker {
 
   close(): void {
     this.#isClosed = true
+    this.#fences.close()
     this.failAll(new HoldfastError('CANCELLED', 'the client was closed'))
   }
 
@@ -209,12 +220,12 @@ export class CallTracker {
   /**
    * Rejects a new write if too many earlier ones are abandoned: they ended with an unknown outcome, and may still be
    * executed. A write must list the abandoned writes to its keys (see `CallOrder`), and nodes limit that list.
+   * Writes to other ranges go on, so that one unavailable range does not stop the client.
    */
   #checkAbandonedLimit(body: CallBody): HoldfastError | null {
     const { limits } = this.#deps
-    if (body.kind !== 'write' || this.order.abandonedCount <= limits.clientRequestsInFlightMax) return null
-    this.order.discardBelow(this.#sequences.lowest)
-    if (!limits.exceeds('clientRequestsInFlightMax', this.order.abandonedCount)) return null
+    if (body.kind !== 'write' || !limits.exceeds('clientRequestsInFlightMax', this.#fences.size)) return null
+    if (!this.#fences.hasBacklogFor(requestKeys(body))) return null
     return new HoldfastError('OVERLOADED', 'too many writes of unknown outcome may still be executed')
   }
 
@@ -275,6 +286,10 @@ export class CallTracker {
     if (call.sequence !== 0) this.#sequences.settle(call.sequence)
     const unblocked = this.order.markEnded(call, wasExecuted)
     if (call.admitted) this.#admission.leave(call)
-    if (unblocked.length > 0 && !this.#isClosed) this.#deps.unblock(unblocked)
+    this.#unblock(unblocked)
+  }
+
+  #unblock(calls: readonly Call[]): void {
+    if (calls.length > 0 && !this.#isClosed) this.#deps.unblock(calls)
   }
 }

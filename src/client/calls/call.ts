@@ -22,8 +22,11 @@ export interface CoreCallOptions {
    * linearizable.
    */
   readonly weak?: WeakRead | undefined
-  /** Exempts the call from the order of this client's calls on a key (see `CallOrder`). */
-  readonly isUnordered?: boolean
+  /**
+   * Lets a read or commit overtake the open writes that were called after `ClientCore.serial` had this value (see
+   * `CallOrder`). By default it follows all writes that were called before it.
+   */
+  readonly orderedAfter?: number | undefined
   /** Sends the call ahead of all that wait in this client, for admission or for the call order. */
   readonly isUrgent?: boolean
   /** Marks a read of a transaction. */
@@ -158,7 +161,7 @@ export interface CallOwner {
  * The state of a call:
  *
  * - `waiting`: queued by admission control.
- * - `blocked`: waits for an earlier write to the same key.
+ * - `blocked`: waits for an earlier write to the same key, or for its fence.
  * - `unrouted`: waits for a route lookup.
  * - `queued`: queued on a link, and not sent yet.
  * - `sent`: its latest attempt is unanswered.
@@ -214,8 +217,15 @@ export class Call extends WheelTimer {
   hasGracePeriod = false
   /** Removes the listener from the caller's AbortSignal. */
   unlisten: (() => void) | null = null
-  /** A write's place in the list of writes to each of its keys. This and the next four fields belong to `CallOrder`. */
+  /**
+   * Numbers the calls in the order in which they were made. It is 0 if the client keeps no order. The fields from here
+   * to `awaitedFence` belong to `CallOrder`.
+   */
+  serial = 0
+  /** A write's place in the list of writes to each of its keys. */
   positions: readonly WritePosition[] = NO_POSITIONS
+  /** Whether the requests of this write list the writes before its `positions`. */
+  listsEarlierWrites = false
   /** The later writes that wait for this write to be sent. */
   blockedWrites: Call[] | null = null
   /** The reads that wait for this write to end. */
@@ -224,6 +234,10 @@ export class Call extends WheelTimer {
   sendOrder = 0
   /** For a read, the number of writes that it still waits for. */
   blockerCount = 0
+  /** Whether this read or commit has yet to make sure that no earlier write to its keys is in doubt. */
+  mustAwaitFences = false
+  /** The fence that this call waits for (see `WriteFences`). */
+  awaitedFence: { readonly waiters: Set<Call> } | null = null
   /** All calls that one get was divided into, including this one; null: it was not divided. */
   parts: Call[] | null = null
   /** Set once the keys of a write are known to lie in several ranges. */

@@ -27,6 +27,10 @@ export function deadlineError(call: Call, nodes: string): HoldfastError {
       causeOf(lastError),
     )
   }
+  if (call.awaitedFence !== null) {
+    const problem = 'an earlier write of the same key has an unknown outcome, and its range did not settle it in time'
+    return new HoldfastError('UNAVAILABLE', `${problem}: ${nodes}`)
+  }
   if (state === 'blocked') {
     const before = lastError === null ? '' : `; before that: ${lastError.message}`
     const message = `the deadline passed while the call waited for an earlier write of the same key${before}`

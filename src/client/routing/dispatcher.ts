@@ -133,6 +133,10 @@ export class Dispatcher implements CallOwner, LinkOwner {
     return this.#calls.seen
   }
 
+  get serial(): number {
+    return this.#calls.order.serial
+  }
+
   see(version: Version): void {
     this.#calls.see(version)
   }

@@ -34,7 +34,7 @@ export interface TransactionAttemptDeps {
   readonly core: ClientCore
   readonly codec: Codec
   readonly priority: Priority
-  /** Returns the remaining timeout and the signal. */
+  /** Returns the remaining timeout, the signal and the place in the client's call order. */
   callOptions(): CoreCallOptions
 }
 
@@ -137,9 +137,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const conditions = [...this.#guards, ...this.reads.conditions]
     const before = this.#versionBounds.length === 0 ? null : await this.#lowestVersionBound()
     const transaction = { priority, prepare: null, participants: [], before }
-    const { timeout, signal } = callOptions()
-    // An earlier write of this client may be waiting for this attempt's reservations, so the commit must not follow it.
-    const call = { timeout, signal, isUnordered: this.reads.isReserving }
+    const call = callOptions()
     try {
       await core.write({ conditions, writes, returnCurrent: false, transaction }, call)
       this.#hasWritten = true

@@ -159,7 +159,6 @@ export class CommitCoordinator implements Coordinator {
     // If the home range itself has refused the commit, it is releasing them already.
     const wasRefused = commit.isDone && (error.code === 'CONDITION_FAILED' || error.code === 'CONFLICT')
     calls.fail(commit, error)
-    if (error.mayHaveBeenApplied) calls.order.abandonCommit(this.#call, commit)
     if (!wasRefused) calls.notify(push)
   }
 

@@ -60,15 +60,11 @@ export class ReadSet {
   /** The first error of a read. All later reads fail with it, and the attempt must not commit. */
   failure: HoldfastError | null = null
 
-  /** `callOptions` returns the remaining timeout and the signal. */
+  /** `callOptions` returns the remaining timeout, the signal and the place in the client's call order. */
   constructor(core: ClientCore, priority: Priority, callOptions: () => CoreCallOptions) {
     this.#core = core
     this.#priority = priority
     this.#callOptions = callOptions
-  }
-
-  get isReserving(): boolean {
-    return reservesReads(this.#priority)
   }
 
   /** The conditions under which all reads would still return the same. */
@@ -197,13 +193,12 @@ export class ReadSet {
   }
 
   #optionsFor(onReply: (stamp: ReadStamp, keys: readonly Key[]) => void, { omitValues = false } = {}): CoreCallOptions {
-    const { isReserving } = this
-    const { timeout, signal } = this.#callOptions()
+    const isReserving = reservesReads(this.#priority)
+    const { timeout, signal, orderedAfter } = this.#callOptions()
     return {
       timeout,
       signal,
-      // This client's own writes may be waiting for the reservation, so the read must not wait for them.
-      isUnordered: isReserving,
+      orderedAfter,
       transaction: { reserve: isReserving ? this.#priority : null, omitValues },
       onStamp: (stamp, keys) => {
         if (isReserving) this.#reserved.set(stamp.range, keys[0]!)

@@ -26,6 +26,8 @@ export class TransactionRunner<T> {
   readonly #options: TransactionOptions & { readonly codec: Codec }
   readonly #timeoutMs: number
   readonly #deadlineAtMs: number
+  /** The client's latest call when the transaction began. */
+  readonly #serialAtStart: number
   #lastConflict: HoldfastError | null = null
   #ticket: Ticket | null = null
   #hasOutlastedReservation = false
@@ -40,6 +42,7 @@ export class TransactionRunner<T> {
     this.#options = options
     this.#timeoutMs = parseDuration(options.timeout ?? TIMEOUT_MS_DEFAULT)
     this.#deadlineAtMs = core.clock.monotonicMs() + this.#timeoutMs
+    this.#serialAtStart = core.serial
   }
 
   async run(): Promise<T> {
@@ -103,10 +106,12 @@ export class TransactionRunner<T> {
 
   async #attempt(priority: Priority): Promise<Outcome<T>> {
     const { codec, signal } = this.#options
+    // Writes that this client has made since then may be waiting for the reservations, so the attempt must not follow them.
+    const orderedAfter = reservesReads(priority) ? this.#serialAtStart : undefined
     const callOptions = () => {
       const timeout = this.#remainingMs
       if (timeout <= 0) throw this.#timedOut()
-      return { timeout, signal }
+      return { timeout, signal, orderedAfter }
     }
     const tx = new TransactionAttempt({ core: this.#core, codec, priority, callOptions })
     // A shorter attempt may time out merely because it waits for a reservation.

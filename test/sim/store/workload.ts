@@ -56,6 +56,8 @@ const COUNTER_BASE = 1_024
 /** The probability that a client makes a burst of concurrent calls on one key. */
 const BURST_CHANCE = 0.04
 const BURST_MAX = 8
+/** The probability that a client aborts a put just after sending it, and then reads its key. */
+const ABANDON_CHANCE = 0.02
 
 interface KnownValue {
   readonly value: string | null
@@ -130,6 +132,7 @@ export class WorkloadClient {
   async run(): Promise<void> {
     while (!this.#stopping) {
       if (this.#random.chance(BURST_CHANCE)) await this.#burst(this.#randomName())
+      else if (this.#random.chance(ABANDON_CHANCE)) await this.#abandonAndRead(this.#randomName())
       else await this.#withRandomTimeout((call) => this.#callOnce(this.#randomName(), call))
       await this.#pauseUnlessStopped(this.#random.between(0, this.#options.thinkMsMax) * this.#options.pauseFactor())
       if (this.#random.chance(SLEEP_CHANCE)) await this.#sleep()
@@ -182,6 +185,14 @@ export class WorkloadClient {
     )
     await Promise.all(calls)
     this.#options.counters.count('burst')
+  }
+
+  /** The read must settle the outcome of the put, which may still be on its way. */
+  async #abandonAndRead(name: string): Promise<void> {
+    const controller = new AbortController()
+    this.#options.process.clock.setTimer(this.#random.between(0, 1), () => controller.abort())
+    await this.#put(name, { timeout: ATTEMPT_TIMEOUT_MS, signal: controller.signal })
+    await this.#calls.get([name], { timeout: ATTEMPT_TIMEOUT_MS })
   }
 
   async #callInBurst(name: string, call: CoreCallOptions): Promise<void> {

@@ -11,12 +11,19 @@ interface IssuedWrite {
   readonly client: number | string
   /** When the call started, on the history's logical clock. */
   readonly invoke: number
+  readonly isOutcomeUnknown: boolean
+}
+
+interface ObservedVersion {
+  readonly invoke: number
+  readonly version: Version
 }
 
 /**
  * Checks that one client's calls on one key take effect in the order in which they were made, even if the client does
  * not await them. The versions of its writes must increase, including writes of unknown outcome, and a read must see
- * every write that the client issued before it.
+ * every write that the client issued before it. A write of unknown outcome must therefore be stored before a later read
+ * of its client, or never.
  */
 export class ProgramOrderChecker {
   readonly #violations: Violations
@@ -28,7 +35,9 @@ export class ProgramOrderChecker {
    */
   readonly #issued = new Map<string, IssuedWrite>()
   /** The last acknowledged writes per client and key. */
-  readonly #written = new Map<string, { readonly invoke: number; readonly version: Version }[]>()
+  readonly #written = new Map<string, ObservedVersion[]>()
+  /** The reads per client and key, each with the newest version that it may reflect. */
+  readonly #reads = new Map<string, ObservedVersion[]>()
 
   constructor(violations: Violations, records: RecordsModel, keyOf: (name: string) => Key) {
     this.#violations = violations
@@ -39,12 +48,15 @@ export class ProgramOrderChecker {
   onCallEnded(call: EndedCall): void {
     const { client, invoke, key, status, version } = call
     if (call.op === 'get') {
-      if (status === 'ok' && version !== undefined) this.#checkRead({ ...call, version })
+      if (status !== 'ok' || version === undefined) return
+      this.#checkRead({ ...call, version })
+      this.#recordRead({ ...call, version })
       return
     }
-    if (call.op !== 'delete') this.#issued.set(`${key}=${call.value}`, { client, invoke })
+    const issued = { client, invoke, isOutcomeUnknown: status === 'info' }
+    if (call.op !== 'delete') this.#issued.set(`${key}=${call.value}`, issued)
     if (status !== 'ok' || version === undefined || (call.op !== 'put' && call.result !== true)) return
-    if (call.op === 'delete') this.#issued.set(`${key}@${version}`, { client, invoke })
+    if (call.op === 'delete') this.#issued.set(`${key}@${version}`, issued)
     const name = `${client} ${key}`
     const written = this.#written.get(name) ?? []
     written.push({ invoke, version })
@@ -71,6 +83,23 @@ export class ProgramOrderChecker {
     )
   }
 
+  /** A read of an absent key has no version. It reflects at most the newest delete that has been applied by now. */
+  #recordRead({ client, invoke, key, version }: EndedCall & { readonly version: Version }): void {
+    const newestDelete = () => this.#records.recordsOf(this.#keyOf(key)).findLast(({ value }) => value === null)
+    const reads = this.#reads.get(`${client} ${key}`) ?? []
+    reads.push({ invoke, version: version === 0 ? (newestDelete()?.version ?? version) : version })
+    this.#reads.set(`${client} ${key}`, reads)
+  }
+
+  #checkSeenByLaterReads(name: string, { client, invoke }: IssuedWrite, version: Version): void {
+    const missed = this.#reads.get(`${client} ${name}`)?.find((read) => read.invoke > invoke && read.version < version)
+    this.#violations.require(
+      missed === undefined,
+      () =>
+        `client ${client} read ${name} of version ${missed!.version}, and its earlier write of unknown outcome landed afterwards, at version ${version}`,
+    )
+  }
+
   /** Checks the order of the stored writes. Call it after all calls have ended. */
   finish(names: readonly string[]): void {
     for (const name of names) {
@@ -79,6 +108,7 @@ export class ProgramOrderChecker {
         const suffix = value === null ? `@${version}` : `=${textOf(value)}`
         const issued = this.#issued.get(`${name}${suffix}`)
         if (issued === undefined) continue
+        if (issued.isOutcomeUnknown) this.#checkSeenByLaterReads(name, issued, version)
         const before = newest.get(issued.client)
         this.#violations.require(
           before === undefined || before.invoke <= issued.invoke,

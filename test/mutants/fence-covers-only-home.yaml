@@ -1,0 +1,9 @@
+breaks: reads in all ranges of a commit of unknown outcome wait for its fence
+standsFor: a snapshot or follower read that misses a commit which a later get shows
+simulation: transactions
+edits:
+  - file: src/client/calls/call-order.ts
+    text: |-
+      (stepOf?.body ?? body) as WriteBody
+    replacement: |-
+      body
