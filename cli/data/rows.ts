@@ -1,8 +1,8 @@
 import { Buffer } from 'node:buffer'
-import { membersOf, parseJson } from '../../src/client/data/json-text.js'
 import { keyFromJson, keyToJson } from '../../src/client/data/key-json.js'
 import type { Codec, Entry, KeyInput } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { membersOf, parseJson } from '../../src/common/json/text.js'
 import type { Line } from '../input/lines.js'
 import {
   base64,

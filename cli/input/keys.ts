@@ -1,8 +1,8 @@
-import { parseJson } from '../../src/client/data/json-text.js'
 import { keyFromJson } from '../../src/client/data/key-json.js'
 import type { KeyInput } from '../../src/client/index.js'
 import type { SpanOptions } from '../../src/client/scans/spans.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { parseJson } from '../../src/common/json/text.js'
 
 /**
  * Parses a key given on the command line: text that begins with `[` is a tuple in JSON, text that begins with

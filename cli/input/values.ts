@@ -1,11 +1,11 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { Option } from 'commander'
-import { parseJson } from '../../src/client/data/json-text.js'
 import { keyToJson } from '../../src/client/data/key-json.js'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import type { Codec, Entry } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { parseJson } from '../../src/common/json/text.js'
 
 export const valueCodecs = ['utf8', 'json', 'msgpack', 'bytes'] as const satisfies readonly Codec[]
 

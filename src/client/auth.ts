@@ -27,7 +27,8 @@ export interface UserSettings {
    */
   readonly roles?: readonly string[] | undefined
   /**
-   * A new password of 12 to 256 characters, or null to remove it. Either invalidates the user's tokens.
+   * A new password of 12 to 256 characters, or null to remove it. A change ends the user's tokens and
+   * watches. Setting the current password again changes nothing.
    *
    * @defaultValue unchanged; none for a new user
    */

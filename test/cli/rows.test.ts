@@ -2,12 +2,12 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { formatRow, parseRow, type StoredRow } from '../../cli/data/rows.js'
 import { LINE_BYTES_MAX } from '../../cli/input/lines.js'
-import { parseJson } from '../../src/client/data/json-text.js'
 import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
 import { encodeValue } from '../../src/client/data/values.js'
 import type { Codec } from '../../src/client/index.js'
 import type { Key } from '../../src/common/base/ids.js'
 import { limits } from '../../src/common/base/limits.js'
+import { parseJson } from '../../src/common/json/text.js'
 import { times } from '../support/property.js'
 
 const bytes = fc.uint8Array({ minLength: 1, maxLength: 24 })

@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
-import { parseJson } from '../../client/data/json-text.js'
 import { valueFromJson } from '../../client/data/value-json.js'
 import { formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { parseJson } from '../../common/json/text.js'
 import { isLoopback } from '../../common/process/addresses.js'
 import { messageOf } from '../entity/outcome.js'
 

@@ -1,7 +1,8 @@
 import { formatArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { bytesFromBase64, bytesToJson, exactNumber, numberFromText, numberToJson } from './key-json.js'
+import { bytesFromBase64, exactNumber, numberFromText, numberToJson } from '../../common/json/elements.js'
+import { bytesToJson } from './key-json.js'
 
 /**
  * Converts a value to JSON. Types that JSON lacks become `{"$bytes": base64}`, `{"$bigint": "12"}`,

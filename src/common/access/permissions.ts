@@ -5,7 +5,9 @@ import type { Key } from '../base/ids.js'
 import { DATA_SPAN, KEYSPACES, storedKey } from '../base/keyspace.js'
 import { compareEnds, contains, mergeSpans, prefixEnd } from '../base/span.js'
 import { utf8FromText } from '../base/text.js'
-import { encodeTuple, type TupleElement } from '../base/tuple.js'
+import { binaryFromBytes, encodeTuple, type TupleElement } from '../base/tuple.js'
+import { elementFromJson } from '../json/elements.js'
+import { parseJson } from '../json/text.js'
 
 const KEY_VERBS = ['read', 'write'] as const
 const ENTITY_VERBS = ['call', 'view', 'inspect', 'repair'] as const
@@ -19,7 +21,7 @@ type DeploymentVerb = (typeof DEPLOYMENT_VERBS)[number]
 export type AppVerb = (typeof ENTITY_VERBS)[number] | 'host' | DeploymentVerb
 
 const EXPECTED =
-  `read: or write: with keys such as *, cart/*, ["user",*] or [["game",*]]; ${ENTITY_VERBS.join(':, ')}: with APP/TYPE ` +
+  `read: or write: with keys such as *, cart/*, ["user",*] or [["game",*]], whose numbers need no rounding; ${ENTITY_VERBS.join(':, ')}: with APP/TYPE ` +
   `or APP/*; host:APP; deploy: or runner: with APP or *; or one of ${CLUSTER_VERBS.join(', ')}`
 
 /**
@@ -42,6 +44,10 @@ export class Permissions {
     if (this.has('backup')) this.#addKeys('read', allKeys)
     if (this.has('admin')) this.#addKeys('write', allKeys)
     for (const verb of KEY_VERBS) this.#spans[verb] = [...mergeSpans(this.#spans[verb])]
+  }
+
+  static isValid(text: string): boolean {
+    return new Permissions([]).#add(text)
   }
 
   /** Whether the verb is granted with any scope. */
@@ -170,11 +176,22 @@ function deploymentSpans(app: string) {
 function spanOf(keys: string): Span | null {
   if (keys === '*') return DATA_SPAN
   if (keys.startsWith('[')) return tupleSpanOf(keys)
-  const bytes = utf8FromText(keys.replace(/\*$/, ''))
-  // Only a trailing * is a wildcard. Reject a*b, whose author probably expects a glob.
-  if (bytes === null || bytes.includes('*')) return null
+  const bytes = rawKeyOf(keys.replace(/\*$/, ''))
+  if (bytes === null) return null
   const start = storedKey(KEYSPACES.raw, bytes)
   return keys.endsWith('*') ? { start, end: prefixEnd(start) } : singleKeySpan(start)
+}
+
+/** Parses a string, or bytes in the form `{"$bytes":"…"}`. Returns null if it is malformed. */
+function rawKeyOf(text: string): string | null {
+  // Only a trailing * is a wildcard. Reject a*b, whose author probably expects a glob.
+  if (text.includes('*')) return null
+  if (!/^\{"\$(bytes|stored)"/.test(text)) return utf8FromText(text)
+  try {
+    return binaryFromBytes(elementFromJson(parseJson(text)) as Uint8Array)
+  } catch {
+    return null
+  }
 }
 
 /**
@@ -184,7 +201,7 @@ function spanOf(keys: string): Span | null {
 function tupleSpanOf(keys: string): Span | null {
   const [, head = keys, tail = ''] = /^(.*), ?\*(\]\]?)$/s.exec(keys) ?? []
   try {
-    const tuple = JSON.parse(head + tail) as TupleElement[]
+    const tuple = elementFromJson(parseJson(head + tail)) as TupleElement[]
     if (tail === ']]') return tuple.length === 1 ? keyGroupPrefix(tuple[0] as TupleElement[]) : null
     return tail === ']' ? tuplePrefix(encodeTuple(tuple)) : tupleKeySpan(tuple)
   } catch {

@@ -160,7 +160,7 @@ function readEscaped(bytes: string, from: number): { content: string; end: numbe
   return { content: escaped ? content.replaceAll('\0\xff', '\0') : content, end: end + 1 }
 }
 
-function binaryFromBytes(bytes: Uint8Array): string {
+export function binaryFromBytes(bytes: Uint8Array): string {
   let binary = ''
   for (let offset = 0; offset < bytes.length; offset += 1) binary += String.fromCharCode(bytes[offset]!)
   return binary

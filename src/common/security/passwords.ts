@@ -33,14 +33,20 @@ export class PasswordHasher {
   /** The end of the queue. Each scrypt starts when the previous one has settled. */
   #last: Promise<unknown> = Promise.resolve()
 
-  /** @throws HoldfastError `INVALID_ARGUMENT` if the password is too short or too long. */
-  hash(password: string): Promise<string> {
+  /**
+   * Hashes a password with a new salt, unless it is the one behind the `current` hash, which is then returned.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the password is too short or too long.
+   */
+  async hash(password: string, current: string | null = null): Promise<string> {
     const { min, max } = PASSWORD_LENGTH
-    if (password.length >= min && password.length <= max) return this.#derive(password, randomText(), '')
-    throw new HoldfastError(
-      'INVALID_ARGUMENT',
-      `the password has ${password.length} characters, expected ${min} to ${max}`,
-    )
+    if (password.length < min || password.length > max) {
+      const message = `the password has ${password.length} characters, expected ${min} to ${max}`
+      throw new HoldfastError('INVALID_ARGUMENT', message)
+    }
+    if (current !== null && constantTimeEqual(await this.#derive(password, saltOf(current), ''), current))
+      return current
+    return this.#derive(password, randomText(), '')
   }
 
   /**
@@ -64,7 +70,7 @@ export class PasswordHasher {
     if (this.#waiting.length >= WAITING_MAX || own.length >= WAITING_PER_HOST_MAX) {
       throw new HoldfastError('OVERLOADED', 'too many password checks are queued; retry later', { retryAfterMs: 200 })
     }
-    return this.#derive(password, hash.split('$')[1] ?? '', host).then((found) => constantTimeEqual(found, hash))
+    return this.#derive(password, saltOf(hash), host).then((found) => constantTimeEqual(found, hash))
   }
 
   #derive(password: string, salt: string, host: string): Promise<string> {
@@ -82,6 +88,10 @@ function derive(password: string, salt: string): Promise<string> {
       else reject(error)
     })
   })
+}
+
+function saltOf(hash: string): string {
+  return hash.split('$')[1] ?? ''
 }
 
 function trim(cache: Set<string> | Map<string, unknown>): void {

@@ -32,6 +32,9 @@ interface PolicyClient {
   write(write: Pick<WriteBody, 'conditions' | 'writes' | 'returnCurrent'>, call: PolicyCallOptions): Promise<unknown>
 }
 
+/** Computes a new policy. It is called again if another change gets in between. */
+export type PolicyEdit = (policy: Policy) => Policy | Promise<Policy>
+
 interface StoredPolicy {
   readonly version: Version
   readonly policy: Policy
@@ -121,13 +124,13 @@ export class UserStore {
    * Updates the policy by compare-and-swap, then waits until all cached copies have expired. Returns whether it
    * changed.
    */
-  async change(edit: (policy: Policy) => Policy, call: PolicyCallOptions): Promise<boolean> {
+  async change(edit: PolicyEdit, call: PolicyCallOptions): Promise<boolean> {
     const untilMs = this.#clock.monotonicMs() + call.timeout
     const remaining = () => ({ ...call, timeout: Math.max(1, untilMs - this.#clock.monotonicMs()) })
     for (;;) {
       const stored = await this.#read(remaining())
-      const { users, roles } = edit(stored.policy)
-      checkPolicy({ users, roles })
+      const { users, roles } = await edit(stored.policy)
+      checkPolicy({ users, roles }, stored.policy.roles)
       const differs = JSON.stringify({ users, roles }) !== JSON.stringify(stored.policy)
       if (differs && !(await this.#replace(stored, { users, roles }, remaining()))) continue
       // Wait even if nothing differs, because another call may have just made the same change.

@@ -1,8 +1,8 @@
 import type { AuditFields } from '../../common/access/audit.js'
-import { type Policy, replaceByName, withoutRole } from '../../common/access/policy.js'
+import { type Policy, replaceByName, type User, withoutRole } from '../../common/access/policy.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { randomText } from '../../common/security/passwords.js'
-import type { UserStore } from '../../common/security/users.js'
+import type { PolicyEdit, UserStore } from '../../common/security/users.js'
 import { type AuthHandler, audited, type CallContext } from './unary/handlers.js'
 
 /**
@@ -11,9 +11,18 @@ import { type AuthHandler, audited, type CallContext } from './unary/handlers.js
  */
 export function createAuthHandler(users: UserStore): AuthHandler {
   /** Edits the policy (all users and roles), and writes the outcome to the audit log. */
-  const change = async (call: CallContext, action: string, fields: AuditFields, edit: (policy: Policy) => Policy) => ({
+  const change = async (call: CallContext, action: string, fields: AuditFields, edit: PolicyEdit) => ({
     changed: await audited(users.change(edit, call), (outcome) => call.principal.logChange(action, outcome, fields)),
   })
+  /**
+   * A null password keeps the current one, and an empty string removes it. A new `stamp` ends the user's tokens and
+   * watches, so it is kept unless the password changes: provisioning scripts set the same one on every run.
+   */
+  const withPassword = async (user: User, password: string | null): Promise<User> => {
+    if (password === null) return user
+    const hash = password === '' ? null : await users.passwords.hash(password, user.hash)
+    return hash === user.hash ? user : { ...user, hash, stamp: randomText() }
+  }
   return {
     login: async ({ app }, { principal }) => users.issueToken(principal.identity, app),
     whoAmI: async (_, { principal }) => ({ user: principal.user, permissions: principal.identity.permissions().texts }),
@@ -44,19 +53,11 @@ export function createAuthHandler(users: UserStore): AuthHandler {
     },
     async putUser({ name, roles, keepRoles, password }, call) {
       const roleUpdate = { ...(!keepRoles && { roles }) }
-      // A null password keeps the current one, and an empty string removes it. Tokens contain the user's `stamp`, so a
-      // new stamp invalidates them.
-      const newCredentials = { hash: password ? await users.passwords.hash(password) : null, stamp: randomText() }
-      return change(call, 'user put', { name, ...roleUpdate, changesPassword: password !== null }, (policy) => {
-        const before = policy.users.find((user) => user.name === name) ?? { name, roles: [], ...newCredentials }
-        return {
-          ...policy,
-          users: replaceByName(policy.users, name, {
-            ...before,
-            ...roleUpdate,
-            ...(password !== null && newCredentials),
-          }),
-        }
+      return change(call, 'user put', { name, ...roleUpdate, changesPassword: password !== null }, async (policy) => {
+        const created = { name, roles: [], hash: null, stamp: randomText() }
+        const before = policy.users.find((user) => user.name === name) ?? created
+        const after = await withPassword({ ...before, ...roleUpdate }, password)
+        return { ...policy, users: replaceByName(policy.users, name, after) }
       })
     },
     deleteUser: ({ name }, call) =>

@@ -1,10 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import { parseKey } from '../../../cli/input/keys.js'
 import { keys } from '../../../src/app/entity/rows.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
 import { Permissions } from '../../../src/common/access/permissions.js'
-import { checkPolicy, withoutRole } from '../../../src/common/access/policy.js'
+import { checkPolicy, permissionsOf, withoutRole } from '../../../src/common/access/policy.js'
 import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
 import { parsePermissions } from '../../../src/common/grpc/declared-permissions.js'
 
@@ -33,6 +34,43 @@ describe('a key permission', () => {
       expect(permissions.allowsKey('write', encodeKey(key))).toBe(false)
     })
     fc.assert(property, RUNS)
+  })
+
+  it.each([
+    '["tenant",9007199254740993]',
+    '["tenant",-9007199254740993]',
+    '["tenant",{"$bigint":"7"}]',
+    '["tenant",{"$number":"9007199254740992"}]',
+    '["tenant",{"$bytes":"AP8="}]',
+    '[["tenant",18446744073709551615],1e21]',
+    '{"$bytes":"AP8="}',
+  ])('reads %s as the command line reads that key', (text) => {
+    expect(new Permissions([`read:${text}`]).allowsKey('read', encodeKey(parseKey(text)))).toBe(true)
+  })
+
+  it.each([
+    ['["tenant",9007199254740993,*]', (id: number | bigint) => ['tenant', id, 'a']],
+    ['[["tenant",9007199254740993,*]]', (id: number | bigint) => [['tenant', id], 'a']],
+  ])('%s covers that tenant, and not its neighbour', (text, keyOf) => {
+    const permissions = new Permissions([`read:${text}`])
+    const ids = [9007199254740993n, 9007199254740992n, 9007199254740992]
+    expect(ids.map((id) => permissions.allowsKey('read', encodeKey(keyOf(id))))).toEqual([true, false, false])
+  })
+
+  it.each(['[0.10000000000000000001]', '[1e400]', '[9007199254740993.0]', '{"$bytes":"?"}'])(
+    'is rejected like the key %s',
+    (text) => {
+      expect(() => parseKey(text)).toThrow()
+      expect(() => new Permissions([`read:${text}`])).toThrow('a permission')
+    },
+  )
+
+  it('that was stored with a rounded number grants nothing, and blocks no other change', () => {
+    const roles = [{ name: 'old', permissions: ['read:[0.10000000000000000001]', 'read:a'] }]
+    const user = { name: 'ann', roles: ['old'], hash: null, stamp: '' }
+    checkPolicy({ users: [user], roles }, roles)
+    const permissions = permissionsOf({ users: [user], roles }, user)
+    expect([[0.1], 'a'].map((key) => permissions.allowsKey('read', encodeKey(key)))).toEqual([false, true])
   })
 
   it('covers neither a span without an end, nor the gap between two permissions', () => {

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { AuthConnection } from '../../../src/client/grpc/auth-connection.js'
+import type { Policy } from '../../../src/common/access/policy.js'
 import { formatAuthorization } from '../../../src/common/security/credentials.js'
 import { eventually } from '../../server/support.js'
 import { Box, PASSWORD, TlsFixture, waiting } from './fixture.js'
@@ -59,6 +60,35 @@ it.concurrent('open watches receive nothing that is written after their permissi
   const denied = { reason: { code: 'PERMISSION_DENIED' } }
   expect(await watchers).toMatchObject([denied, denied])
   expect(JSON.stringify(seen)).not.toContain('"value":1')
+})
+
+it.concurrent('watches and tokens outlast settings that are applied again unchanged', async () => {
+  const { auth } = fixture.root
+  const provision = () =>
+    Promise.all([
+      auth.putRole('fay', ['read:fay']),
+      auth.putUser('fay', { roles: ['ann'], password: PASSWORD }),
+      auth.putUser('gus', { roles: ['ann'], password: null }),
+    ])
+  await provision()
+  const fay = await fixture.as('client', { user: 'fay', password: PASSWORD })
+  const byToken = await fixture.as('client', { token: (await fay.auth.login()).token })
+  const watches = [fay, byToken].map((db) => db.watch({ prefix: 'fay' })[Symbol.asyncIterator]())
+  await Promise.all(watches.map((watch) => watch.next()))
+  const stamps = async () => {
+    const { users } = JSON.parse(Buffer.from(await auth.dump()).toString()) as Policy
+    return users.filter(({ name }) => name === 'fay' || name === 'gus')
+  }
+  const before = await stamps()
+  await provision()
+  expect(await stamps()).toEqual(before)
+  await fixture.root.put('fay', 1)
+  for (const watch of watches) {
+    let batch = await watch.next()
+    while (batch.value.changes.length === 0) batch = await watch.next()
+    expect(batch.value.changes).toMatchObject([{ key: 'fay' }])
+    await watch.return?.()
+  }
 })
 
 it.concurrent('sessions and idempotency keys are scoped to their user', async () => {

@@ -1,6 +1,6 @@
 import { parse } from 'lossless-json'
-import { HoldfastError } from '../../common/base/errors.js'
-import { valueToJson } from './value-json.js'
+import { HoldfastError } from '../base/errors.js'
+import { numberToJson } from './elements.js'
 
 /**
  * Matches the structure of valid JSON text: a string, with the colon that follows if it is the name of a member; or a
@@ -59,7 +59,7 @@ function parseNumber(literal: string): unknown {
   const value = Number(literal)
   if (!MAY_LOSE.test(literal)) return value
   if (/^-?\d+$/.test(literal) && !Number.isSafeInteger(value)) return { $bigint: literal }
-  if (isExact(literal, value)) return valueToJson(value)
+  if (isExact(literal, value)) return numberToJson(value)
   const expected = 'write fewer digits, or the number as a string'
   throw new HoldfastError('INVALID_ARGUMENT', `${literal} would be rounded to ${value}: ${expected}`)
 }
