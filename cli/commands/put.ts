@@ -1,4 +1,6 @@
 import { type Command, Option } from 'commander'
+import { encodeKey } from '../../src/client/data/keys.js'
+import { expectNoTableRow } from '../../src/client/data/table-keys.js'
 import type { Codec } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
@@ -44,6 +46,7 @@ and the exit code is 1. Put -- before a key or value that begins with a dash.`,
     .addOption(rawOption())
     .action(async (keyText: string, valueText: string, options: PutOptions) => {
       const key = parseKey(keyText, options)
+      expectNoTableRow(encodeKey(key))
       const value = await storedValue(valueText, options.codec, context.terminal)
       const { version } = await withCluster(context, options, (db) =>
         db.put(key, value, {

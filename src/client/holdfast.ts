@@ -17,7 +17,7 @@ import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { isCodec, unknownCodec } from './data/values.js'
-import { checkOf, incrementWrite, putWrite } from './data/writes.js'
+import { checkOf, deleteWrite, incrementWrite, putWrite } from './data/writes.js'
 import { RawConditionError } from './errors.js'
 import { tryLock, waitForLock } from './locks/acquire.js'
 import { ElectionClient } from './locks/election.js'
@@ -29,6 +29,7 @@ import { type FetchRows, scanEntries, scanEntryPage, scanRows } from './scans/sc
 import { type SpanOptions, storedSpan } from './scans/spans.js'
 import type { EntryPage } from './scans/types.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
+import { expectOutsideTransaction } from './transactions/callback-scope.js'
 import { TransactionRunner } from './transactions/runner.js'
 import { withSnapshot } from './transactions/snapshot.js'
 import type { Snapshot, Transaction, TransactionOptions } from './transactions/types.js'
@@ -192,6 +193,7 @@ export class HoldfastClient implements Holdfast {
 
   put(key: KeyInput, value: unknown, options: PutOptions = {}): Promise<{ version: number }> {
     return rejectOnThrow(() => {
+      expectOutsideTransaction('db.put')
       checkOptions('put', options)
       const write = putWrite(key, value, options, this.#codec)
       return this.#write(conditionsOf(write.key, options, write.codec), [write], options)
@@ -199,27 +201,28 @@ export class HoldfastClient implements Holdfast {
   }
 
   get<T = unknown>(key: KeyInput, options: ReadOptions = {}): Promise<T | undefined> {
-    return rejectOnThrow(() => this.#core.get([encodeKey(key)], readCall(options))).then(
+    return rejectOnThrow(() => this.#core.get([encodeKey(key)], readCall('db.get', options))).then(
       ([row]) => valueOfRow(row!, options) as T | undefined,
     )
   }
 
   async getEntry<T = unknown>(key: KeyInput, options: ReadOptions = {}): Promise<Entry<T> | undefined> {
-    const [row] = await this.#core.get([encodeKey(key)], readCall(options))
+    const [row] = await this.#core.get([encodeKey(key)], readCall('db.getEntry', options))
     return row === null || row === undefined ? undefined : entryOf<T>(row, options)
   }
 
   async getMany<T = unknown>(keys: readonly KeyInput[], options: ReadOptions = {}): Promise<(T | undefined)[]> {
     expectArgument('keys', keys, 'an array')
-    const rows = await this.#core.get(keys.map(encodeKey), readCall(options))
+    const rows = await this.#core.get(keys.map(encodeKey), readCall('db.getMany', options))
     return rows.map((row) => valueOfRow(row, options) as T | undefined)
   }
 
   async delete(key: KeyInput, options: DeleteOptions = {}): Promise<{ deleted: boolean; version: number }> {
+    expectOutsideTransaction('db.delete')
     checkOptions('delete', options)
-    const stored = encodeKey(key)
-    const conditions = conditionsOf(stored, options, options.codec ?? this.#codec)
-    const result = await this.#write(conditions, [{ kind: 'delete', key: stored }], options).catch(rethrow)
+    const write = deleteWrite(key)
+    const conditions = conditionsOf(write.key, options, options.codec ?? this.#codec)
+    const result = await this.#write(conditions, [write], options).catch(rethrow)
     return { deleted: result.results[0] === true, version: result.version }
   }
 
@@ -232,12 +235,14 @@ export class HoldfastClient implements Holdfast {
   }
 
   #openScan(options: ScanOptions): FetchRows {
+    expectOutsideTransaction('db.scan')
     checkOptions('scan', options)
     const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
     return (scan) => scanRows(this.#core, scan, call)
   }
 
   async deleteRange(options: SpanOptions & CallOptions): Promise<{ deleted: number }> {
+    expectOutsideTransaction('db.deleteRange')
     checkOptions('deleteRange', options)
     const { timeout, signal, ...span } = options
     return { deleted: await deleteRange(this.#core, span, { timeout, signal }) }
@@ -248,6 +253,7 @@ export class HoldfastClient implements Holdfast {
     run: (view: Snapshot) => T | Promise<T>,
     options: CallOptions = {},
   ): Promise<T> {
+    expectOutsideTransaction('db.snapshot')
     const list = [spans].flat()
     for (const span of list) checkOptions('a span', span)
     expectArgument('the callback', run, 'a function')
@@ -266,6 +272,7 @@ export class HoldfastClient implements Holdfast {
   async increment(key: KeyInput, ...more: [by?: number, options?: IncrementOptions]): Promise<number> {
     const [amount, options = {}] = more
     const by = more.length === 0 ? 1 : amount
+    expectOutsideTransaction('db.increment')
     checkOptions('increment', options)
     const { results } = await this.#write([], [incrementWrite(key, by, options, this.#codec)], options)
     return results[0] as number
@@ -276,6 +283,7 @@ export class HoldfastClient implements Holdfast {
     options: BatchOptions = {},
   ): Promise<{ version: number; results: number[] }> {
     expectArgument('operations', operations, 'an array')
+    expectOutsideTransaction('db.batch')
     checkOptions('batch', options)
     const conditions: Condition[] = []
     const writes: Write[] = []
@@ -288,9 +296,9 @@ export class HoldfastClient implements Holdfast {
         writes.push(write)
         conditions.push(...conditionsOf(write.key, operation, codec))
       } else if ('delete' in operation) {
-        const key = encodeKey(operation.delete)
-        writes.push({ kind: 'delete', key })
-        conditions.push(...conditionsOf(key, operation, codec))
+        const write = deleteWrite(operation.delete)
+        writes.push(write)
+        conditions.push(...conditionsOf(write.key, operation, codec))
       } else if ('increment' in operation)
         writes.push(incrementWrite(operation.increment, operation.by, operation, codec))
       else conditions.push(...checkOf(operation, codec))
@@ -302,6 +310,7 @@ export class HoldfastClient implements Holdfast {
 
   async transaction<T>(run: (tx: Transaction) => T | Promise<T>, options: TransactionOptions = {}): Promise<T> {
     expectArgument('the callback', run, 'a function')
+    expectOutsideTransaction('db.transaction', 'pass tx on instead')
     checkOptions('transaction', options)
     expectArgument('maxAttempts', options.maxAttempts, 'a positive integer or undefined')
     return new TransactionRunner(this.#core, run, { ...options, codec: this.#codec }).run()
@@ -338,7 +347,8 @@ export class HoldfastClient implements Holdfast {
 }
 brandInternalClass(HoldfastClient, 'HoldfastClient')
 
-function readCall(options: ReadOptions): CoreCallOptions {
+function readCall(name: string, options: ReadOptions): CoreCallOptions {
+  expectOutsideTransaction(name)
   checkOptions('read', options)
   const { timeout, signal } = options
   return { timeout, signal, weak: weakReadOf(options) }

@@ -35,6 +35,7 @@ export type { MissingWrites, RecoveryPlan, RecoveryReport, RecoverySpan } from '
 export type { SpanOptions } from './scans/spans.js'
 export type { EntryPage, ScanQuery } from './scans/types.js'
 export type { ClusterStatus, MemberReport, NodeReport, RangeInfo, RangeReport, ReplicaReport } from './status.js'
+export { outsideTransaction } from './transactions/callback-scope.js'
 export type {
   Guard,
   Reader,

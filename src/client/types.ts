@@ -586,6 +586,9 @@ export interface Holdfast {
    * If something that it read has changed, `run` is called again, so **it must have no effects outside `tx`**. Every
    * attempt sees one consistent state. Calls that you make without awaiting the transaction may take effect before it.
    *
+   * Inside `run`, reads, writes, locks and transactions of any client, and calls of an app, fail with
+   * `INVALID_ARGUMENT`, and so does this transaction. To make such a call on purpose, use {@link outsideTransaction}.
+   *
    * @throws ConditionFailedError if a guard passed to `tx.check` does not hold.
    * @throws HoldfastError `CONFLICT` if the timeout or the attempts ran out. `DEADLINE_EXCEEDED` if `run` did not finish
    * in time. `TOO_LARGE` above 1,000 writes, 1,000 keys and spans read, 10,000 rows scanned, or 4 MiB.

@@ -21,7 +21,8 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/common/base': { imports: [] },
   'src/common/protocol': { imports: [] },
   'src/common/range': { imports: [] },
-  'src/common/access': { imports: [], types: ['src/common/protocol'] },
+  'src/common/json': { imports: [] },
+  'src/common/access': { imports: ['src/common/json'], types: ['src/common/protocol'] },
   'src/common/security': { imports: ['src/common/access'], types: ['src/common/protocol'] },
 
   'src/store/raft': { imports: [] },
@@ -38,7 +39,13 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app/consumer': { imports: ['src/app/entity'] },
   'src/app/schedule': { imports: ['src/app/entity', 'src/app/workflow'] },
   'src/app/host': {
-    imports: ['src/app/entity', 'src/app/workflow', 'src/app/consumer', 'src/app/schedule'],
+    imports: [
+      'src/app/entity',
+      'src/app/workflow',
+      'src/app/consumer',
+      'src/app/schedule',
+      'src/client/transactions/callback-scope.ts',
+    ],
     types: ['src/client', 'src/common/access'],
   },
 }
@@ -259,6 +266,7 @@ describe('a real and a simulated node differ only in their ports', () => {
     const real = [
       'src/server/',
       'src/common/access/',
+      'src/common/json/',
       'src/common/security/',
       'src/common/grpc/',
       'src/common/process/',

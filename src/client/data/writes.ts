@@ -2,10 +2,11 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
-import type { Increment, Put } from '../../common/protocol/writes.js'
+import type { Increment, Put, Write } from '../../common/protocol/writes.js'
 import { type ConditionOptions, conditionsOf } from './conditions.js'
 import type { RawOptions } from './entries.js'
 import { encodeKey, type KeyInput } from './keys.js'
+import { expectNoTableRow } from './table-keys.js'
 import { type TtlOptions, ttlMsOf } from './ttl.js'
 import { encodeValue, isCodec, unknownCodec } from './values.js'
 
@@ -16,13 +17,19 @@ type WriteOptions = TtlOptions & { readonly codec?: Codec | undefined }
 export function putWrite(key: KeyInput, value: unknown, options: WriteOptions & RawOptions, defaultCodec: Codec): Put {
   const codec = codecOf(options, defaultCodec)
   const encoding = options.raw === true ? 'bytes' : codec
-  return { kind: 'put', key: encodeKey(key), codec, value: encodeValue(value, encoding), ttlMs: ttlMsOf(options) }
+  // An import copies the stored bytes of a table's rows together with its indexes.
+  const stored = options.raw === true ? encodeKey(key) : expectNoTableRow(encodeKey(key))
+  return { kind: 'put', key: stored, codec, value: encodeValue(value, encoding), ttlMs: ttlMsOf(options) }
 }
 
 export function incrementWrite(key: KeyInput, by: unknown, options: WriteOptions, defaultCodec: Codec): Increment {
   const codec = codecOf(options, defaultCodec)
   if (!Number.isSafeInteger(by)) throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
-  return { kind: 'increment', key: encodeKey(key), by: by as number, codec, ttlMs: ttlMsOf(options) }
+  return { kind: 'increment', key: expectNoTableRow(encodeKey(key)), by: by as number, codec, ttlMs: ttlMsOf(options) }
+}
+
+export function deleteWrite(key: KeyInput): Write {
+  return { kind: 'delete', key: expectNoTableRow(encodeKey(key)) }
 }
 
 export function checkOf(guard: ConditionOptions & { readonly check: KeyInput }, codec: Codec): readonly Condition[] {

@@ -6,6 +6,7 @@ import type { Key } from '../../common/base/ids.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { cancelled } from '../errors.js'
 import { checkOptions } from '../options.js'
+import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import { Claim, isTransient, type LockRequest, RETRY_MS } from './claim.js'
 import { HeldLock } from './held-lock.js'
 import type { Lock, LockOptions } from './types.js'
@@ -48,6 +49,7 @@ export async function waitForLock(core: ClientCore, key: Key, options: LockOptio
 }
 
 function lockTtlMs(options: LockOptions): number {
+  expectOutsideTransaction('lock, tryLock or campaign', 'take the lock first, and pass its guard to tx.check')
   checkOptions('lock', options)
   const { ttl = '10s' } = options
   return durationMs('ttl', ttl, TTL_BOUNDS)

@@ -2,6 +2,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import type { Key } from '../../common/base/ids.js'
 import type { ClientCore } from '../core.js'
 import { checkOptions } from '../options.js'
+import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import type { CallOptions } from '../types.js'
 import { waitForLock } from './acquire.js'
 import { decodeLock } from './claim.js'
@@ -24,6 +25,7 @@ export class ElectionClient<T> implements Election<T> {
   }
 
   async leader(options: CallOptions = {}): Promise<T | undefined> {
+    expectOutsideTransaction('election.leader', "pass the leader's guard to tx.check instead")
     checkOptions('call', options)
     const [row] = await this.#core.get([this.#key], options)
     return row ? (decodeLock(row).value as T) : undefined

@@ -4,6 +4,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { expectSchema, parsedValue, type Schema, type StandardResult } from '../../common/base/schema.js'
 import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 import { encodeKey } from '../data/keys.js'
+import { TABLE_KEY_TAG } from '../data/table-keys.js'
 import type { IndexDescriptor, TableDescriptor } from './descriptor.js'
 import { formatRowKey } from './errors.js'
 
@@ -54,7 +55,7 @@ export class TableLayout {
       expectOptions(index, { on: 'an array of strings', unique: 'true or false or undefined' })
       return { name, on: fieldList(`indexes.${name}.on`, index.on), unique: index.unique ?? false }
     })
-    this.prefix = ['$table', name]
+    this.prefix = [TABLE_KEY_TAG, name]
     this.descriptorKey = [...this.prefix, 'schema']
     this.#schema = schema
   }

@@ -3,6 +3,7 @@ import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { VERSION_TICKS_PER_MS } from '../../common/base/version.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
+import type { Transaction } from '../transactions/types.js'
 import { BuildSuperseded, backfill, checkpointKey, expectBuilding, type MigrationDeps } from './backfill.js'
 import { type IndexDescriptor, LEASE, type TableDescriptor } from './descriptor.js'
 import { CODEC } from './layout.js'
@@ -63,6 +64,7 @@ export class Migration {
     return db.transaction(async (tx) => {
       const stored = await tx.get<TableDescriptor>(layout.descriptorKey)
       if (stored !== undefined) return layout.expectStored(stored)
+      await this.#expectNoRows(tx)
       const indexes = layout.indexes.map(
         (index, at): IndexDescriptor => ({ ...index, id: at + 1, state: 'ready', from: 0, until: null }),
       )
@@ -70,6 +72,15 @@ export class Migration {
       tx.put(layout.descriptorKey, created, { codec: CODEC })
       return created
     }, this.#call)
+  }
+
+  /** A client that still runs while its table is deleted can leave rows, which the new indexes would not contain. */
+  async #expectNoRows(tx: Transaction): Promise<void> {
+    const { layout } = this.#deps
+    const { entries } = await tx.scanPage({ prefix: layout.rowKey([]), keysOnly: true, limit: 1 })
+    if (entries.length === 0) return
+    const advice = 'finish its import, or stop its clients and call db.deleteRange(table.span) again'
+    throw new HoldfastError('INVALID_ARGUMENT', `table ${layout.name} has rows but no definition; ${advice}`)
   }
 
   async #buildMissing(): Promise<void> {

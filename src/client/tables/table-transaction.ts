@@ -5,7 +5,6 @@ import { processWide } from '../../common/base/process-wide.js'
 import type { Write } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { decodeValue, encodeValue } from '../data/values.js'
-import { putWrite } from '../data/writes.js'
 import type { TransactionAttempt, TransactionHooks } from '../transactions/attempt.js'
 import { type IndexDescriptor, indexesInForce, nextPossibleChange } from './descriptor.js'
 import type { DescriptorCache } from './descriptor-cache.js'
@@ -117,9 +116,11 @@ export class TableTransaction implements TableState {
     // If one check fails, the caller may catch that and commit, so no read of another may still be running.
     await Promise.allSettled(checks)
     const entries = await Promise.all(checks)
-    const key = this.#layout.rowKey(change.key)
+    const key = encodeKey(this.#layout.rowKey(change.key))
     const row: Write =
-      change.after === undefined ? { kind: 'delete', key: encodeKey(key) } : putWrite(key, change.after, {}, CODEC)
+      change.after === undefined
+        ? { kind: 'delete', key }
+        : { kind: 'put', key, codec: CODEC, value: encodeValue(change.after, CODEC) }
     this.#hooks.buffer([row, ...entries.flat()])
   }
 

@@ -5,6 +5,7 @@ import { HoldfastClient } from '../holdfast.js'
 import { checkNoOptions } from '../options.js'
 import type { SpanOptions } from '../scans/spans.js'
 import { TransactionAttempt } from '../transactions/attempt.js'
+import { expectOutsideTransaction } from '../transactions/callback-scope.js'
 import type { Snapshot, Transaction, TransactionOptions } from '../transactions/types.js'
 import type { Holdfast } from '../types.js'
 import type { TableDescriptor } from './descriptor.js'
@@ -78,6 +79,7 @@ class UntypedTable {
       signal: 'an AbortSignal or undefined',
       onProgress: 'a function or undefined',
     })
+    expectOutsideTransaction(`${this.name}.migrate`, 'migrate when the program starts')
     const core = HoldfastClient.coreOf(db)
     if (core === undefined) throw invalidArgument('the client', db, 'the result of connect()')
     await new Migration({ db, core, layout: this.#layout }, options).run()
@@ -86,8 +88,10 @@ class UntypedTable {
 
   in(target: Holdfast | Transaction | Snapshot, options?: TransactionOptions) {
     if (target instanceof HoldfastClient) {
-      const transact: Transact = (call) =>
-        target.transaction((tx) => call(this.#join(tx as TransactionAttempt)), options)
+      const transact: Transact = async (call) => {
+        expectOutsideTransaction(`a method of ${this.name}.in(db)`, `use ${this.name}.in(tx) instead`)
+        return target.transaction((tx) => call(this.#join(tx as TransactionAttempt)), options)
+      }
       return { ...this.#reads((index) => readPerCall(this.#layout, index, transact)), ...writes(transact) }
     }
     if (options !== undefined) throw invalidArgument('the options', options, 'none in a transaction or snapshot')

@@ -13,8 +13,8 @@ import type { Write } from '../../common/protocol/writes.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
-import { encodeKey, type KeyInput } from '../data/keys.js'
-import { checkOf, incrementWrite, putWrite } from '../data/writes.js'
+import type { KeyInput } from '../data/keys.js'
+import { checkOf, deleteWrite, incrementWrite, putWrite } from '../data/writes.js'
 import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
 import { checkNoOptions, checkOptions } from '../options.js'
 import { deletionScanOf } from '../scans/delete-range.js'
@@ -77,7 +77,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
 
   delete(key: KeyInput, options?: never): void {
     checkNoOptions('delete in a transaction', options, 'pass a condition to tx.check')
-    this.#buffer([{ kind: 'delete', key: encodeKey(key) }])
+    this.#buffer([deleteWrite(key)])
   }
 
   increment(key: KeyInput, ...more: [by?: number, options?: TransactionWriteOptions]): void {

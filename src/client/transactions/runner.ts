@@ -6,6 +6,7 @@ import type { Priority } from '../../common/protocol/transactions.js'
 import type { ClientCore } from '../core.js'
 import { ConflictError, cancelled } from '../errors.js'
 import { TransactionAttempt } from './attempt.js'
+import { type CallbackScope, runInScope } from './callback-scope.js'
 import type { Ticket } from './contention-queue.js'
 import { newPriority, reservesReads } from './priority.js'
 import type { Transaction, TransactionOptions } from './types.js'
@@ -14,8 +15,7 @@ const TIMEOUT_MS_DEFAULT = 30_000
 const BACKOFF_MS_MAX = 100
 /** A reserving attempt that takes this long has lost its reservations, or nearly. */
 const SLOW_ATTEMPT_MS = 900
-const SLOW_ATTEMPT_HINT =
-  '; if the callback writes this key through db or a nested transaction, use tx instead, and keep it under a second'
+const SLOW_ATTEMPT_HINT = '; keep the callback under a second, and let it write this key only through tx'
 
 type Outcome<T> = { readonly value: T } | { readonly conflict: HoldfastError }
 
@@ -116,9 +116,11 @@ export class TransactionRunner<T> {
     const tx = new TransactionAttempt({ core: this.#core, codec, priority, callOptions })
     // A shorter attempt may time out merely because it waits for a reservation.
     const hasAmpleTime = this.#remainingMs > Math.max(this.#timeoutMs / 2, 2 * SLOW_ATTEMPT_MS)
+    const scope: CallbackScope = { isRunning: false, violation: null }
     let hasReturned = false
     try {
-      const value = await this.#call(tx)
+      const value = await this.#call(tx, scope)
+      if (scope.violation !== null) throw scope.violation
       hasReturned = true
       await tx.commit()
       return { value }
@@ -136,7 +138,7 @@ export class TransactionRunner<T> {
   }
 
   /** Calls the callback, but stops waiting for it at the deadline, or when the signal aborts or the client closes. */
-  async #call(tx: TransactionAttempt): Promise<T> {
+  async #call(tx: TransactionAttempt, scope: CallbackScope): Promise<T> {
     const { clock, closed } = this.#core
     const { signal } = this.#options
     this.#checkNotCancelled()
@@ -150,7 +152,7 @@ export class TransactionRunner<T> {
           onAbort(signal, () => reject(cancelled(signal!))),
           onAbort(closed, () => reject(closed.reason)),
         )
-        Promise.resolve(this.#callback(tx)).then(resolve, reject)
+        runInScope(scope, () => this.#callback(tx)).then(resolve, reject)
       })
     } finally {
       for (const stop of stops) stop()

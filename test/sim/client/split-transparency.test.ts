@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { BatchOperation, Holdfast, Transaction } from '../../../src/client/index.js'
+import { type BatchOperation, type Holdfast, outsideTransaction, type Transaction } from '../../../src/client/index.js'
 import { onThreeRanges, putAll, show } from './three-ranges.js'
 
 type Program = (db: Holdfast, other: Holdfast) => Promise<unknown>
@@ -42,7 +42,7 @@ const programs: [string, Program, object][] = [
     transaction(async (tx, other) => {
       tx.put('b', 1)
       if ((await tx.get('c')) === undefined) tx.increment('s')
-      if (tx.attempt === 1) await putAll(other, { c: 'closed', s: 'closed' })
+      if (tx.attempt === 1) await outsideTransaction(() => putAll(other, { c: 'closed', s: 'closed' }))
       return tx.attempt
     }),
     { result: 2 },

@@ -1,6 +1,6 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import type { Holdfast } from '../../../src/client/index.js'
+import { type Holdfast, outsideTransaction } from '../../../src/client/index.js'
 import { type MigrationProgress, table, UniqueViolationError } from '../../../src/client/tables/index.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
 
@@ -271,7 +271,7 @@ describe('a migration', () => {
       await oldUsers.migrate(db)
       await cluster.client().transaction(async (tx) => {
         await oldUsers.in(tx).insert({ id: 1, email: 'ann' })
-        await users.migrate(db)
+        await outsideTransaction(() => users.migrate(db))
       })
       expect(await users.in(db).index.byEmail.get(['ann'])).toMatchObject({ id: 1 })
     }),

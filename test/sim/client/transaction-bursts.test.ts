@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Transaction } from '../../../src/client/index.js'
+import { outsideTransaction, type Transaction } from '../../../src/client/index.js'
 import { onThreeRanges } from './three-ranges.js'
 
 const BURST = 60
@@ -30,7 +30,7 @@ describe("a burst of one client's transactions", () => {
       const run = async (tx: Transaction) => {
         if (tx.attempt === 3) await new Promise(() => hanging++)
         await update(tx)
-        await other.increment('q')
+        await outsideTransaction(() => other.increment('q'))
       }
       const codes = Promise.all(Array.from({ length: 4 }, () => db.transaction(run).catch(({ code }) => code)))
       await sleep(1_900)

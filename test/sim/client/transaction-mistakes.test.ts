@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
-import type { Transaction } from '../../../src/client/index.js'
+import { outsideTransaction, type Transaction } from '../../../src/client/index.js'
 import { type Fixture, failure, onThreeRanges, putAll, show } from './three-ranges.js'
 
 const onOneNode = (body: (fixture: Fixture) => Promise<void>) => onThreeRanges(body, { nodes: 1 })
@@ -45,18 +45,18 @@ describe('a transaction', () => {
   )
 
   it(
-    'points at db and nested transactions if it conflicts with its own callback',
+    'points at its own callback if that writes a key that it has read',
     onOneNode(async ({ db }) => {
       for (const write of [() => db.put('a', 1), () => db.transaction((inner) => inner.put('a', 1))]) {
         const outer = db.transaction(
           (tx) =>
             tx
               .get('a')
-              .then<unknown>(write)
+              .then(() => outsideTransaction<Promise<unknown>>(write))
               .then(() => tx.put('b', 1)),
           { timeout: '2s' },
         )
-        await expect(outer).rejects.toMatchObject(failure('CONFLICT', 'through db or a nested transaction'))
+        await expect(outer).rejects.toMatchObject(failure('CONFLICT', 'write this key only through tx'))
       }
     }),
   )
@@ -66,7 +66,7 @@ describe('a transaction', () => {
     onOneNode(async ({ db, other }) => {
       const run = async (tx: Transaction) => {
         await tx.get('a')
-        tx.put('b', await (tx.attempt === 1 ? other.increment('a') : new Promise(() => {})))
+        tx.put('b', await (tx.attempt === 1 ? outsideTransaction(() => other.increment('a')) : new Promise(() => {})))
       }
       const error = failure('DEADLINE_EXCEEDED', 'did not finish')
       await expect(db.transaction(run, { timeout: '3s' })).rejects.toMatchObject(error)
@@ -79,7 +79,7 @@ describe('a transaction', () => {
       const gets = vi.spyOn(HoldfastClient.coreOf(db)!, 'get')
       const run = async (tx: Transaction) => {
         for (let n = 0; n < 20; n++) {
-          await other.put(`a${n}`, 'x', { codec: 'utf8' })
+          await outsideTransaction(() => other.put(`a${n}`, 'x', { codec: 'utf8' }))
           await tx.get(`a${n}`)
         }
       }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
-import { ConditionFailedError, type Holdfast, type Transaction } from '../../../src/client/index.js'
+import { ConditionFailedError, type Holdfast, outsideTransaction, type Transaction } from '../../../src/client/index.js'
 import { versionAt } from '../../../src/common/base/version.js'
 import { isFullVolume } from '../../support/volume.js'
 import { type Fixture, failure, onThreeRanges, putAll, show } from './three-ranges.js'
@@ -164,7 +164,8 @@ describe('a transaction', () => {
       const seen = await db.transaction(async (tx) => {
         const values: unknown[] = []
         for await (const { key, value } of tx.scan({ start: 'a', end: 'c' })) {
-          if (key === 'a0') values.push(await putAll(other, { b: 'new', c: 'new' }).then(() => tx.get('c')))
+          if (key === 'a0')
+            values.push(await outsideTransaction(() => putAll(other, { b: 'new', c: 'new' })).then(() => tx.get('c')))
           if (key === 'b') values.push(value)
         }
         return values
@@ -219,7 +220,7 @@ describe('a transaction', () => {
       await putAll(db, { i: 1, k: 2, m: 3 })
       await db.transaction(async (tx) => {
         await Promise.all([tx.get('q'), show(tx.scan({ start: 'b', limit: 2 }))])
-        if (tx.attempt === 1) await interfere(other)
+        if (tx.attempt === 1) await outsideTransaction(() => interfere(other))
         tx.put('a', tx.attempt)
       })
       expect(await db.get('a')).toBe(attempts)
@@ -233,7 +234,7 @@ describe('a transaction', () => {
       const seen: unknown[] = []
       await db.transaction(async (tx) => {
         seen.push(await tx.get('a'))
-        if (tx.attempt === 1) await putAll(other, { a: 2, q: 2 })
+        if (tx.attempt === 1) await outsideTransaction(() => putAll(other, { a: 2, q: 2 }))
         seen.push(await tx.get('q').catch((error) => error.code))
       })
       expect(seen).toEqual([1, 'CONFLICT', 2, 2])
@@ -247,7 +248,7 @@ describe('a transaction', () => {
       const run = async (tx: Transaction) => {
         attempts++
         await tx.get('q')
-        if (tx.attempt === 1) await other.put('q', 1)
+        if (tx.attempt === 1) await outsideTransaction(() => other.put('q', 1))
         tx.check({ check: 'q', ifValue: 2 })
         tx.put('a', 1)
       }
@@ -261,7 +262,7 @@ describe('a transaction', () => {
     onThreeRanges(async ({ db, other }) => {
       const run = async (tx: Transaction) => {
         await tx.get('q')
-        tx.put('a', await other.increment('q'))
+        tx.put('a', await outsideTransaction(() => other.increment('q')))
       }
       for (const options of [{ maxAttempts: 2 }, { timeout: 500 }]) {
         await expect(db.transaction(run, options)).rejects.toMatchObject(failure('CONFLICT', '"q" changed'))

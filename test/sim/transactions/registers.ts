@@ -1,5 +1,6 @@
 import type { BatchOperation, Holdfast, Reader, Transaction } from '../../../src/client/index.js'
 import { isStrictlySerializable, type RegisterTransaction, type RegisterWrite } from '../../histories/serial-order.js'
+import { OwnKeys } from './own-keys.js'
 import type { Caller, Status, Workload, World } from './world.js'
 
 const REGISTERS = [0, 1, 2, 3, 4, 5]
@@ -16,6 +17,10 @@ export class Registers implements Workload {
   }
 
   async run(): Promise<void> {
+    await Promise.all([this.#runEpisodes(), new OwnKeys(this.#world).run()])
+  }
+
+  async #runEpisodes(): Promise<void> {
     const world = this.#world
     while (!world.isStopped) {
       await new Episode(world).run()

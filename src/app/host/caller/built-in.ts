@@ -11,6 +11,7 @@ import type { StoredEntityType } from '../inspect/lists.js'
 import type { EntityAddress, HostRequest } from '../messages.js'
 import type { Directory } from '../routing/directory.js'
 import type { HandleContext } from './handle.js'
+import { expectNoTransaction } from './requests.js'
 
 export interface AppContext extends HandleContext {
   readonly clock: Clock
@@ -38,6 +39,7 @@ export async function requireEntityType(
   category: EntityCategory,
   type: string,
 ): Promise<StoredEntityType & EntityTypeRow> {
+  expectNoTransaction()
   if (!directory.entityTypes.has(type)) await directory.refresh()
   const stored = directory.entityTypes.get(type)
   if (stored?.category === category) return { app: directory.app, type, ...stored }

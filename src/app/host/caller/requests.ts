@@ -1,3 +1,4 @@
+import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
 import type { Call } from '../../entity/machine.js'
@@ -142,6 +143,7 @@ export class RequestTracker {
   }
 
   #admit(bytes: number, timeoutMs: number | null): PendingRequest {
+    expectNoTransaction()
     const { clock, limits } = this.#ports
     const pending = new PendingRequest(bytes, this.#onRequestEnd)
     const isFull = limits.exceeds('callerCallsMax', this.#count + 1) || limits.exceeds('callerBytesMax', this.#bytes)
@@ -227,6 +229,11 @@ export class RequestTracker {
   #retryLater(attempt: number, action: () => void): void {
     this.#ports.clock.setTimer(backoffMs(this.#ports.random, attempt, BACKOFF), action)
   }
+}
+
+/** Also keeps the app's own timers and an in-process host from inheriting the async context of a transaction. */
+export function expectNoTransaction(): void {
+  expectOutsideTransaction('an entity, workflow or other part of an app', 'call it before or after the transaction')
 }
 
 function isRetryable({ code }: Failure): boolean {

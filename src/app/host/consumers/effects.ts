@@ -1,3 +1,4 @@
+import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
 import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { decodeTuple, encodeTuple } from '../../../common/base/tuple.js'
@@ -86,6 +87,7 @@ async function callOnce(shard: Shard, commits: readonly StoredCommit[], stop: Ab
     abort(new HoldfastError('DEADLINE_EXCEEDED', `the handler timed out after ${timeoutMs} ms`))
   })
   const activeEffects = () => {
+    expectOutsideTransaction("a method of a consumer's context", 'call it before or after the transaction')
     if (!isFinished) return effects
     throw new HoldfastError(
       'COMMAND_FAILED',
