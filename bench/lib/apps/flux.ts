@@ -75,6 +75,7 @@ export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667
         const isSlow =
           isLatent && context.attempt === 1 && crc32(`${context.runId}/${operation}/${values}`) % slowOneIn === 0
         await work(context, isSlow ? 1_100 : 0)
+        if (isSlow) context.signal.throwIfAborted()
         return operations[operation]!(...values)
       },
     )

@@ -60,7 +60,7 @@ export function changesOf({ node, type, changes }: HistoryEvent): string {
 
 /** Returns the label for a node's `dueAt`. */
 export function dueText(node: GraphNode): string {
-  if (node.type === 'task') return 'next attempt at'
+  if (node.type === 'task' || node.hasNoWorker) return 'next attempt at'
   return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
 }
 

@@ -145,11 +145,12 @@ function doesWork({ type }: GraphNode): boolean {
   return ['task', 'command', 'child', 'map', 'loop'].includes(type)
 }
 
-function statusOf({ status, execution, hasNoWorker, compensates }: GraphNode): string {
-  const text = (hasNoWorker ? 'no worker' : status) + (execution > 0 ? `, execution ${execution}` : '')
+function statusOf({ status, execution, hasNoWorker, isOverdue, compensates }: GraphNode): string {
+  const label = hasNoWorker ? 'no worker' : isOverdue ? 'overdue' : status
+  const text = label + (execution > 0 ? `, execution ${execution}` : '')
   return compensates === undefined ? text : `undo: ${text}`
 }
 
-function colorOf({ status, hasNoWorker }: GraphNode): GraphNode['status'] {
-  return hasNoWorker ? 'sidelined' : status
+function colorOf({ status, hasNoWorker, isOverdue }: GraphNode): GraphNode['status'] {
+  return hasNoWorker || isOverdue ? 'sidelined' : status
 }

@@ -28,6 +28,8 @@ export interface EntityDefinition {
   readonly category: EntityCategory
   readonly type: string
   readonly schemaVersion: number
+  /** The `version` option of a workflow. A host can list several versions of one workflow. */
+  readonly workflowVersion?: number
   readonly shards: number
   readonly retentionMs: number
   /** Infinity if idle entities never expire. */
@@ -48,7 +50,7 @@ export interface EntityDefinition {
   /** Returns the trace that all the entity's messages belong to, whichever call causes them. Only runs have one. */
   readonly traceparentOf?: (state: unknown) => string | undefined
   /** For built-in types: returns the warning to log once an event is committed, if there is one. */
-  readonly warningOf?: (event: string, data: unknown) => string | undefined
+  readonly warningOf?: (event: string, data: unknown, id: string) => string | undefined
   /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
   readonly listing?: (state: unknown, createdMs: number) => Listing
 }
@@ -228,9 +230,22 @@ function isCreatedBy(factory: string, item: object): boolean {
   return factory === 'task' ? hasBrand(item, TASK_BRAND) : isDefinition(item) && item.category === factory
 }
 
-/** Collects the entity types, workflows and consumers from a list of definitions and modules, keyed by type name. */
+/**
+ * Collects the entity types, workflows and consumers from a list of definitions and modules, keyed by type name. Of a
+ * workflow, it returns the highest version.
+ */
 export function definitionsIn(modules: readonly object[]): ReadonlyMap<string, EntityDefinition> {
-  return exportedBy(modules, isDefinition, ({ type }) => type)
+  const workflows = workflowsIn(modules)
+  const isSuperseded = ({ type, workflowVersion = Number.POSITIVE_INFINITY }: EntityDefinition) =>
+    workflows.some((other) => other.type === type && other.workflowVersion! > workflowVersion)
+  const isCurrent = (value: unknown): value is EntityDefinition => isDefinition(value) && !isSuperseded(value)
+  return exportedBy(modules, isCurrent, ({ type }) => type)
+}
+
+/** Collects all versions of all workflows from a list of definitions and modules. */
+export function workflowsIn(modules: readonly object[]): EntityDefinition[] {
+  const isWorkflow = (value: unknown): value is EntityDefinition => isDefinition(value) && value.category === 'workflow'
+  return [...exportedBy(modules, isWorkflow, ({ type, workflowVersion }) => `${type}@${workflowVersion}`).values()]
 }
 
 export function isRunnable(value: unknown): boolean {

@@ -1,5 +1,6 @@
 import { brandClass } from '../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
+import { type ErrorTree, errorTreeOf, memberList, propertyOf } from './error-tree.js'
 import { maskSecrets } from './masking.js'
 
 /**
@@ -35,7 +36,8 @@ export type Outcome =
   | { readonly failed: ErrorCode; readonly message: string }
 
 const MESSAGE_LENGTH_MAX = 1_000
-const CAUSES_MAX = 3
+/** Room for the brackets around an error's members and cause, and for the number of omitted members. */
+const PUNCTUATION_LENGTH = 20
 
 /** Returns the reply of a successful outcome. Otherwise throws a `RejectedError` or a `HoldfastError`. */
 export function unwrapOutcome(outcome: Outcome): unknown {
@@ -48,20 +50,38 @@ export function rejectionOutcome({ code, details }: RejectedError): Outcome {
   return details === undefined ? { rejected: code } : { rejected: code, details }
 }
 
-/** Describes any thrown value as a well-formed string of bounded length, which is safe to store. */
+/**
+ * Describes any thrown value, with its causes and members, as a well-formed string of bounded length, which is safe to
+ * store.
+ */
 export function messageOf(error: unknown): string {
+  return textOf(errorTreeOf(error), MESSAGE_LENGTH_MAX).slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
+}
+
+/** Describes a thrown value without the errors that it refers to. The length is not bounded. */
+export function ownTextOf(error: unknown): string {
   try {
-    return maskSecrets(textOf(error, CAUSES_MAX)).slice(0, MESSAGE_LENGTH_MAX).toWellFormed()
+    if (error instanceof HoldfastError) return error.message
+    const text = String(error)
+    if (text === '[object Object]') return JSON.stringify(error) ?? text
+    if (text.startsWith('DataCloneError')) return `${text} To copy a part of an entity's state, use cloneValue()`
+    const code = propertyOf(error, 'code')
+    return typeof code === 'string' && !text.includes(code) ? `${text} (code ${code})` : text
   } catch {
-    return 'an object that cannot be converted to a string'
+    const message = propertyOf(error, 'message')
+    return typeof message === 'string' ? message : 'an object that cannot be converted to a string'
   }
 }
 
-function textOf(error: unknown, causes: number): string {
-  if (error instanceof HoldfastError) return error.message
-  const text = String(error)
-  if (text === '[object Object]') return JSON.stringify(error)
-  if (text.startsWith('DataCloneError')) return `${text} To copy a part of an entity's state, use cloneValue()`
-  const cause = causes > 0 ? (error as Error | null)?.cause : undefined
-  return cause === undefined ? text : `${text} (${textOf(cause, causes - 1)})`
+/** The parts share `length`, so that one long message does not crowd out the others. */
+function textOf({ error, cause, members, omitted }: ErrorTree, length: number): string {
+  const ownText = maskSecrets(ownTextOf(error))
+  // The message of a HoldfastError already explains its cause.
+  const hasCause = cause !== undefined && propertyOf(error, 'name') !== 'HoldfastError'
+  const parts = members.length + Number(hasCause)
+  if (parts === 0) return ownText.slice(0, length) + memberList([], omitted)
+  const text = ownText.slice(0, length / 2)
+  const share = Math.max(0, (length - text.length - PUNCTUATION_LENGTH) / parts - 2)
+  const memberTexts = members.map((member) => textOf(member, share))
+  return text + memberList(memberTexts, omitted) + (hasCause ? ` (${textOf(cause, share)})` : '')
 }

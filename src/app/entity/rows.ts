@@ -188,7 +188,7 @@ export interface Snapshot {
 }
 
 /** The version of the state and events of workflow runs. It keeps hosts with an older library from owning them. */
-export const RUN_SCHEMA_VERSION = 2
+export const RUN_SCHEMA_VERSION = 3
 
 /** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
 export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
@@ -232,6 +232,8 @@ export interface HostRow {
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]
+  /** Missing for a host of release 0.2.0, which would give the attempts of a newer run other idempotency keys. */
+  readonly hashesKeys?: true
   /** How long the host may be silent before its tasks are restarted elsewhere. 0 without tasks or consumers. */
   readonly livenessTimeoutMs: number
   /** Null while the host is alive. Once it has expired, the cluster time of its last heartbeat. */

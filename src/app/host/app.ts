@@ -17,6 +17,7 @@ import { schedulesIn } from '../schedule/schedule.js'
 import { SCHEDULER } from '../schedule/scheduler.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from '../schedule/types.js'
 import { type TaskDefinition, tasksIn } from '../workflow/task.js'
+import { withHostedVersions } from '../workflow/workflow.js'
 import type { AppContext } from './caller/built-in.js'
 import { ConsumerClient } from './caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
@@ -102,7 +103,8 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
     workerTimeouts(options),
   )
   try {
-    await app.open(await withScheduler(ports, name, definitions, schedules.length > 0), tasks, schedules)
+    const hosted = withHostedVersions(definitions, modules, () => app.workerTaskIds())
+    await app.open(await withScheduler(ports, name, hosted, schedules.length > 0), tasks, schedules)
   } catch (error) {
     await app.close()
     throw error
@@ -161,6 +163,11 @@ class AppImpl implements App {
 
   get host(): string | null {
     return this.#hosting?.owner.name ?? null
+  }
+
+  /** Returns the tasks of all of the app's workers. */
+  workerTaskIds(): string[] {
+    return [...new Set([...this.#router.directory.workers.values()].flatMap(({ taskIds }) => taskIds))]
   }
 
   async open(
@@ -334,7 +341,7 @@ class AppImpl implements App {
     const livenessTimeoutMs = taskIds.length === 0 && !hasConsumers ? 0 : this.#workerTimeouts.livenessMs
     await this.#router.directory.publish(
       owner.name,
-      { address: listener.address, entityTypes, taskIds, livenessTimeoutMs, silentSinceMs: null },
+      { address: listener.address, entityTypes, taskIds, hashesKeys: true, livenessTimeoutMs, silentSinceMs: null },
       { ...sizes, tasks, queued: owner.dispatcher.queued },
     )
   }

@@ -5,6 +5,7 @@ import type { Version } from '../../common/base/ids.js'
 import type { Call } from '../entity/machine.js'
 import type { MessagePosition } from '../entity/message.js'
 import { messageOf } from '../entity/outcome.js'
+import type { KeyOrigin } from '../workflow/child-protocol.js'
 import type { JobId } from '../workflow/jobs.js'
 
 export const HOST_PROTOCOL_VERSION = 4
@@ -85,6 +86,10 @@ export interface Job extends EntityAddress {
   readonly attempt: number
   /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
   readonly isSuspect: boolean
+  /** See `RunState.hashesKeys`. */
+  readonly hashesKeys?: true
+  /** See `RunState.keyOrigin`. */
+  readonly keyOrigin?: KeyOrigin
   /** See `RunState.traceparent`. */
   readonly traceparent?: string
   /** The encoded progress of an earlier attempt. */

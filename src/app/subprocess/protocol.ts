@@ -74,11 +74,18 @@ export function packError(error: unknown): PackedError {
   return { ...describeFailure(error), classIndex, ...(error instanceof RetryAfter && { delayMs: error.delayMs }) }
 }
 
-export function unpackError({ classIndex = -1, message, stack = '', cause, ...fields }: PackedError): Error {
+export function unpackError(packed: PackedError): Error {
+  const { classIndex = -1, message, stack = '', cause, errors = [], omittedErrors = 0, ...fields } = packed
   const error: Error = Reflect.construct(
     Error,
     [message, cause && { cause: unpackError(cause) }],
     ERROR_CLASSES[classIndex] ?? Error,
   )
-  return Object.assign(error, fields, { stack: `${fields.name}: ${message}\n${stack}` })
+  // Empty slots stand for the omitted members, so that the host records the same number of them.
+  const members = errors.map(unpackError)
+  members.length += omittedErrors
+  return Object.assign(error, fields, {
+    stack: `${fields.name}: ${message}\n${stack}`,
+    ...(members.length > 0 && { errors: members }),
+  })
 }

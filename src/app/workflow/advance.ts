@@ -11,6 +11,7 @@ import {
   awaitDecision,
   hasValue,
   isCaught,
+  isRefused,
   isRunningTask,
   isSettled,
   type NodeState,
@@ -96,6 +97,7 @@ function advanceStop(run: RunState, reason: Stop, at: number): void {
   for (const node of compensations) {
     if (node.status === 'pending') startCompensation(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
+    if (node.missedLateResult && isSettled(node)) reopenCompensation(run, node, at)
     if (!isSettled(node)) return setRunStatus(run, needsRepair(node) ? 'stuck' : 'running', at)
   }
   // A child that has done all its work and undone none must say so, or its parent would not compensate it.
@@ -112,6 +114,16 @@ function startCompensation(run: RunState, node: NodeState, at: number): void {
   else awaitDecision(run, node, at)
 }
 
+/** Only an operator can find out whether the late effect came before or after this compensation. */
+function reopenCompensation(run: RunState, node: NodeState, at: number): void {
+  delete node.missedLateResult
+  delete node.children
+  // With the old idempotency key, the other system would ignore a second run of the compensation.
+  node.execution++
+  node.count = 0
+  awaitDecision(run, node, at, { finding: 'succeeded after it had been given up, and possibly after its compensation' })
+}
+
 /** Ends a node, unless it has work in progress elsewhere. */
 function stopNode(run: RunState, node: NodeState, at: number): void {
   if (node.status === 'running' && node.children) advanceChildren(run, node, at)
@@ -119,8 +131,8 @@ function stopNode(run: RunState, node: NodeState, at: number): void {
   if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'sidelined' ? 'failed' : 'cancelled', at)
 }
 
-function needsRepair({ status, hasNoWorker }: NodeState): boolean {
-  return status === 'sidelined' || hasNoWorker
+function needsRepair(node: NodeState): boolean {
+  return node.status === 'sidelined' || node.hasNoWorker || node.overdueOn !== undefined || isRefused(node)
 }
 
 /**

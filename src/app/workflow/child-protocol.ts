@@ -11,6 +11,7 @@
 import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
 import type { StepError } from './types.js'
+import type { VersionPins, Versions } from './versions.js'
 
 /** Only `startChild` accepts an id with this prefix, so no caller can take the place of a child. */
 export const CHILD_ID_PREFIX = '$'
@@ -26,8 +27,8 @@ export interface ParentLink {
 }
 
 export type ChildOutcome =
-  /** `isSkipped` is set if the step that the workflow returns was skipped. */
-  | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true }
+  /** `isSkipped` is set if the step that the workflow returns was skipped. `versions` are those that the child used. */
+  | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true; readonly versions?: Versions }
   /** The child has completed, but its result is too large for a message. */
   | { readonly status: 'completed'; readonly error: StepError }
   /**
@@ -39,9 +40,24 @@ export type ChildOutcome =
       readonly error: StepError
       readonly isUndone: boolean
       readonly needsUndo?: true
+      /** Set along with `needsUndo`, unless release 0.2.0 started the child. */
+      readonly startedAt?: number
     }
 
-export interface ChildStart extends Pick<ParentLink, 'depth' | 'tag'> {
+/** The run from whose id and start time the idempotency keys of another run are derived. */
+export interface KeyOrigin {
+  readonly id: string
+  readonly startedAt: number
+}
+
+export interface ChildOptions {
+  /** Without this, the child uses the newest code. */
+  readonly pins?: VersionPins
+  /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
+  readonly keyOrigin?: KeyOrigin | undefined
+}
+
+export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'tag'> {
   readonly workflow: string
   /** Must start with `CHILD_ID_PREFIX`. */
   readonly id: string
@@ -49,8 +65,8 @@ export interface ChildStart extends Pick<ParentLink, 'depth' | 'tag'> {
   readonly fairnessKey: string
 }
 
-export function startChildMessage({ workflow, id, input, fairnessKey, depth, tag }: ChildStart): Message {
-  return { type: workflow, to: id, name: 'startChild', args: [input, fairnessKey, depth, tag] }
+export function startChildMessage({ workflow, id, input, fairnessKey, depth, tag, ...options }: ChildStart): Message {
+  return { type: workflow, to: id, name: 'startChild', args: [input, fairnessKey, depth, tag, options] }
 }
 
 /** Derives an id of fixed length. A collision cannot mix up results, because a child rejects a second parent. */

@@ -75,6 +75,12 @@ export function closeChild(children: Children, item: number): Child {
   )[0]!
 }
 
+/** Remembers the first child of an item that has left effects behind. */
+export function keepKeyOrigin(children: Children, [item, attempt]: Child, startedAt: number): void {
+  children.keyOrigins ??= []
+  if (children.keyOrigins.every(([each]) => each !== item)) children.keyOrigins.push([item, attempt, startedAt])
+}
+
 export function storeResult(node: NodeState, item: number, result: ChildResult, at: number): void {
   const children = node.children!
   if (result.ends !== undefined) finishChildren(node, result, at)
@@ -99,7 +105,7 @@ export function advanceChildren(run: RunState, node: NodeState, at: number): voi
     node.count++
     setStatus(node, 'sidelined', at)
   } else if (isExhausted && deferred?.length) {
-    if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, deferred)
+    if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
     for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])
   } else if (isExhausted)
     finishChildren(node, { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }, at)

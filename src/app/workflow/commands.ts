@@ -16,13 +16,14 @@ import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
-import { checkGraph, type Edge, type Graph, RERUN_INPUT } from './graph.js'
+import { type Edge, type Graph, RERUN_INPUT } from './graph.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,
   downstreamOf,
   hasFailed,
   isFinished,
+  isRefused,
   isSafeToRetry,
   type NodeState,
   type RunEntityState,
@@ -32,6 +33,13 @@ import {
 } from './run.js'
 
 export type RunContext = Context<RunEntityState, typeof reducers>
+
+/** A graph that has been validated, with the fields of `RunState` that depend on how it was started. */
+export interface BuiltGraph {
+  readonly graph: Graph
+  readonly versions: RunState['versions']
+  readonly keyOrigin?: RunState['keyOrigin']
+}
 
 const RERUNS_MAX = 5
 const DEPTH_MAX = 16
@@ -48,7 +56,7 @@ export function start(
   ctx: RunContext,
   input: unknown,
   fairnessKey: string,
-  build: () => Graph,
+  build: () => BuiltGraph,
   parent?: ParentLink,
 ): void {
   if (ctx.id.startsWith(CHILD_ID_PREFIX) !== (parent !== undefined))
@@ -62,9 +70,8 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const graph = build()
-  checkGraph(graph)
-  const bytes = sizeOf('the graph and input', [graph, input])
+  const { graph, versions, keyOrigin } = build()
+  const bytes = sizeOf('the graph and input', versions ? [graph, input, versions] : [graph, input])
   const traceparent = HandlerContext.traceparentOf(ctx)
   ctx.emit('started', {
     at: ctx.nowMs,
@@ -72,6 +79,9 @@ export function start(
     fairnessKey,
     value: input,
     bytes,
+    hashesKeys: true,
+    ...(versions && { versions }),
+    ...(keyOrigin && { keyOrigin }),
     ...(parent && { parent }),
     ...(traceparent && { traceparent }),
   })
@@ -168,7 +178,11 @@ export const commands = {
     const { nodes } = requireRun(ctx)
     const failed = name === undefined ? nodes.filter(isSafeToRetry) : [findNode(ctx, name, ACTION_TYPES).node]
     for (const node of failed) {
-      if (!hasFailed(node))
+      if (isRefused(node)) {
+        ctx.emit('unpinned', { at: ctx.nowMs, node: nodes.indexOf(node) })
+        continue
+      }
+      if (!hasFailed(node) && node.overdueOn === undefined)
         throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
       if (node.isResultLost)
         throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
@@ -179,7 +193,7 @@ export const commands = {
 
   complete(ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
-    if (!hasFailed(node) && !(node.hasNoWorker && node.spec.type === 'task')) {
+    if (!hasFailed(node) && node.overdueOn === undefined && !(node.hasNoWorker && node.spec.type === 'task')) {
       throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,

@@ -39,6 +39,24 @@ export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }:
   return status === 'failed' || isUndoneByChildren ? 'skip' : (spec.onUnknown ?? 'wait')
 }
 
+/**
+ * Marks a step whose handler has succeeded too late, and the compensations that may have come before its effect.
+ * Returns whether there are any.
+ */
+export function noteLateResult(run: RunState, step: number): boolean {
+  run.nodes[step]!.hasLateResult = true
+  run.nodes[step]!.isUncertain = true
+  if (run.status === 'terminated') return false
+  const overtaken = run.nodes.filter((node) => node.spec.compensates === step && isDecided(node))
+  for (const node of overtaken) node.missedLateResult = true
+  return overtaken.length > 0
+}
+
+/** Whether a compensation has been started or skipped. */
+function isDecided({ status, startedAt }: NodeState): boolean {
+  return startedAt !== undefined || status === 'skipped'
+}
+
 /** Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. */
 export function compensationChangedBy(run: RunState, source: number, value: unknown): NodeState | undefined {
   const before = run.nodes[source]!.value

@@ -36,6 +36,8 @@ export interface NodeSpec {
    * the name of the step.
    */
   readonly target: string
+  /** The version of the workflow of a step's child runs. Graphs of release 0.2.0 lack it. */
+  readonly version?: number
   /** The first input of a command is the entity's id. */
   readonly inputs: readonly NodeInput[]
   /** The duration of a timer, the timeout of a signal, or the delay between the rounds of a loop. */

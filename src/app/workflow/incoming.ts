@@ -9,12 +9,16 @@ import { type ChildResult, childId } from './children.js'
 import { type RunContext, requireRun, sizeLimitError, sizeOf } from './commands.js'
 import { describeFailure } from './failure.js'
 import { checked, definiteFailure } from './outgoing.js'
-import { isStopping, type NodeState, nameAndCode, type RunEntityState, type RunState } from './run.js'
+import { isRefused, isStopping, type NodeState, nameAndCode, type RunEntityState, type RunState } from './run.js'
+import { VERSION_CHANGED, type Versions } from './versions.js'
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
   const run = requireRun(ctx)
   const { node } = message
-  if (node !== undefined && run.nodes[node]!.hasNoWorker) ctx.emit('delivered', { at: ctx.nowMs, node })
+  const step = run.nodes[node ?? -1]
+  const endsRefusal =
+    step !== undefined && isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
+  if (step?.hasNoWorker || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node: node! })
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
   const failure = failureOf(outcome)
   if (failure === null) return
@@ -23,6 +27,8 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
   const event = openChildEvent(ctx, node!, `${message.type}/${message.to}`)
   if (event === null) return
+  if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
+    return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
   // The child does not exist (see child-protocol.ts). A start that is resent would arrive after its cancellation.
   if (isUnknown && !isStopping(run, run.nodes[node!]!)) resend(ctx, message)
   else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
@@ -49,12 +55,14 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
       ...failed,
       ...(outcome.isUndone && { isDefinite: true }),
       ...(outcome.needsUndo && { needsUndo: true }),
+      ...(outcome.startedAt !== undefined && { childStartedAt: outcome.startedAt }),
       ...(isExpected && { isExpected }),
     })
   }
   const result = checked(() => childResultOf(run, node, outcome))
   if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
-  else if (result !== null) ctx.emit('childCompleted', Object.assign(event, result))
+  else if (result !== null)
+    ctx.emit('childCompleted', { ...event, ...result, ...newVersionsOf(node, outcome.versions) })
   else
     ctx.emit('childFailed', {
       ...event,
@@ -76,6 +84,12 @@ function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessag
   const bytes = checked(() => resultBytes(run, node, value))
   if (bytes instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(bytes) })
   else ctx.emit('completed', { ...event, value, bytes })
+}
+
+/** Returns the versions that a round of a loop has used, unless earlier rounds have used all of them. */
+function newVersionsOf({ spec, children }: NodeState, versions: Versions = {}): { versions?: Versions } {
+  const isNew = Object.keys(versions).some((key) => children!.versions?.[key] === undefined)
+  return spec.type === 'loop' && isNew ? { versions } : {}
 }
 
 /** Returns null if a round of a loop has returned a value of the wrong shape. */

@@ -3,6 +3,7 @@
  * may be running copies of the same job, and only one result is accepted.
  */
 
+import { assertNever } from '../../common/base/assert.js'
 import { type RunContext, requireRun, sizeLimitError } from './commands.js'
 import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
@@ -28,23 +29,36 @@ export interface JobId {
   readonly execution: number
 }
 
-export type JobOutcome =
+/** A value that a handler returned, and that the step cannot use. `error` says why. */
+export interface LateResult {
+  readonly value: unknown
+  readonly error: string
+}
+
+export type JobOutcome = (
   | ({ readonly type: 'completed' } & SizedValue)
-  /** The handler returned after it had timed out or been aborted. */
-  | ({ readonly type: 'late'; readonly error: string } & SizedValue)
+  /** The handler returned after the run had stopped waiting for it. */
+  | ({ readonly type: 'late' } & LateResult)
   /** `delayMs` is the wait before the next attempt. It is missing if the worker has died. */
   | ({ readonly type: 'failed'; readonly maxAttempts: number; readonly delayMs?: number } & AttemptFailure)
   /** Notices that leave the job open: it is about to start as a suspect, has progressed, or was aborted by a shutdown. */
   | { readonly type: 'suspected' }
-  | { readonly type: 'progressed' }
+  /** See `NodeState.overdueOn`. This is not a type of its own, which an owner of release 0.2.0 would take for a result. */
+  | { readonly type: 'progressed'; readonly isOverdue?: true }
   | { readonly type: 'interrupted' }
   /** The run has cancelled the job, and the handler has ended without a reliable outcome. */
   | { readonly type: 'aborted' }
   | { readonly type: 'skipped'; readonly error: string }
+) & {
+  /** Set if the handler returned, but the attempt has another outcome, because the result may be partial. */
+  readonly late?: LateResult
+}
 
 export interface JobReport {
   readonly jobId: JobId
   readonly host: string
+  /** Identifies the call of the handler on its host. It is missing if the worker has died. */
+  readonly serial?: number
   readonly durationMs: number
   readonly outcome: JobOutcome
   readonly progress?: Progress
@@ -73,18 +87,29 @@ export function argumentsOf(run: RunState, node: NodeState): unknown[] {
 }
 
 /**
- * Whether a report should be committed. Failures of obsolete jobs are ignored, and so are duplicates of the report that
- * completed the task.
+ * Returns what should be committed of a report, or null. Of an obsolete job, only a success matters. `isSuperseded`
+ * says that the job was taken from this worker, and that another is running a copy of it.
  */
-export function shouldRecordReport(run: RunState | undefined, { jobId, outcome }: JobReport): boolean {
+export function reportToRecord(run: RunState | undefined, report: JobReport, isSuperseded: boolean): JobReport | null {
+  const { jobId, outcome } = report
   const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
-  if (node === undefined || node.notice === outcome.type) return false
-  if (outcome.type === 'late' || isCurrentJob(run, jobId)) return true
-  return outcome.type === 'completed' && (node.jobNumber !== jobId.jobNumber || node.status !== 'completed')
+  if (node === undefined || node.notice === outcome.type) return null
+  // A worker repeats its report if the reply is lost.
+  if (node.resultIds?.includes(resultIdOf(report))) return null
+  if (outcome.type === 'late') return report
+  // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
+  const affectsCopy = isSuperseded && outcome.type !== 'completed' && outcome.type !== 'skipped'
+  if (isCurrentJob(run, jobId) && !affectsCopy) return report
+  if (outcome.late !== undefined) return { ...report, outcome: { type: 'late', ...outcome.late } }
+  if (outcome.type !== 'completed') return null
+  // A job that was never reassigned has had one handler, so this repeats the report that completed it.
+  if (node.jobNumber === jobId.jobNumber && node.status === 'completed' && !node.isUncertain) return null
+  return { ...report, outcome: { type: 'late', value: outcome.value, error: 'the result is no longer needed' } }
 }
 
-/** Emits the event for a job's outcome, and schedules a retry if the task failed and has attempts left. */
-export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome, progress }: JobReport): void {
+/** Emits the events for a report from `reportToRecord`, and schedules a retry if the task has attempts left. */
+export function recordReport(ctx: RunContext, report: JobReport): void {
+  const { jobId, host, durationMs, outcome, progress } = report
   const run = requireRun(ctx)
   const node = run.nodes[jobId.node]!
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
@@ -93,12 +118,32 @@ export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome
     const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (node.progress?.at ?? 0))
     if (isNewer && sizeLimitError(run, node, progress.bytes) === null)
       ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
-    if (outcome.type === 'progressed') return
-    if (outcome.type === 'suspected' || outcome.type === 'interrupted' || outcome.type === 'aborted')
+    // This precedes the outcome, which may start the step's compensation.
+    const late = outcome.type === 'late' ? outcome : outcome.late
+    if (late !== undefined) {
+      const { value, error } = late
+      ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId: resultIdOf(report) })
+    }
+    recordOutcome(ctx, node, report)
+  })
+}
+
+function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): void {
+  const { jobId, host, durationMs, outcome } = report
+  const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
+  switch (outcome.type) {
+    case 'late':
+      return
+    case 'progressed':
+      if (outcome.isOverdue && node.overdueOn === undefined) ctx.emit('overdue', baseEvent)
+      return
+    case 'suspected':
+    case 'interrupted':
+    case 'aborted':
       return ctx.emit(outcome.type, baseEvent)
-    if (outcome.type === 'skipped')
+    case 'skipped':
       return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
-    if (outcome.type === 'failed') {
+    case 'failed': {
       const { delayMs = retryDelayMs(BACKOFF_DEFAULT, node.count + 1, 0) } = outcome
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
       const { error, failure, killedHost, isDefinite } = outcome
@@ -111,15 +156,22 @@ export function recordReport(ctx: RunContext, { jobId, host, durationMs, outcome
         dueAt,
       })
     }
-    const { value, bytes } = outcome
-    if (outcome.type === 'late' || !isCurrentJob(run, jobId)) {
-      const error = outcome.type === 'late' ? outcome.error : 'the result is no longer needed'
-      return ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error })
+    case 'completed': {
+      const { value, bytes } = outcome
+      const resultId = resultIdOf(report)
+      const sizeError = sizeLimitError(requireRun(ctx), node, bytes)
+      if (sizeError === null)
+        return ctx.emit('completed', { ...baseEvent, value, bytes, ...(node.isUncertain && { resultId }) })
+      const error = `${sizeError.code}: ${sizeError.message}`
+      return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId })
     }
-    const sizeError = sizeLimitError(run, node, bytes)
-    if (sizeError === null) ctx.emit('completed', { at: ctx.nowMs, node: jobId.node, host, durationMs, value, bytes })
-    else ctx.emit('failed', { ...baseEvent, error: `${sizeError.code}: ${sizeError.message}`, dueAt: null })
-  })
+    default:
+      return assertNever(outcome)
+  }
+}
+
+function resultIdOf({ host, serial }: JobReport): string {
+  return `${host}.${serial}`
 }
 
 /**
@@ -142,6 +194,11 @@ export function abortJob(ctx: RunContext, node: number, mayHaveStarted: boolean)
 
 export function markNoWorker(ctx: RunContext, node: number, reason?: string): void {
   ctx.emit('noWorker', { at: ctx.nowMs, node, error: reason ?? noWorkerMessage(requireRun(ctx).nodes[node]!) })
+}
+
+export function overdueMessage({ name, overdueOn }: NodeState): string {
+  const problem = `the attempt has timed out or failed, but its handler ignores ctx.signal and is still running on ${overdueOn}`
+  return `${problem}; the run continues once it ends or its host stops, or if you retry or complete ${name} by name`
 }
 
 export function noWorkerMessage({ spec }: NodeState): string {

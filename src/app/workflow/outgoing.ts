@@ -5,12 +5,13 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext, type Sender } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
-import { type ChildOutcome, type ParentLink, startChildMessage } from './child-protocol.js'
+import { type ChildOutcome, type KeyOrigin, type ParentLink, startChildMessage } from './child-protocol.js'
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
 import { compensationsOf, isUndone } from './compensation.js'
 import { inputValue, inputValues, missingResultOf, type NodeState, type RunState } from './run.js'
 import type { TaskFailure } from './types.js'
+import { type VersionPins, versionsIn, workflowKey } from './versions.js'
 
 /** The limit on a run's outbox, and so on a command's arguments and a child's input and result. */
 const OUTBOX_BYTES_MAX = 256 * 1024
@@ -95,10 +96,24 @@ function maybeStartChild(ctx: RunContext, sender: Sender, run: RunState, index: 
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
     const depth = (run.parent?.depth ?? 0) + 1
-    const start = { workflow: node.spec.target, id, input, fairnessKey: run.fairnessKey, depth, tag: index }
+    const options = { pins: pinsOf(run, node), keyOrigin: keyOriginOf(sender.name, run, index, item) }
+    const start = { workflow: node.spec.target, id, input, fairnessKey: run.fairnessKey, depth, tag: index, ...options }
     sender.send({ node: index, ...startChildMessage(start) })
   }
   return true
+}
+
+function pinsOf(run: RunState, { spec, children }: NodeState): VersionPins {
+  const { versions: inEarlierRounds, isUnpinned } = children!
+  const workflow = inEarlierRounds?.[workflowKey(spec.target)] ?? (isUnpinned ? undefined : spec.version)
+  return { workflow, inEarlierRounds, atStart: isUnpinned ? undefined : run.versions }
+}
+
+function keyOriginOf(parent: string, run: RunState, index: number, item: number): KeyOrigin | undefined {
+  const origin = run.nodes[index]!.children!.keyOrigins?.find(([each]) => each === item)
+  if (origin === undefined) return undefined
+  const [, attempt, startedAt] = origin
+  return { id: childId(parent, run, index, [item, attempt]), startedAt }
 }
 
 function maybeStopChildren(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
@@ -121,14 +136,21 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
     if (isUndone(run)) return { status, error, isUndone: true }
     const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
-    return { status, error, isUndone: false, ...(needsUndo && { needsUndo }) }
+    return {
+      status,
+      error,
+      isUndone: false,
+      ...(needsUndo && { needsUndo }),
+      ...(needsUndo && run.hashesKeys && { startedAt: run.startedAt }),
+    }
   }
   if (missingResultOf(run) !== null) return { status: 'completed', value: undefined, isSkipped: true }
   const value = inputValue(run, run.result)
   const bytes = checked(() => payloadBytes(`the result of ${name}`, value))
   if (bytes instanceof HoldfastError)
     return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
-  return { status: 'completed', value }
+  const ownVersion = { [workflowKey(name.slice(0, name.indexOf('/')))]: run.version }
+  return { status: 'completed', value, versions: { ...versionsIn(run.nodes.map(({ spec }) => spec)), ...ownVersion } }
 }
 
 function hasRoom({ outboxBytes }: Sender, bytes: number): boolean {

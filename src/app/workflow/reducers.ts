@@ -1,7 +1,7 @@
 /** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
 import { advance, NO_VALUE, startAction, stop } from './advance.js'
-import type { ParentLink } from './child-protocol.js'
-import { type ChildResult, closeChild, finishChildren, openChild, storeResult } from './children.js'
+import { type ChildResult, closeChild, finishChildren, keepKeyOrigin, openChild, storeResult } from './children.js'
+import { noteLateResult } from './compensation.js'
 import { type Graph, type NodeSpec, nodeNames } from './graph.js'
 import {
   type AttemptFailure,
@@ -18,6 +18,10 @@ import {
   setRunStatus,
   setStatus,
 } from './run.js'
+import type { Versions } from './versions.js'
+
+const RESULT_IDS_MAX = 3
+const REFUSAL_DELAY_MS = { min: 1_000, max: 300_000 }
 
 interface NodeEvent {
   readonly at: number
@@ -27,6 +31,8 @@ interface NodeEvent {
 interface AttemptInfo {
   readonly host?: string
   readonly durationMs?: number
+  /** See `NodeState.resultIds`. */
+  readonly resultId?: string
 }
 
 interface ChildEvent extends NodeEvent {
@@ -35,11 +41,21 @@ interface ChildEvent extends NodeEvent {
   readonly child: string
 }
 
+interface ChildFailure extends AttemptFailure {
+  readonly isExpected?: true
+  readonly needsUndo?: true
+  readonly childStartedAt?: number
+}
+
+interface StartEvent
+  extends SizedValue,
+    Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'hashesKeys' | 'versions' | 'keyOrigin'> {
+  readonly at: number
+  readonly graph: Graph
+}
+
 export const reducers = {
-  started(
-    state: RunEntityState,
-    e: { at: number; graph: Graph; fairnessKey: string; parent?: ParentLink; traceparent?: string } & SizedValue,
-  ): void {
+  started(state: RunEntityState, e: StartEvent): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
     const names = nodeNames(graph.nodes)
     const nodes = graph.nodes.map((spec, position) => newNode(spec, names[position]!, at))
@@ -57,6 +73,9 @@ export const reducers = {
       replays: 0,
       ...(graph.timeoutMs !== undefined && { deadline: at + graph.timeoutMs }),
       ...(e.traceparent && { traceparent: e.traceparent }),
+      ...(e.hashesKeys && { hashesKeys: true }),
+      ...(e.versions && { versions: e.versions }),
+      ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
       ...(e.parent && { parent: e.parent }),
       ...(graph.onFailure && { onFailure: graph.onFailure }),
     }
@@ -78,9 +97,11 @@ export const reducers = {
       else setStatus(node, 'skipped', at)
     }
   }),
-  completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) =>
-    node.children ? finishChildren(node, e, e.at) : setStatus(node, 'completed', e.at, e),
-  ),
+  completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) => {
+    if (node.children) finishChildren(node, e, e.at)
+    else setStatus(node, 'completed', e.at, e)
+    rememberResult(node, e)
+  }),
   /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
   failed: reducer((node, e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null }, run) => {
     setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
@@ -89,6 +110,12 @@ export const reducers = {
     node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     node.dueAt = e.dueAt
     recordError(run, node, e)
+    rememberResult(node, e)
+  }),
+  /** A handler is still running long after its attempt has failed. */
+  overdue: reducer((node, { host }: NodeEvent & AttemptInfo & { host: string }) => {
+    node.overdueOn = host
+    node.isUncertain = true
   }),
   progressed: reducer(
     (node, { value, bytes, reportedAt }: NodeEvent & AttemptInfo & SizedValue & { reportedAt: number }) => {
@@ -104,9 +131,11 @@ export const reducers = {
   sent({ run }: RunEntityState, { node }: NodeEvent): void {
     run!.nodes[node]!.isSent = true
   },
-  /** A message that had found no host has arrived. */
+  /** A message that had found no host has arrived, or a child has started after a refusal. */
   delivered: reducer((node, _: NodeEvent) => {
     node.hasNoWorker = false
+    // Another item of a map may just have been refused.
+    if (node.dueAt === null) delete node.children?.refusal
   }),
   /** A command or child has succeeded, but the run has no room for its result. */
   resultLost: reducer((node, e: NodeEvent & Partial<ChildEvent> & AttemptFailure, run) => {
@@ -118,17 +147,36 @@ export const reducers = {
   childStarted({ run }: RunEntityState, { node, item }: ChildEvent): void {
     openChild(run!, run!.nodes[node]!, item)
   },
-  childCompleted: reducer((node, e: ChildEvent & ChildResult) => {
+  childCompleted: reducer((node, e: ChildEvent & ChildResult & { versions?: Versions }) => {
     countCompleted(node, e.item)
+    if (e.versions) node.children!.versions = { ...node.children!.versions, ...e.versions }
     storeResult(node, e.item, e, e.at)
   }),
   /** `isExpected` is set if this run has cancelled the child. The step reports its first other failure. */
-  childFailed: reducer((node, e: ChildEvent & AttemptFailure & { isExpected?: true; needsUndo?: true }, run) => {
+  childFailed: reducer((node, e: ChildEvent & ChildFailure, run) => {
     const children = node.children!
-    children.failed.push(closeChild(children, e.item))
+    const child = closeChild(children, e.item)
+    children.failed.push(child)
+    if (e.childStartedAt !== undefined) keepKeyOrigin(children, child, e.childStartedAt)
     if (e.needsUndo) children.uncertain = [...new Set(children.uncertain).add(e.item)]
     if (!e.isDefinite) node.isUncertain = true
     if (node.error === null && !e.isExpected) recordError(run, node, e)
+  }),
+  /** A child could not be built with the versions that this run requires. It is started again after a delay. */
+  childRefused: reducer((node, { at, item, error }: ChildEvent & { error: string }) => {
+    const children = node.children!
+    const since = children.refusal?.since ?? at
+    children.failed.push(closeChild(children, item))
+    children.refusal = { error, since }
+    // Waiting for as long as the refusals have lasted doubles the delay each time.
+    node.dueAt = at + Math.min(Math.max(at - since, REFUSAL_DELAY_MS.min), REFUSAL_DELAY_MS.max)
+  }),
+  /** An operator has retried a step whose child was refused, and so accepts the present versions. */
+  unpinned: reducer((node, _: NodeEvent) => {
+    node.children!.isUnpinned = true
+    delete node.children!.versions
+    delete node.children!.refusal
+    node.dueAt = null
   }),
   /** Cancel or terminate messages for the next `count` children were added to the outbox. */
   childrenStopped({ run }: RunEntityState, { node, count }: NodeEvent & { count: number }): void {
@@ -140,6 +188,7 @@ export const reducers = {
     if (wasLost && node.notice !== 'interrupted') node.losses++
     if (wasLost && node.notice === 'suspected') node.crashes++
     delete node.notice
+    delete node.overdueOn
     node.isUncertain = true
     node.hasNoWorker = false
   }),
@@ -153,12 +202,18 @@ export const reducers = {
   }),
   noWorker: reducer((node, _: NodeEvent & { error: string }) => {
     node.hasNoWorker = true
+    delete node.overdueOn
   }),
-  /** A result arrived too late. It appears in the history and changes nothing. */
+  /** A handler has succeeded, but the step cannot use its result. Events of release 0.2.0 have no `resultId`. */
   discarded(
-    _state: RunEntityState,
-    _: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string },
-  ): void {},
+    { run }: RunEntityState,
+    e: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string },
+  ): void {
+    if (e.resultId === undefined) return
+    rememberResult(run!.nodes[e.node]!, e)
+    const reopensRun = noteLateResult(run!, e.node)
+    if (reopensRun) advance(run!, e.at)
+  },
   retried: reducer((node, { at }: NodeEvent) => reset(node, at)),
   overridden: reducer((node, e: NodeEvent & SizedValue, run) => {
     node.value = e.value
@@ -203,13 +258,20 @@ function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: R
   }
 }
 
+function rememberResult(node: NodeState, { resultId }: AttemptInfo): void {
+  if (resultId !== undefined) node.resultIds = [...(node.resultIds ?? []), resultId].slice(-RESULT_IDS_MAX)
+}
+
 function failOnTimeout(run: RunState, step: string, message: string, at: number): void {
   stop(run, { status: 'failed', error: { step, name: 'TimeoutError', code: 'DEADLINE_EXCEEDED', message } }, at)
 }
 
-function countCompleted({ children }: NodeState, item: number): void {
+function countCompleted({ children, dueAt }: NodeState, item: number): void {
+  // A child's outcome can overtake the reply to its start.
+  if (dueAt === null) delete children!.refusal
   children!.lastCompleted = closeChild(children!, item)
   children!.completed++
+  if (children!.keyOrigins) children!.keyOrigins = children!.keyOrigins.filter(([each]) => each !== item)
   if (children!.uncertain) children!.uncertain = children!.uncertain.filter((each) => each !== item)
 }
 

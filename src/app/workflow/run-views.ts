@@ -5,9 +5,17 @@ import type { Commit } from '../entity/rows.js'
 import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge, RERUN_INPUT } from './graph.js'
-import { noWorkerMessage } from './jobs.js'
+import { noWorkerMessage, overdueMessage } from './jobs.js'
 import { reducers } from './reducers.js'
-import { type Child, inputValue, missingResultOf, type NodeState, type RunEntityState, type RunState } from './run.js'
+import {
+  type Child,
+  inputValue,
+  isRefused,
+  missingResultOf,
+  type NodeState,
+  type RunEntityState,
+  type RunState,
+} from './run.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from './types.js'
 
 /** Returns the outcome of `run.result()`, or null if the caller must keep waiting. */
@@ -20,7 +28,9 @@ export function runOutcome(id: string, { run }: RunEntityState): Outcome | null 
   if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
   if (run.status === 'stuck') {
     const node = run.nodes.find(({ status }) => status === 'sidelined')
-    return node === undefined ? null : reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
+    if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
+    const overdue = run.nodes.find(({ overdueOn }) => overdueOn !== undefined)
+    return overdue === undefined ? null : reject('STUCK', `${overdue.name} of ${id} is overdue: ${errorOf(overdue)}`)
   }
   const source = missingResultOf(run)
   if (source !== null) {
@@ -28,6 +38,16 @@ export function runOutcome(id: string, { run }: RunEntityState): Outcome | null 
     return reject('SKIPPED', `run ${id} has no result because ${source.name} ${what}`)
   }
   return { reply: inputValue(run, run.result) }
+}
+
+/** Returns what the owner of a run logs for an event, because nobody may be watching that run. */
+export function warningOf(runName: string, event: string, data: unknown): string | undefined {
+  const { error } = Object(data) as { error?: string }
+  const advice = `see holdfast workflow history ${runName}`
+  if (event === 'discarded') return `a task of ${runName} succeeded, but ${error}; check its effect, and ${advice}`
+  if (event === 'childRefused')
+    return `${runName} is stuck, because a child cannot start: ${error}; see holdfast workflow describe ${runName}`
+  return undefined
 }
 
 export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
@@ -65,7 +85,6 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
     return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === RERUN_INPUT }
   })
-  const error = node.hasNoWorker ? noWorkerMessage(node) : (node.error ?? undefined)
   const optional = omitUndefined({
     task: type === 'task' ? spec.target : undefined,
     entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
@@ -74,15 +93,31 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     startedAt: node.startedAt,
     progress: progress && { value: progress.value, updatedAt: progress.at },
     value,
-    error,
+    error: errorOf(node),
     failure: node.failure,
     isScheduled: (status === 'pending' && node.bytes > 0) || undefined,
-    hasNoWorker: node.hasNoWorker || undefined,
+    hasNoWorker: node.hasNoWorker || isRefused(node) || undefined,
+    isOverdue: node.overdueOn !== undefined || undefined,
+    hasLateResult: node.hasLateResult,
     dueAt: node.dueAt ?? undefined,
   })
   if (type === RERUN_INPUT)
     return { name, type: 'rerunInput', status, updatedAt, inputs, execution, failures: 0, ...optional }
   return { name, type, status, updatedAt, inputs, execution, failures: node.count, ...optional }
+}
+
+function errorOf(node: NodeState): string | undefined {
+  if (node.hasNoWorker) return noWorkerMessage(node)
+  if (node.overdueOn !== undefined) return overdueMessage(node)
+  if (isRefused(node)) return refusalMessage(node)
+  const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
+  return node.error ?? (node.hasLateResult && late)
+}
+
+function refusalMessage({ name, spec, children }: NodeState): string {
+  const problem = `the next run of ${spec.target} cannot start with the code that this run started with`
+  const cure = `roll back, or host the old ${spec.target} too and give the new one a higher version`
+  return `${problem}: ${children!.refusal!.error}; ${cure}. To go on with the new code instead, retry ${name} by name`
 }
 
 function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {

@@ -11,9 +11,11 @@
 
 import type { Listing } from '../entity/definition.js'
 import { encode } from '../entity/values.js'
-import type { ParentLink } from './child-protocol.js'
+import type { KeyOrigin, ParentLink } from './child-protocol.js'
+import { messageWithMembers } from './failure.js'
 import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
 import type { RunStatus, SignalStatus, StepError, TaskFailure, TaskStatus } from './types.js'
+import type { Versions } from './versions.js'
 
 /**
  * The limit on the total size of a run's input, graph and values. The next two constants limit the total size of its
@@ -62,6 +64,14 @@ export interface NodeState {
   isResultLost?: true
   /** A compensation is sidelined because only an operator can find out whether there is anything to undo. */
   awaitsDecision?: true
+  /** The host on which the handler is still running, long after its attempt has failed. The run waits for it. */
+  overdueOn?: string
+  /** A handler of this task has succeeded, but its result was not used. Its effect may be unwanted, or a second one. */
+  hasLateResult?: true
+  /** The step that this compensation undoes had a late result when the compensation had already been decided. */
+  missedLateResult?: true
+  /** Identifies the last few results that were reported, once the task may have had more than one. */
+  resultIds?: string[]
   /** The message of a command is in the outbox. */
   isSent?: true
   progress?: Progress
@@ -88,11 +98,19 @@ export interface Children {
   readonly failed: Child[]
   /** The items whose child may have had an effect before it failed, and had no compensations of its own. */
   uncertain?: number[]
+  /** For those items, the child whose idempotency keys a retry takes over. */
+  keyOrigins?: (readonly [...Child, startedAt: number])[]
   /** For a map that compensates another, that map's uncertain items. They are handled after all others. */
   deferred?: number[]
   /** The open children that have yet to be sent a cancel or terminate message. */
   toStop: Child[]
   lastCompleted?: Child
+  /** The versions that the rounds of a loop have used. Each round gets the result of the last, so none may change. */
+  versions?: Versions
+  /** Why the last child could not start with the required versions, and since when that has been so. */
+  refusal?: { readonly error: string; readonly since: number }
+  /** An operator has allowed the children to use other versions than those that the run started with. */
+  isUnpinned?: true
   /** The results of a map by item, or the input of a loop's next round. `bytes` is their encoded size. */
   results: unknown[]
   bytes: number
@@ -120,6 +138,12 @@ export interface RunState {
   readonly parent?: ParentLink
   /** The W3C trace context of the run's start, which its tasks and messages continue. */
   readonly traceparent?: string
+  /** For a run that can have children: the newest tasks and workflows that were hosted when its root started. */
+  readonly versions?: Versions
+  /** Whether the idempotency keys of the steps are hashed. Runs that release 0.2.0 started keep their plain keys. */
+  readonly hashesKeys?: true
+  /** See `ChildOptions.keyOrigin`. */
+  readonly keyOrigin?: KeyOrigin
   stop?: Stop
 }
 
@@ -164,6 +188,7 @@ export function setStatus(
   node.dueAt = null
   node.hasNoWorker = false
   delete node.notice
+  delete node.overdueOn
   if (status !== 'pending' && status !== 'completed' && status !== 'skipped') return
   node.error = null
   delete node.failure
@@ -183,16 +208,22 @@ export function recordError(run: RunState, node: NodeState, { error, failure, is
 }
 
 /** Sidelines a compensation, because a guess would either refund what was never charged, or keep what was. */
-export function awaitDecision(run: RunState, node: NodeState, at: number, items?: readonly number[]): void {
+export function awaitDecision(
+  run: RunState,
+  node: NodeState,
+  at: number,
+  { finding = 'may have taken effect', items }: { finding?: string; items?: readonly number[] } = {},
+): void {
   const advice = `retry ${node.name} by name to undo it, or complete ${node.name} if there is nothing to undo`
-  const error = `${run.nodes[node.spec.compensates!]!.name} may have taken effect; ${advice}`
+  const error = `${run.nodes[node.spec.compensates!]!.name} ${finding}; ${advice}`
   setStatus(node, 'sidelined', at)
   recordError(run, node, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
   node.awaitsDecision = true
 }
 
 export function stepErrorOf({ name, error, failure }: NodeState): StepError {
-  return { step: name, ...nameAndCode(failure ?? { name: 'Error' }), message: failure?.message ?? error ?? '' }
+  const message = failure === undefined ? (error ?? '') : messageWithMembers(failure)
+  return { step: name, ...nameAndCode(failure ?? { name: 'Error' }), message }
 }
 
 export function nameAndCode({ name, code }: Pick<TaskFailure, 'name' | 'code'>): Pick<TaskFailure, 'name' | 'code'> {
@@ -225,6 +256,11 @@ export function isRunningTask({ status, spec }: NodeState): boolean {
 /** Whether a node has failed and can be repaired. */
 export function hasFailed({ status }: NodeState): boolean {
   return status === 'retrying' || status === 'sidelined'
+}
+
+/** Whether a step is waiting for a host that can build its next child with the required versions. */
+export function isRefused({ status, children }: NodeState): boolean {
+  return status === 'running' && children?.refusal !== undefined
 }
 
 /** Whether a node is restarted by a repair that does not name it. */

@@ -12,7 +12,8 @@ export interface TaskContext {
   readonly runId: string
   /**
    * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
-   * on any host. Only `run.rerun` changes it.
+   * on any host, and changes only when the step is meant to run again, as in `run.rerun`. It is opaque, and has at most
+   * 36 ASCII characters, so it can be an HTTP header or the id of another run.
    */
   readonly idempotencyKey: string
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
@@ -47,7 +48,8 @@ export interface TaskOptions {
    */
   readonly version?: number
   /**
-   * The time limit for one attempt, at most `'24d'`.
+   * The time after which an attempt's `ctx.signal` is aborted, at most `'24d'`. The attempt ends only when its handler
+   * does, so pass the signal on to slow calls. A handler that ignores it for five seconds makes the run stuck.
    * @defaultValue `'10m'`
    */
   readonly timeout?: Duration
@@ -63,7 +65,7 @@ export interface TaskOptions {
    */
   readonly backoff?: { readonly initial?: Duration; readonly factor?: number; readonly max?: Duration }
   /**
-   * An attempt fails if it does not call `ctx.progress` for this long.
+   * An attempt times out if it does not call `ctx.progress` for this long.
    * @defaultValue no heartbeats are required
    */
   readonly heartbeatTimeout?: Duration

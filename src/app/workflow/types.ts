@@ -22,7 +22,8 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals> {
   /** Declares all signals, each with the schema of its data. This types `w.waitForSignal` and `run.signal`. */
   readonly signals?: { readonly [Name in keyof Signals]: Schema<Signals[Name]> }
   /**
-   * Recorded in each run, to show which code built its graph.
+   * A host can list several versions of a workflow. New runs use the highest, and a child run uses the one that its
+   * parent started with. Raise it when the workflow changes to another version of a task or child workflow.
    * @defaultValue 1
    */
   readonly version?: number
@@ -72,7 +73,10 @@ export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
   readonly signalTypes?: Signals
 }
 
-/** The status of a run. It is `stuck` while one of its tasks is sidelined or has no worker; other branches continue. */
+/**
+ * The status of a run. It is `stuck` while one of its tasks is sidelined, is overdue or has no worker; other branches
+ * continue.
+ */
 export type RunStatus = 'running' | 'stuck' | 'completed' | 'failed' | 'cancelled' | 'terminated'
 
 /** Why a step failed permanently: the value of `w.catch`, and the `details` of a `FAILED` rejection. */
@@ -81,7 +85,7 @@ export interface StepError {
   readonly step: string
   /** The name of the error, such as `'TypeError'`. */
   readonly name: string
-  /** The error's message, possibly shortened. */
+  /** The error's message, possibly shortened. For an `AggregateError`, the messages of its `errors` follow. */
   readonly message: string
   /** The error's `code` property, such as the code of a `RejectedError`. */
   readonly code?: string | number
@@ -93,8 +97,8 @@ export interface StepError {
  * - `completed`: the step has succeeded.
  * - `failed`: it has had no effect. Every attempt of the task threw `NonRetryableError` or `SkipBranch`, the entity
  *   rejected the command, or the child run has undone all its steps.
- * - `unknown`: it may have had all, some or none of its effect. An attempt timed out, was lost or aborted, or threw
- *   another error. For a map or loop, `completedItems` has the indexes of the items or rounds that have succeeded.
+ * - `unknown`: it may have had all, some or none of its effect. An attempt was lost or aborted, or threw another
+ *   error. For a map or loop, `completedItems` has the indexes of the items or rounds that have succeeded.
  */
 export type StepOutcome<T = unknown> =
   | { readonly status: 'completed'; readonly value: T }
@@ -156,6 +160,13 @@ export interface TaskFailure {
   readonly stack?: string
   /** The error's `cause`, up to three levels deep. */
   readonly cause?: TaskFailure
+  /**
+   * The error's `errors`, as in an `AggregateError`. A failure has at most ten of these, with shorter messages and
+   * stacks.
+   */
+  readonly errors?: readonly TaskFailure[]
+  /** How many entries of the error's `errors` are left out. */
+  readonly omittedErrors?: number
 }
 
 /** One step of a run. Times are cluster time, in milliseconds since the Unix epoch. */
@@ -195,8 +206,15 @@ export interface GraphNode {
    * appear only in its history.
    */
   readonly failure?: TaskFailure
-  /** Set if the step is ready, but no host has its task or accepts its message. */
+  /** Set if the step is ready, but no host has its task, accepts its message, or has the right version of its child. */
   readonly hasNoWorker?: true
+  /** Set if the task's attempt has timed out or failed, but its handler has not ended. The run is stuck meanwhile. */
+  readonly isOverdue?: true
+  /**
+   * Set if a handler of the task succeeded, but its result was not used, for example because its host was presumed
+   * dead. Its effect may be unwanted, or a second one. The history has the result in a `discarded` event.
+   */
+  readonly hasLateResult?: true
   /** Set if the signal has been sent, and is pending until `dueAt` or until its inputs are ready. */
   readonly isScheduled?: true
   /** When the task is retried, the timer or scheduled signal fires, or the wait for a signal times out. */
@@ -247,6 +265,9 @@ export interface HistoryEvent {
    * too late, and `rejected` that a call to the run failed. `interrupted` means that a host aborted the attempt to shut
    * down, and `suspected` that a repeatedly lost attempt was started apart from other such attempts. `aborted`
    * ends a task of a stopping run. `sent` starts a command, and `delivered` ends a `noWorker` of a command or child.
+   * `childRefused` means that a deploy has changed the versions that a child would use, and `unpinned` that an
+   * operator has accepted that.
+   * `overdue` means that the run is waiting for a handler that has timed out.
    * `resultLost` means that one of those has succeeded with a result that is too large.
    */
   readonly type:
@@ -260,6 +281,7 @@ export interface HistoryEvent {
     | 'interrupted'
     | 'suspected'
     | 'noWorker'
+    | 'overdue'
     | 'discarded'
     | 'retried'
     | 'overridden'
@@ -272,6 +294,8 @@ export interface HistoryEvent {
     | 'childStarted'
     | 'childCompleted'
     | 'childFailed'
+    | 'childRefused'
+    | 'unpinned'
     | 'childrenStopped'
     | 'cancelRequested'
     | 'timedOut'

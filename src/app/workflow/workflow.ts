@@ -1,27 +1,46 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { expectSchema, type Schema } from '../../common/base/schema.js'
-import { builtInEntity, definitionOf, type EntityDefinition, retentionMs } from '../entity/definition.js'
+import {
+  builtInEntity,
+  definitionOf,
+  type EntityDefinition,
+  type Handler,
+  retentionMs,
+  workflowsIn,
+} from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
 import { validate } from '../entity/schema.js'
 import { decode, encodeChecked } from '../entity/values.js'
 import { buildGraph, copyIntoRun } from './builder.js'
 import type { Ref, WorkflowBuilder } from './builder-types.js'
-import { commands, parentLink, type RunContext, start } from './commands.js'
+import type { ChildOptions } from './child-protocol.js'
+import { type BuiltGraph, commands, parentLink, type RunContext, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
-import type { Graph } from './graph.js'
+import { checkGraph, type Graph } from './graph.js'
 import { childEnded, onSettled } from './incoming.js'
 import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
-import { optionsAndFunction } from './task.js'
+import { warningOf } from './run-views.js'
+import { optionsAndFunction, tasksIn } from './task.js'
 import type { AnySignals, Workflow, WorkflowOptions } from './types.js'
+import {
+  applicablePins,
+  expectPinnedVersions,
+  taskVersions,
+  type VersionPins,
+  type Versions,
+  versionChanged,
+  versionsToPin,
+  workflowKey,
+} from './versions.js'
 
 const SHARDS_DEFAULT = 16
 
-/** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
-export interface WorkflowDefinition extends EntityDefinition {
-  readonly retentionMs: number
+/** The user's part of one version of a workflow. */
+interface WorkflowCode {
+  readonly workflowVersion: number
   readonly runSchemas: {
     readonly input: Schema | undefined
     readonly output: Schema | undefined
@@ -30,6 +49,15 @@ export interface WorkflowDefinition extends EntityDefinition {
   /** Calls the user's workflow function. The caller must validate the result with `checkGraph`. */
   graphOf(input: unknown): Graph
 }
+
+/** What a host has for building the graphs of one workflow. */
+interface HostedCode {
+  readonly codes: readonly WorkflowCode[]
+  readonly versions: () => Versions
+}
+
+/** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
+export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {}
 
 /**
  * Defines a workflow. `build` describes the graph of a run and returns its result: a `Ref`, a plain value or nothing.
@@ -79,54 +107,110 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   for (const [signal, schema] of signals) expectSchema(`signals.${signal}`, schema)
   const graphOf = (input: unknown) =>
     buildGraph(build, settings, validate('the input', inputSchema, copyOf('the input', input)))
-  const parseSignal = (signal: string, data: unknown) =>
-    signals.has(signal) ? copyIntoRun('the data', validate(`the signal ${signal}`, signals.get(signal), data)) : data
-  const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
-    ...commands,
-    // A caller's graph may have been built from an input that this host's schema does not accept.
-    start: (ctx, input: unknown, key: string = '', graph?: Graph) =>
-      start(ctx, input, key, () => (graph && !inputSchema ? graph : copyOf('the graph', graphOf(input)))),
-    startChild: (ctx, input: unknown, key: string, depth: number, tag: unknown) =>
-      start(ctx, input, key, () => copyOf('the graph', graphOf(input)), parentLink(ctx, depth, tag)),
-    childEnded,
-    signal: (ctx, signal: string, data: unknown, atMs?: number) =>
-      commands.signal(ctx, signal, parseSignal(signal, data), atMs),
-    override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(step, data)),
-  }
-  const timedCommands = Object.entries(all).map(([command, handler]) => {
-    return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))] as const
-  })
+  const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
   const definition: WorkflowDefinition = {
-    ...builtInEntity(
-      'workflow',
-      name,
-      {
-        version: RUN_SCHEMA_VERSION,
-        shards,
-        retention: 'forever',
-        initialState: (): RunEntityState => ({}),
-        events: reducers,
-      },
-      {
-        commands: Object.fromEntries(timedCommands),
-        timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
-      },
-    ),
+    ...runEntity(name, shards, commandsOf(name, code, { codes: [code], versions: () => ({}) })),
     onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
       withEffects(ctx, () => onSettled(ctx, message, outcome)),
+    warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
     traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
-    graphOf,
-    runSchemas: { input: inputSchema, output, signals },
+    ...code,
   }
   return definition
 }
 
 /**
- * Deep-copies a value that is shared with user code. A workflow function might mutate its input, which repeated starts
- * are compared with, or later mutate a value that it put into the graph.
+ * Gives each workflow among a host's definitions the other versions that the host lists, and the versions of its tasks.
+ * `workerTaskIds` returns the tasks of all of the app's workers.
  */
+export function withHostedVersions(
+  definitions: ReadonlyMap<string, EntityDefinition>,
+  modules: readonly object[],
+  workerTaskIds: () => readonly string[],
+): ReadonlyMap<string, EntityDefinition> {
+  const workflows = workflowsIn(modules).map(workflowOf)
+  const newest = workflows.filter((each) => definitions.get(each.type) === each)
+  const localVersions = {
+    ...taskVersions(tasksIn(modules).keys()),
+    ...Object.fromEntries(newest.map(({ type, workflowVersion }) => [workflowKey(type), workflowVersion])),
+  }
+  // The host's own tasks were deployed with its workflow functions, whereas other hosts may be ahead or behind.
+  const versions = () => ({ ...taskVersions(workerTaskIds()), ...localVersions })
+  const result = new Map(definitions)
+  for (const definition of newest) {
+    const codes = workflows.filter(({ type }) => type === definition.type)
+    const handlers = commandsOf(definition.type, definition, { codes, versions })
+    result.set(definition.type, {
+      ...definition,
+      commands: runEntity(definition.type, definition.shards, handlers).commands,
+    })
+  }
+  return result
+}
+
+function runEntity(name: string, shards: number, handlers: Record<string, Handler>): EntityDefinition {
+  return builtInEntity(
+    'workflow',
+    name,
+    {
+      version: RUN_SCHEMA_VERSION,
+      shards,
+      retention: 'forever',
+      initialState: (): RunEntityState => ({}),
+      events: reducers,
+    },
+    { commands: handlers, timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) } },
+  )
+}
+
+function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Record<string, Handler> {
+  const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
+  const buildRoot = (input: unknown, given: Graph | undefined): BuiltGraph => {
+    const code = codeOf(given?.version) ?? newest
+    // A caller's graph may have been built from an input that this host's schema does not accept.
+    const graph = given && !code.runSchemas.input ? given : code.graphOf(input)
+    checkGraph(graph)
+    return { graph, versions: versionsToPin(graph.nodes, hosted.versions) }
+  }
+  const buildChild = (input: unknown, required: VersionPins): BuiltGraph => {
+    const pins = applicablePins(name, required)
+    const code = pins.workflow === undefined ? newest : codeOf(pins.workflow)
+    if (code === undefined) throw versionChanged(`its host lacks version ${pins.workflow} of the workflow ${name}`)
+    const graph = code.graphOf(input)
+    checkGraph(graph)
+    expectPinnedVersions(graph.nodes, pins, hosted.versions)
+    return { graph, versions: versionsToPin(graph.nodes, hosted.versions, pins.atStart) }
+  }
+  const parseSignal = (ctx: RunContext, signal: string, data: unknown) => {
+    const schema = (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
+    return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
+  }
+  const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
+    ...commands,
+    start: (ctx, input: unknown, key: string = '', graph?: Graph) =>
+      start(ctx, input, key, () => buildRoot(input, graph)),
+    startChild: (
+      ctx,
+      input: unknown,
+      key: string,
+      depth: number,
+      tag: unknown,
+      { pins = {}, keyOrigin }: ChildOptions = {},
+    ) => start(ctx, input, key, () => ({ ...buildChild(input, pins), keyOrigin }), parentLink(ctx, depth, tag)),
+    childEnded,
+    signal: (ctx, signal: string, data: unknown, atMs?: number) =>
+      commands.signal(ctx, signal, parseSignal(ctx, signal, data), atMs),
+    override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
+  }
+  const withTimer = Object.entries(all).map(([command, handler]) => {
+    return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
+  })
+  return Object.fromEntries(withTimer)
+}
+
+/** Deep-copies a run's input. A workflow function might mutate it, and repeated starts are compared with it. */
 function copyOf<T>(what: string, value: T): T {
   return typeof value === 'object' ? decode(encodeChecked(what, value, appLimits)) : value
 }

@@ -55,7 +55,7 @@ describe('the attempts of a task', () => {
           ctx.progress(page)
           await cluster.clock.sleep(1_500)
         }
-        return new Promise(() => {})
+        return new Promise((_, reject) => ctx.signal.addEventListener('abort', reject))
       })
       await cluster.host({ name: 'test', functions: [copy] })
       const run = await app.start(copy)

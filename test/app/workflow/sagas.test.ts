@@ -12,7 +12,7 @@ function checkoutFixture() {
     const behavior = script.split(' ')[ctx.attempt - 1]
     world.key = ctx.idempotencyKey
     if (behavior === 'declines') throw new NonRetryableError('declined')
-    if (behavior === 'hangs') await new Promise(() => {})
+    if (behavior === 'hangs') await new Promise((_, reject) => ctx.signal.addEventListener('abort', reject))
     if (behavior === 'listens') await new Promise((resolve) => ctx.signal.addEventListener('abort', resolve))
     if (behavior === 'lingers') await world.cluster!.clock.sleep(2_500)
     world.log.push('charge')

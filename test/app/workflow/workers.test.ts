@@ -78,19 +78,6 @@ describe('a task', () => {
       ])
     }))
 
-  it('fails on timeout, and its late result appears in the history', () =>
-    withWorkers({}, async ({ app, calls, cluster, worker }) => {
-      await worker('slow', { timeout: '1s', maxAttempts: 1 })
-      const run = await app.start(naps, { ms: 1_500 })
-      await cluster.clock.sleep(2_000)
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*timed out after 1000 ms/)
-      expect(calls[0]!.context.signal.reason.code).toBe('DEADLINE_EXCEEDED')
-      const late = (await run.history()).at(-1)!
-      expect(late).toMatchObject({ type: 'discarded', error: 'the result came after the timeout' })
-      await run.complete('nap', late.value)
-      expect(await run.result()).toBe('slow')
-    }))
-
   it('makes its run stuck until a worker has the required version', () =>
     withWorkers({}, async ({ app, cluster, worker }) => {
       await worker('new', { version: 2 })

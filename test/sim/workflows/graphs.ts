@@ -1,4 +1,5 @@
 import { isDeepStrictEqual as isEqual } from 'node:util'
+import { stepKeyOf } from '../../../src/app/host/runs/step-key.js'
 import {
   type App,
   type HistoryEvent,
@@ -14,9 +15,9 @@ import {
 } from '../../../src/app/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { ON_PURPOSE } from '../entities/model.js'
+import { APP, ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import { compute, type NodeModel, oracle, randomGraph, SKIPPED } from './oracle.js'
+import { compute, NODES_MAX, type NodeModel, oracle, randomGraph, SKIPPED } from './oracle.js'
 
 const RUNS = 7
 const ACTIONS = 6
@@ -30,7 +31,7 @@ export class GraphWorkload {
   readonly workflow
   readonly #world: World
   readonly #random: SeededRandom
-  readonly #calls: { id: string; node: number; execution: number; args: unknown[] }[] = []
+  readonly #calls: { id: string; node: number; key: string; args: unknown[] }[] = []
   /**
    * For each value sent to a run, whether it must (true) or must not (false) appear in the history. Unknown outcomes
    * are omitted.
@@ -44,15 +45,19 @@ export class GraphWorkload {
     this.#world = world
     this.#random = world.cluster.random.fork('graphs')
     const options = { timeout: '800ms', maxAttempts: 2, concurrency: this.#random.pick([1, 3, 100]) } as const
-    const work = (context: TaskContext, ...args: unknown[]) => this.#work(context, args)
-    this.tasks = { near: task('near', options, work), far: task('far', options, work) }
+    // Each position in a graph has tasks of its own, because a handler cannot find out otherwise which node it is.
+    const tasksOf = (type: string) =>
+      Array.from({ length: NODES_MAX }, (_, node) =>
+        task(`${type}${node}`, options, (context, ...args: unknown[]) => this.#work(context, node, args)),
+      )
+    this.tasks = { near: tasksOf('near'), far: tasksOf('far') }
     this.workflow = workflow('graph', { shards: world.plan.shards }, (w, graph: readonly NodeModel[]) => {
       const refs: Ref<unknown>[] = []
       for (const [at, { type, inputs }] of graph.entries()) {
         const args = inputs.map(({ from, isOptional }) => (isOptional ? w.optional(refs[from]!) : refs[from]!))
         if (type === 'signal') refs.push(w.waitForSignal(`e${at}`, { timeout: '2s' }))
         else if (type === 'rerun') refs.push(w.rerunInput(`e${at}`))
-        else refs.push(type === 'timer' ? w.after(...args).sleep('300ms') : w.run(this.tasks[type], ...args))
+        else refs.push(type === 'timer' ? w.after(...args).sleep('300ms') : w.run(this.tasks[type][at]!, ...args))
       }
       return refs.at(-1)!
     })
@@ -111,7 +116,7 @@ export class GraphWorkload {
   }
 
   *#compare(
-    { id, status, input, nodes }: RunGraph,
+    { id, status, input, nodes, startedAt }: RunGraph,
     history: readonly HistoryEvent[],
     result: unknown,
   ): Generator<string> {
@@ -121,7 +126,11 @@ export class GraphWorkload {
         .filter(({ type }) => steps.includes(type))
         .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
     const [signals, reruns] = [valuesOf('signaled', 'overridden'), valuesOf('rerun')]
-    for (const { node, execution, args } of this.#calls.filter((call) => call.id === id)) {
+    for (const { node, key, args } of this.#calls.filter((call) => call.id === id)) {
+      const keyOf = (execution: number) =>
+        stepKeyOf(APP, { type: 'graph', id, hashesKeys: true }, { startedAt, node, execution })
+      const execution = [...reruns.keys(), reruns.length].find((each) => keyOf(each) === key)
+      if (execution === undefined) yield `${nodes[node]!.name} ran with the idempotency key of another step`
       const argsAfter = (count: number) =>
         oracle(graph, new Map(signals.slice(0, count)), reruns.slice(0, execution))[node]!.args
       const isRight = [...signals.keys(), signals.length].some((count) => isEqual(argsAfter(count), args))
@@ -177,12 +186,12 @@ export class GraphWorkload {
     await this.#world.sleep(this.#random.between(0, 5))
   }
 
-  async #work({ runId, idempotencyKey }: TaskContext, args: unknown[]): Promise<number> {
+  async #work({ runId, idempotencyKey, signal }: TaskContext, node: number, args: unknown[]): Promise<number> {
     const random = this.#random
-    const [, node, execution] = /(\d+)\.(\d+)@\d+$/.exec(idempotencyKey)!.map(Number) as [number, number, number]
-    this.#calls.push({ id: runId, node, execution, args })
+    this.#calls.push({ id: runId, node, key: idempotencyKey, args })
     if (!this.#world.isHealed) {
       await this.#world.sleep(random.between(0, random.pick([5, 100, 1_000])))
+      if (random.chance(0.5)) signal.throwIfAborted()
       if (random.chance(0.1)) throw new (random.pick([Error, Error, NonRetryableError]))(ON_PURPOSE)
       if (random.chance(0.3)) await this.#raceWithRerun(runId)
     }

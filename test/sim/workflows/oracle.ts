@@ -11,6 +11,8 @@ export interface NodeModel {
 }
 
 export const SKIPPED = 'skipped'
+/** A random graph has up to seven steps, each of which may have a replay input. */
+export const NODES_MAX = 14
 
 /**
  * The function of every task. It hashes the arguments, so one wrong input changes all downstream values, and a rerun

@@ -260,6 +260,7 @@ export class SagaWorkload {
     if (!this.#world.isHealed) {
       ctx.progress(ctx.attempt)
       await this.#world.sleep(random.between(0, random.pick([100, 1_000])))
+      if (random.chance(0.5)) ctx.signal.throwIfAborted()
       if (random.chance(0.2)) throw new Error(ON_PURPOSE)
     }
     return digest(item.key, args)

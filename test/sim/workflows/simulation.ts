@@ -8,9 +8,11 @@ import { BadTaskWorkload } from './bad-tasks.js'
 import { BurstWorkload, EXPECTED_DEAD_LETTER } from './bursts.js'
 import { CarelessWorkload } from './careless.js'
 import { ConsumerWorkload } from './consumers.js'
+import { DeployWorkload } from './deploys.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
 import { SagaWorkload } from './sagas.js'
+import { SlowChargeWorkload } from './slow-charges.js'
 
 export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   bufferedIndexEntriesMax: [0, 2],
@@ -24,6 +26,9 @@ const SETTLE_TIMEOUT_MS = 40_000
 const EXPECTED_LINES = [
   /^(info|warn): .* failed, attempt \d/,
   /^warn: consumer .*dead-lettered/,
+  /^warn: task .*(when it had timed out|ignores ctx.signal|after its host had closed)/,
+  /^warn: a task of .* succeeded, but the result/,
+  DeployWorkload.expectedLine,
   EXPECTED_DEAD_LETTER,
   CarelessWorkload.expectedLine,
 ]
@@ -39,27 +44,36 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
   const own = Object.entries(smallLimits).flatMap(([name, values]) =>
     random.chance(0.3) ? [[name, random.pick(values)]] : [],
   )
-  return { ...plan, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
+  const deploys = plan.deploys || (runsSagas(seed) && random.chance(0.6))
+  return { ...plan, deploys, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
 }
 
-/** Every third seed runs sagas instead of the other workloads, which keeps each seed short. */
+/** Every third seed runs sagas, deploys and slow charges instead of the other workloads, which keeps each seed short. */
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
-  return job.seed % 3 === 0 ? simulateSagas(job) : simulateGraphs(job)
+  return runsSagas(job.seed) ? simulateSagas(job) : simulateGraphs(job)
+}
+
+function runsSagas(seed: number): boolean {
+  return seed % 3 === 0
 }
 
 function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
     const sagas = new SagaWorkload(world)
+    const deploys = new DeployWorkload(world)
+    const charges = new SlowChargeWorkload(world)
     return {
-      definitions: () => sagas.definitions,
+      definitions: (version) => [...sagas.definitions, ...deploys.definitions(version), ...charges.definitions],
       randomEntity: (random) => ({ type: random.pick(['saga', 'parcel', 'stock']), id: 'a' }),
       async run(fleet) {
         const db = world.cluster.client()
         const app = await fleet.start()
-        await Promise.all([fleet.run(db), sagas.drive(app)])
+        await Promise.all([fleet.run(db), sagas.drive(app), deploys.drive(app), charges.drive(app)])
         await fleet.stopSomeHosts()
-        if (!(await settles(world, app, [sagas]))) return
+        if (!(await settles(world, app, [sagas, deploys, charges]))) return
         await sagas.verify(app)
+        await deploys.verify(app)
+        await charges.verify(app)
         await sagas.verifyOutage(app)
         await fleet.finish(db, EXPECTED_LINES)
       },
@@ -108,7 +122,7 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
   await lifecycle.registerConsumer()
   const addWorker = async () => {
     await world.sleep(world.cluster.random.fork('worker').between(0, world.plan.store.healedMs / 2))
-    await fleet.addExtraHost([graphs.tasks, streams.consumer, lifecycle.consumer])
+    await fleet.addExtraHost([graphs.tasks.near, graphs.tasks.far, streams.consumer, lifecycle.consumer])
   }
   await Promise.all([
     fleet.run(db),

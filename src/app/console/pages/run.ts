@@ -106,7 +106,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
 /** Explains why a run is stuck or has failed. */
 export function problemsOf({ nodes, error }: RunGraph): { text: string; failure: TaskFailure | undefined }[] {
   const problems = nodes
-    .filter(({ status, hasNoWorker }) => status === 'sidelined' || hasNoWorker)
+    .filter((node) => node.status === 'sidelined' || node.hasNoWorker || node.isOverdue || node.hasLateResult)
     .map((node) => ({ text: `${node.name}: ${node.error}`, failure: node.failure }))
   if (error === undefined) return problems
   const text = [error.step, error.name, error.message].filter(Boolean).join(': ')
@@ -157,8 +157,9 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   if (isFinished(graph.status)) return
   if (type === 'signal' && status === 'pending' && !node.isScheduled)
     yield button('signal', `Send signal ${name}`, 'Data')
-  if (hasFailed(node)) yield button('retry', `Retry ${name}`)
-  if (hasFailed(node) || node.hasNoWorker) yield button('complete', `Complete ${name} manually`, 'Result')
+  if (hasFailed(node) || node.isOverdue) yield button('retry', `Retry ${name}`)
+  if (hasFailed(node) || node.isOverdue || node.hasNoWorker)
+    yield button('complete', `Complete ${name} manually`, 'Result')
   if (type !== 'rerunInput' && 'value' in node && failed.length > 0) {
     yield button('override', `Override ${name} and retry ${failed.join(', ')}`, 'New value')
   }

@@ -37,7 +37,7 @@ export class RunLinkCheck {
   *add(name: string, run: RunState, messages: readonly PendingMessage[]): Generator<string> {
     for (const child of awaitedChildren({ name, run, messages })) this.#addLink(child, name)
     const { parent } = run
-    if (parent !== undefined && !isFinished(run.status) && this.#types.get(parent.type)?.category === 'workflow')
+    if (parent !== undefined && isAwaited(run) && this.#types.get(parent.type)?.category === 'workflow')
       this.#addLink(name, `${parent.type}/${parent.id}`)
     if (messages.length === 0 && nextSender(run) >= 0) yield 'it has a message to send, but its outbox is empty'
     for (const [index, node] of run.nodes.entries()) {
@@ -55,7 +55,8 @@ export class RunLinkCheck {
       const child = await this.#read(childName)
       const isOpen = child.run !== undefined && !isFinished(child.run.status)
       if (!awaitedChildren(parent).includes(childName)) {
-        if (isOpen) yield `${childName}: it is open, but its parent ${parentName} does not wait for it`
+        if (isOpen && isAwaited(child.run!))
+          yield `${childName}: it is open, but its parent ${parentName} does not wait for it`
       } else if (
         !isOpen &&
         child.messages.length === 0 &&
@@ -77,6 +78,11 @@ export class RunLinkCheck {
     const { state, pending } = new EntityMachine(genericWorkflow(type), key, tail, appLimits)
     return { name, ...(state as RunEntityState), messages: [...pending.messages.values()] }
   }
+}
+
+/** A late result can reopen a child that has already reported its end. */
+function isAwaited({ status, nodes }: RunState): boolean {
+  return !isFinished(status) && !nodes.some(({ hasLateResult }) => hasLateResult)
 }
 
 function awaitedChildren({ name, run }: StoredRun): string[] {

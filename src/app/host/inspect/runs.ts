@@ -65,7 +65,7 @@ export async function readStuckReason(
 ): Promise<string> {
   if (status !== 'stuck') return ''
   const { nodes } = await readGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
-  const node = nodes.find((each) => each.status === 'sidelined' || each.hasNoWorker)
+  const node = nodes.find((each) => each.status === 'sidelined' || each.hasNoWorker || each.isOverdue)
   return node === undefined ? '' : `${node.name}: ${node.error}`
 }
 

@@ -745,7 +745,7 @@ export class Activation implements ActiveEntity {
 
   #logWarnings({ commit }: Step): void {
     for (const [event, data] of commit.events ?? []) {
-      const warning = this.shard.definition.warningOf?.(event, data)
+      const warning = this.shard.definition.warningOf?.(event, data, this.key.id)
       if (warning !== undefined) this.shard.host.ports.logger.log('warn', warning)
     }
   }

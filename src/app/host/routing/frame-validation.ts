@@ -75,6 +75,8 @@ const isRequest: Validator = (value) =>
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
   isSuspect: isFlag,
+  hashesKeys: anyOf(exactly(undefined), exactly(true)),
+  keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),
   traceparent: isTraceparent,
   progress: anyOf(exactly(undefined), isBytes),
   compensates: anyOf(exactly(undefined), objectOf({ node: isCount, execution: isCount })),

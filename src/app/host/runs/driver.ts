@@ -12,7 +12,7 @@ import {
   markNoWorker,
   reassign,
   recordReport,
-  shouldRecordReport,
+  reportToRecord,
 } from '../../workflow/jobs.js'
 import { isRunningTask, isStopping, type RunEntityState, type RunState } from '../../workflow/run.js'
 import {
@@ -128,15 +128,11 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
-    const { outcome } = report
-    // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
-    const isSuperseded =
-      (isNotice(outcome) || outcome.type === 'failed' || outcome.type === 'aborted') &&
-      others.length > 0 &&
-      others.length === queued!.workers.length
-    if (!isSuperseded && shouldRecordReport(runOf(activation), report)) {
-      if (isCurrent && !isNotice(outcome)) queued.workers = others
-      if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
+    const isSuperseded = others.length > 0 && others.length === queued!.workers.length
+    const recorded = reportToRecord(runOf(activation), report, isSuperseded)
+    if (recorded !== null) {
+      if (isCurrent && !isNotice(recorded.outcome)) queued.workers = others
+      if (!activation.step((ctx: RunContext) => recordReport(ctx, recorded)))
         return respond(unavailable('the run cannot commit the report now'))
     }
     this.#afterConfirmation(() => respond(DONE))
@@ -345,6 +341,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
       attempt: node.count + 1,
       isSuspect: isSuspect(node),
       args,
+      ...(run.hashesKeys && { hashesKeys: true }),
+      ...(run.keyOrigin && { keyOrigin: run.keyOrigin }),
       ...(run.traceparent && { traceparent: run.traceparent }),
       ...(node.progress && { progress: encode([node.progress.value]) }),
       ...(compensates !== undefined && {

@@ -6,7 +6,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
 import { describeFailure } from '../../workflow/failure.js'
-import type { JobOutcome } from '../../workflow/jobs.js'
+import type { JobOutcome, LateResult } from '../../workflow/jobs.js'
 import type { Progress } from '../../workflow/run.js'
 import { NonRetryableError, RetryAfter, retryDelayMs, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/task-types.js'
@@ -18,10 +18,18 @@ import type { Span } from '../tracing.js'
 import type { App } from '../types.js'
 import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
+import { stepKeyOf } from './step-key.js'
 
+/** A handler that is still running this long after its attempt has failed makes its run stuck. */
+const OVERDUE_AFTER_MS = 5_000
 /** A handler that ignores its abort signal keeps its slot for this long. */
-const ABANDONED_AFTER_MS = 60_000
-const LATE_CAUSES = { 'timed out': 'the timeout', rejected: 'an unhandled rejection', aborted: 'the task was aborted' }
+const SLOT_RELEASED_AFTER_MS = 60_000
+
+/** Why an attempt is failing, although its handler has not ended yet. */
+interface Fault {
+  readonly kind: 'timeout' | 'unhandled rejection'
+  readonly error: unknown
+}
 
 export interface ExecutionHost {
   readonly ports: AppPorts
@@ -30,20 +38,29 @@ export interface ExecutionHost {
   readonly client: App
   readonly name: string
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void
-  /** Called exactly once, when the handler has finished, has been abandoned, or will never be called. */
+  /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
   onStopped(execution: JobExecution): void
 }
 
-/** Runs one job on a worker: calls the task's handler, enforces its timeout, and reports the outcome. */
+/**
+ * Runs one job on a worker: calls the task's handler, signals it at its timeout, and reports the outcome.
+ *
+ * The outcome is reported only once the handler has ended, even after a timeout. A retry or a compensation would
+ * otherwise run beside a handler that can still have its effect (decision 0080).
+ */
 export class JobExecution {
   readonly job: Job
+  /** Distinguishes this execution from all others on its worker. */
+  readonly serial: number
   /** The shard owners to notify when the worker no longer has this job. */
   readonly waitingOwners = new Map<object, Respond>()
   isStopped = false
   readonly #host: ExecutionHost
   readonly #task: TaskDefinition
   readonly #scope: HandlerScope
-  #phase: 'waiting' | 'running' | 'timed out' | 'rejected' | 'aborted' | 'ended' = 'waiting'
+  /** In the phase 'aborted', the handler is running, but the run no longer waits for it. */
+  #phase: 'waiting' | 'running' | 'aborted' | 'ended' = 'waiting'
+  #fault: Fault | null = null
   #controller: AbortController | null = null
   /** Null until the handler is called. The start of a subprocess does not count toward the timeouts. */
   #startedMs: number | null = null
@@ -55,7 +72,8 @@ export class JobExecution {
 
   #cancelTimer = () => {}
 
-  constructor(host: ExecutionHost, task: TaskDefinition, job: Job) {
+  constructor(host: ExecutionHost, task: TaskDefinition, job: Job, serial: number) {
+    this.serial = serial
     this.job = job
     this.#host = host
     this.#task = task
@@ -85,7 +103,8 @@ export class JobExecution {
   }
 
   heartbeat(value: unknown): void {
-    if (this.#phase === 'running') this.#startHeartbeats().beat(value, this.#host.client.nowMs())
+    if (this.#phase === 'running' && this.#fault === null)
+      this.#startHeartbeats().beat(value, this.#host.client.nowMs())
   }
 
   async run(): Promise<void> {
@@ -101,9 +120,9 @@ export class JobExecution {
       const call = () => Promise.resolve(this.#callHandler(context, isolation))
       value = await callHandler(this.#host.ports, this.#scope, span ? () => span.run(call) : call)
     } catch (error) {
-      return this.#end(() => this.#outcomeOfError(error))
+      return this.#end({ error })
     }
-    this.#end(() => resultOf(value))
+    this.#end({ value })
   }
 
   /** Aborts the job for a shutdown, and reports that, so that it does not count as lost in a crash. */
@@ -114,7 +133,7 @@ export class JobExecution {
     this.#host.report(this, { type: 'interrupted' }, durationMs)
   }
 
-  /** Signals the handler, but reports only once it has ended or timed out, because compensations wait for that. */
+  /** Signals the handler, but reports only once it has ended, because compensations wait for that. */
   cancel(): void {
     const reason = new HoldfastError('CANCELLED', 'the run has failed or was cancelled')
     this.#isCancelled = true
@@ -126,10 +145,14 @@ export class JobExecution {
   }
 
   abort(reason: string): void {
-    if (this.#phase === 'running') return this.#signal('aborted', new HoldfastError('CANCELLED', reason))
-    if (this.#phase !== 'waiting') return
-    this.#phase = 'ended'
-    this.stop()
+    if (this.#phase === 'waiting') {
+      this.#phase = 'ended'
+      this.stop()
+    } else if (this.#phase === 'running') {
+      this.#phase = 'aborted'
+      this.#endSpan('aborted')
+      this.#signal(new HoldfastError('CANCELLED', reason))
+    }
   }
 
   /** Releases the job's slot and cancels its timer. */
@@ -149,7 +172,10 @@ export class JobExecution {
   #callHandler(context: TaskContext, isolation: TaskIsolation | undefined): unknown {
     const { handler } = this.#task
     const { args } = this.job
-    if (isolation === undefined) return callTask(handler, context, args)
+    if (isolation === undefined) {
+      const result = callTask(handler, context, args)
+      return this.#task.isolation === null ? result : Promise.race([result, this.#simulatedKill()])
+    }
     const onStart = (kill: () => void) => {
       this.#killSubprocess = kill
       this.#startTimers()
@@ -160,6 +186,13 @@ export class JobExecution {
         // The subprocess may serve another attempt from now on.
         this.#killSubprocess = undefined
       })
+  }
+
+  /** A simulation runs an isolated task in process. Its attempt must still end at its timeout, as if it were killed. */
+  #simulatedKill(): Promise<never> {
+    return new Promise((_, reject) => {
+      this.#killSubprocess = () => reject(this.#fault!.error)
+    })
   }
 
   #startTimers(): void {
@@ -194,53 +227,84 @@ export class JobExecution {
     return this.#heartbeats
   }
 
-  #end(getOutcome: () => JobOutcome): void {
-    const outcome = getOutcome()
-    // A handler that blocked the event loop may have kept the timeout from firing.
-    if (this.#phase === 'running' && this.#elapsedMs() > this.#task.timeoutMs) this.#timeOut()
-    // A cancelled handler that never looked at its signal has run to its end, so its result is complete.
-    if (this.#phase === 'running' && this.#isCancelled && this.#isSignalUsed && outcome.type === 'completed') {
-      this.#host.report(this, { type: 'aborted' }, this.#elapsedMs())
-      this.#phase = 'aborted'
-    }
-    this.#endSpan(
-      this.#phase === 'running' ? outcome.type : 'aborted',
-      outcome.type === 'failed' ? outcome.error : undefined,
-    )
-    // An aborted handler may return a partial result, so that is reported as 'late' and only appears in the history.
-    if (this.#phase === 'running') this.#host.report(this, outcome, this.#elapsedMs())
-    else if (outcome.type === 'completed') {
-      const cause = LATE_CAUSES[this.#phase as keyof typeof LATE_CAUSES]
-      this.#host.report(this, { ...outcome, type: 'late', error: `the result came after ${cause}` }, this.#elapsedMs())
+  #end(ending: { readonly value: unknown } | { readonly error: unknown }): void {
+    if (this.#phase === 'running') {
+      const outcome = 'error' in ending ? this.#outcomeOfThrow(ending.error) : this.#outcomeOfReturn(ending.value)
+      this.#endSpan(outcome.type, outcome.type === 'failed' ? outcome.error : undefined)
+      this.#host.report(this, outcome, this.#elapsedMs())
+    } else if ('value' in ending) {
+      const late = lateResultOf(ending.value, 'the task was aborted')
+      this.#host.report(this, { type: 'late', ...late }, this.#elapsedMs())
     }
     this.#phase = 'ended'
     this.stop()
   }
 
+  /** A handler that reacts to its signal throws some kind of abort error, which says less than the reason. */
+  #outcomeOfThrow(error: unknown): JobOutcome {
+    const fault = this.#fault
+    if (fault === null || (fault.kind === 'timeout' && !this.#isSignalUsed)) return this.#outcomeOfError(error)
+    return this.#outcomeOfFault(fault)
+  }
+
+  #outcomeOfReturn(value: unknown): JobOutcome {
+    const fault = this.#fault
+    if (fault?.kind === 'unhandled rejection')
+      return { ...this.#outcomeOfFault(fault), late: lateResultOf(value, 'an unhandled rejection') }
+    // A handler that never looked at its signal has run to its end, so its result is complete, however late it is.
+    if (!this.#isSignalUsed || (fault === null && !this.#isCancelled)) {
+      const { timeoutMs } = this.#task
+      if (fault !== null || this.#elapsedMs() > timeoutMs)
+        this.#warn(`returned after ${this.#elapsedMs()} ms, when it had timed out; its result counts`)
+      return resultOf(value)
+    }
+    if (this.#isCancelled) return { type: 'aborted', late: lateResultOf(value, 'the task was aborted') }
+    // The result may be partial, so it cannot be used. But it may also be complete, so a retry could repeat the effect.
+    const advice =
+      'complete the step with the result in the history, or retry it; to be retried, throw ctx.signal.reason'
+    const message = `${messageOf(fault!.error)}, and then returned a result that may be partial; ${advice}`
+    const failure = describeFailure(new HoldfastError('DEADLINE_EXCEEDED', message))
+    return { type: 'failed', error: message, failure, maxAttempts: 1, late: lateResultOf(value, 'the timeout') }
+  }
+
+  /** The handler went on after the fault, so it may have had an effect whatever the error says. */
+  #outcomeOfFault({ error }: Fault): JobOutcome {
+    const outcome = this.#outcomeOfError(error)
+    return outcome.type === 'failed' ? { ...outcome, isDefinite: false } : outcome
+  }
+
   #onUnhandledRejection(error: unknown): void {
     logUnhandledRejection(this.#host.ports.logger, this.#scope.description, error)
-    if (this.#phase !== 'running') return
-    const outcome = this.#outcomeOfError(error)
-    // The handler is still running, so it may yet have an effect.
-    this.#host.report(this, outcome.type === 'failed' ? { ...outcome, isDefinite: false } : outcome, this.#elapsedMs())
-    this.#signal('rejected', error)
+    this.#onFault({ kind: 'unhandled rejection', error })
   }
 
   #timeOut(message = `the task timed out after ${this.#task.timeoutMs} ms`): void {
-    const error = new HoldfastError('DEADLINE_EXCEEDED', message)
+    this.#onFault({ kind: 'timeout', error: new HoldfastError('DEADLINE_EXCEEDED', message) })
     this.#killSubprocess?.()
-    this.#host.report(this, this.#outcomeOfError(error), this.#elapsedMs())
-    this.#signal('timed out', error)
   }
 
-  #signal(phase: keyof typeof LATE_CAUSES, reason: unknown): void {
-    this.#phase = phase
-    if (phase === 'aborted') this.#endSpan('aborted')
-    else this.#endSpan('failed', messageOf(reason))
+  #onFault(fault: Fault): void {
+    if (this.#phase !== 'running' || this.#fault !== null) return
+    this.#fault = fault
+    this.#signal(fault.error)
+  }
+
+  #signal(reason: unknown): void {
     this.#heartbeats?.stop()
     this.#cancelTimer()
-    this.#cancelTimer = this.#host.ports.clock.setTimer(ABANDONED_AFTER_MS, () => this.stop())
+    this.#cancelTimer = this.#host.ports.clock.setTimer(OVERDUE_AFTER_MS, () => this.#onOverdue())
     this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
+  }
+
+  #onOverdue(): void {
+    this.#cancelTimer = this.#host.ports.clock.setTimer(SLOT_RELEASED_AFTER_MS - OVERDUE_AFTER_MS, () => this.stop())
+    if (this.#phase !== 'running') return
+    this.#warn(`ignores ctx.signal after its ${this.#fault!.kind}; the run is stuck until the handler ends`)
+    this.#host.report(this, { type: 'progressed', isOverdue: true }, this.#elapsedMs())
+  }
+
+  #warn(problem: string): void {
+    this.#host.ports.logger.log('warn', `${this.#scope.description} ${problem}`)
   }
 
   #outcomeOfError(error: unknown): JobOutcome {
@@ -249,10 +313,8 @@ export class JobExecution {
     const isDefinite = error instanceof NonRetryableError
     if (this.#isCancelled && !isDefinite) return { type: 'aborted' }
     const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : this.#task.maxAttempts
-    if (this.#phase === 'running') {
-      const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}: ${messageOf(error)}`
-      this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
-    }
+    const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}: ${messageOf(error)}`
+    this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
     const delayMs =
       error instanceof RetryAfter
         ? error.delayMs
@@ -284,6 +346,12 @@ function resultOf(value: unknown): JobOutcome {
   }
 }
 
+/** A result that cannot be stored is left out. What matters most is that the handler has succeeded. */
+function lateResultOf(value: unknown, cause: string): LateResult {
+  const outcome = resultOf(value)
+  return { value: outcome.type === 'completed' ? value : undefined, error: `the result came after ${cause}` }
+}
+
 class Context implements TaskContext {
   readonly workflow: string
   readonly runId: string
@@ -298,12 +366,10 @@ class Context implements TaskContext {
 
   constructor({ app, client, ports }: ExecutionHost, execution: JobExecution) {
     const { type, id, jobId, attempt, compensates, progress } = execution.job
-    const keyOf = (step: NonNullable<Job['compensates']>) =>
-      `${app}/${type}/${id}/${step.node}.${step.execution}@${jobId.startedAt}`
     this.workflow = type
     this.runId = id
-    this.idempotencyKey = keyOf(jobId)
-    this.compensates = compensates && keyOf(compensates)
+    this.idempotencyKey = stepKeyOf(app, execution.job, jobId)
+    this.compensates = compensates && stepKeyOf(app, execution.job, { ...jobId, ...compensates })
     this.lastProgress = progress && decodeArguments(progress)[0]
     this.attempt = attempt
     this.db = ports.db

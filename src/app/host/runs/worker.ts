@@ -146,14 +146,19 @@ export class Worker implements ExecutionHost {
 
   /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
-    const { clock, metrics, random } = this.ports
+    const { clock, logger, metrics, random } = this.ports
     const { type, id, jobId, task } = execution.job
     const endsJob = outcome.type !== 'suspected' && outcome.type !== 'progressed' && outcome.type !== 'late'
     const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress
+    // A handler that never ends must not keep the other suspects from running.
+    if (outcome.type === 'progressed' && outcome.isOverdue) this.#removeSuspect(execution)
     if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
+    if (outcome.type === 'late' && this.#phase === 'closed')
+      logger.log('warn', `task ${task} of ${type}/${id} succeeded after its host had closed, and may have run twice`)
     const args = encode({
       jobId,
       host: this.name,
+      serial: execution.serial,
       durationMs,
       outcome,
       ...(progress && { progress }),
@@ -198,9 +203,9 @@ export class Worker implements ExecutionHost {
 
   #maybeAccept(owner: object, job: Job): boolean {
     if (this.#phase !== 'open' || !this.#slots.get(job.task)!.maybeTake(owner)) return false
-    const execution = new JobExecution(this, this.#tasks.get(job.task)!, job)
-    this.#jobs.set(job.name, execution)
     this.jobsAccepted++
+    const execution = new JobExecution(this, this.#tasks.get(job.task)!, job, this.jobsAccepted)
+    this.#jobs.set(job.name, execution)
     if (!job.isSuspect) this.#startSoon(execution)
     else if (this.#suspects.add(execution).size === 1) this.#announceSuspect()
     return true
@@ -213,6 +218,11 @@ export class Worker implements ExecutionHost {
     this.ports.clock.defer(() => {
       if (!next.isStopped) this.report(next, { type: 'suspected' }, 0)
     })
+  }
+
+  #removeSuspect(execution: JobExecution): void {
+    const [runningSuspect] = this.#suspects
+    if (this.#suspects.delete(execution) && execution === runningSuspect) this.#announceSuspect()
   }
 
   #startSoon(execution: JobExecution): void {
@@ -249,8 +259,7 @@ export class Worker implements ExecutionHost {
     if (this.#jobs.get(execution.job.name) !== execution) return
     this.#jobs.delete(execution.job.name)
     if (!execution.isStopped) this.#orphans.add(execution)
-    const [runningSuspect] = this.#suspects
-    if (this.#suspects.delete(execution) && execution === runningSuspect) this.#announceSuspect()
+    this.#removeSuspect(execution)
     for (const respond of execution.waitingOwners.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()
   }

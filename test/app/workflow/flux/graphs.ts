@@ -22,6 +22,8 @@ function graph(rows: Record<string, Row>): Define {
       words: inputs.split(' ').filter(Boolean),
       step: task(name, { maxAttempts: 1, timeout: '1s', ...options }, async (context, ...values: unknown[]) => {
         await work(context, takesMs?.(...values) ?? 0)
+        // In Flux, a task that overruns its timeout is interrupted.
+        if (context.signal.reason?.code === 'DEADLINE_EXCEEDED') throw context.signal.reason
         return result === undefined ? `${name}(${values.map((value) => value ?? '-')})` : result(...values)
       }),
     }))

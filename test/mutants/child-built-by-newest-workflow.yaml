@@ -1,0 +1,8 @@
+breaks: a child uses the version of its workflow that its parent started with
+standsFor: an open loop that is stuck although its old code is hosted
+edits:
+  - file: src/app/workflow/workflow.ts
+    text: |-
+      pins.workflow === undefined ? newest : codeOf(pins.workflow)
+    replacement: |-
+      codeOf(newest.workflowVersion)

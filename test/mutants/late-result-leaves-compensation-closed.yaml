@@ -1,0 +1,8 @@
+breaks: a success that follows its compensation makes the run stuck
+standsFor: a charge that lands after its refund, unnoticed
+edits:
+  - file: src/app/workflow/compensation.ts
+    text: |-
+      node.missedLateResult = true
+    replacement: |-
+      delete node.missedLateResult

@@ -1,0 +1,8 @@
+breaks: an attempt ends only when its handler does
+standsFor: a refund that overtakes a charge which has timed out
+edits:
+  - file: src/app/host/runs/execution.ts
+    text: |-
+      this.#signal(fault.error)
+    replacement: |-
+      this.#signal(fault.error); this.#end({ error: fault.error })

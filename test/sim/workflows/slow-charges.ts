@@ -1,0 +1,118 @@
+import { type App, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { APP, ON_PURPOSE } from '../entities/model.js'
+import type { World } from '../entities/world.js'
+import { ignoreExpectedError } from './graphs.js'
+
+const RUNS = 5
+const TIMEOUT_MS = 300
+/** Longer than it takes an owner to give up on a silent worker. */
+const PAUSE_MS = 6_000
+
+/** What a bank without idempotency keys has seen of one run. */
+interface Account {
+  /** The number of handlers of the charge that have started and not ended. */
+  charging: number
+  hasOverlap: boolean
+}
+
+/**
+ * A workload whose charges outlast their timeout, and are cancelled at random. A retry or a refund may overlap a charge
+ * only if the run has lost track of that charge. And once the run learns that such a charge has succeeded after its
+ * refund began, it must ask an operator.
+ */
+export class SlowChargeWorkload {
+  readonly definitions
+  readonly #task
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #accounts = new Map<string, Account>()
+
+  constructor(world: World) {
+    this.#world = world
+    this.#random = world.cluster.random.fork('slow charges')
+    const options = { timeout: TIMEOUT_MS, maxAttempts: 2, backoff: { initial: 20 } }
+    this.#task = task('slow-charge', options, (ctx) => this.#charge(ctx))
+    const refund = task('slow-refund', ({ runId }) => {
+      const account = this.#accountOf(runId)
+      account.hasOverlap ||= account.charging > 0
+    })
+    const payment = workflow('payment', { shards: 1, onFailure: 'fail' }, (w) => {
+      w.compensate(w.run(this.#task)).run(refund)
+    })
+    this.definitions = [payment, refund]
+  }
+
+  async drive(app: App): Promise<void> {
+    const random = this.#random
+    const worker = await this.#world.hosts.add('host', { name: APP, tasks: [this.#task], taskLivenessTimeout: '3s' })
+    let mayPause = random.chance(0.7)
+    const driveRun = async (id: string) => {
+      await this.#world.sleep(random.between(0, random.pick([0.1, 0.8]) * this.#world.plan.store.healedMs))
+      const run = await app.start('payment', undefined, { id })
+      await this.#world.sleep(random.between(0, 2 * TIMEOUT_MS))
+      const pauses = mayPause && this.#accountOf(id).charging > 0
+      if (pauses) {
+        mayPause = false
+        worker.pause()
+      }
+      if (pauses || random.chance(0.6)) await run.cancel().catch(ignoreExpectedError)
+      if (!pauses) return
+      await this.#world.sleep(PAUSE_MS)
+      worker.resume()
+    }
+    await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(`p${at}`).catch(ignoreExpectedError)))
+  }
+
+  async unfinishedWork(app: App): Promise<string[]> {
+    const open: string[] = []
+    for await (const { id, status } of app.listRuns({ workflow: 'payment' })) {
+      if (status !== 'running' && status !== 'stuck') continue
+      const run = app.getRun('payment', id)
+      const [, refund] = (await run.graph()).nodes
+      if (refund!.status === 'sidelined') await run.retry(refund!.name).catch(ignoreExpectedError)
+      open.push(`payment/${id} is ${status}`)
+    }
+    return open
+  }
+
+  async verify(app: App): Promise<void> {
+    for await (const { id, status } of app.listRuns({ workflow: 'payment' })) {
+      const history = await app.getRun('payment', id).history()
+      const ofCharge = history.filter(({ node }) => node === 'slow-charge')
+      // An owner ends a lost attempt of a stopping run itself, so that event names no host.
+      const wasLost = ofCharge.some(
+        ({ type, host }) => type === 'reassigned' || type === 'interrupted' || (type === 'aborted' && !host),
+      )
+      if (this.#accountOf(id).hasOverlap && !wasLost)
+        this.#world.report([`in payment/${id}, a retry or refund began while the charge was known to be running`])
+      const lastLate = history.findLastIndex(({ type, node }) => type === 'discarded' && node === 'slow-charge')
+      const refundStarts = [...history.keys()].filter((at) => history[at]!.changes['slow-refund'] === 'running')
+      const isOvertaken = refundStarts.length > 0 && refundStarts.at(-1)! < lastLate
+      if (isOvertaken) this.#world.count('charges after their refund')
+      const wasAsked = history.slice(lastLate).some(({ changes }) => changes['slow-refund'] === 'sidelined')
+      if (isOvertaken && !wasAsked && status !== 'stuck')
+        this.#world.report([`payment/${id} is ${status}, although its charge succeeded after its refund began`])
+    }
+  }
+
+  async #charge(ctx: TaskContext): Promise<void> {
+    const random = this.#random
+    const account = this.#accountOf(ctx.runId)
+    account.hasOverlap ||= account.charging > 0
+    account.charging++
+    const durationMs = this.#world.isHealed ? 0 : random.between(0, random.pick([2, 5, 20]) * TIMEOUT_MS)
+    await this.#world.sleep(durationMs)
+    account.charging--
+    if (durationMs > TIMEOUT_MS) this.#world.count('charges after their timeout')
+    if (random.chance(0.3)) throw new Error(ON_PURPOSE)
+    // A handler that has looked at its signal may have returned early, so its run cannot use the result.
+    if (random.chance(0.3) && ctx.signal.aborted) this.#world.count('charges that saw their signal')
+  }
+
+  #accountOf(id: string): Account {
+    const account = this.#accounts.get(id) ?? { charging: 0, hasOverlap: false }
+    this.#accounts.set(id, account)
+    return account
+  }
+}
