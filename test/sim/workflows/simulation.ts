@@ -73,6 +73,7 @@ function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
         if (!(await settles(world, app, [sagas, deploys, charges]))) return
         await sagas.verify(app)
         await deploys.verify(app)
+        await charges.pauseDuringCharge(app)
         await charges.verify(app)
         await sagas.verifyOutage(app)
         await fleet.finish(db, EXPECTED_LINES)

@@ -1,4 +1,5 @@
 import { type App, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
@@ -6,8 +7,7 @@ import { ignoreExpectedError } from './graphs.js'
 
 const RUNS = 5
 const TIMEOUT_MS = 300
-/** Longer than it takes an owner to give up on a silent worker. */
-const PAUSE_MS = 6_000
+const PAUSED_RUN = 'paused'
 
 /** What a bank without idempotency keys has seen of one run. */
 interface Account {
@@ -27,6 +27,7 @@ export class SlowChargeWorkload {
   readonly #world: World
   readonly #random: SeededRandom
   readonly #accounts = new Map<string, Account>()
+  #worker!: SimHost
 
   constructor(world: World) {
     this.#world = world
@@ -45,23 +46,26 @@ export class SlowChargeWorkload {
 
   async drive(app: App): Promise<void> {
     const random = this.#random
-    const worker = await this.#world.hosts.add('host', { name: APP, tasks: [this.#task], taskLivenessTimeout: '3s' })
-    let mayPause = random.chance(0.7)
+    this.#worker = await this.#world.hosts.add('host', { name: APP, tasks: [this.#task], taskLivenessTimeout: '2s' })
     const driveRun = async (id: string) => {
       await this.#world.sleep(random.between(0, random.pick([0.1, 0.8]) * this.#world.plan.store.healedMs))
       const run = await app.start('payment', undefined, { id })
       await this.#world.sleep(random.between(0, 2 * TIMEOUT_MS))
-      const pauses = mayPause && this.#accountOf(id).charging > 0
-      if (pauses) {
-        mayPause = false
-        worker.pause()
-      }
-      if (pauses || random.chance(0.6)) await run.cancel().catch(ignoreExpectedError)
-      if (!pauses) return
-      await this.#world.sleep(PAUSE_MS)
-      worker.resume()
+      if (random.chance(0.6)) await run.cancel()
     }
     await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(`p${at}`).catch(ignoreExpectedError)))
+  }
+
+  /** Pauses the worker during a charge, until the run has given that charge up and refunded it. */
+  async pauseDuringCharge(app: App): Promise<void> {
+    if (this.#random.chance(0.5)) return
+    const run = await app.start('payment', undefined, { id: PAUSED_RUN })
+    while (this.#accountOf(PAUSED_RUN).charging === 0) await this.#world.sleep(TIMEOUT_MS / 10)
+    this.#worker.pause()
+    await run.cancel()
+    await run.result({ timeout: '40s' }).catch(() => {})
+    this.#worker.resume()
+    await this.#world.sleep(2_000)
   }
 
   async unfinishedWork(app: App): Promise<string[]> {
@@ -101,6 +105,7 @@ export class SlowChargeWorkload {
     const account = this.#accountOf(ctx.runId)
     account.hasOverlap ||= account.charging > 0
     account.charging++
+    if (ctx.runId === PAUSED_RUN) return this.#world.sleep(TIMEOUT_MS / 2)
     const durationMs = this.#world.isHealed ? 0 : random.between(0, random.pick([2, 5, 20]) * TIMEOUT_MS)
     await this.#world.sleep(durationMs)
     account.charging--
