@@ -35,7 +35,7 @@ export async function test({ root, args }) {
 /** A file filter without a tier searches all files, so that `npm test -- python` finds a slow test too. */
 function selectTier(args) {
   const [first, ...others] = args
-  if (TIERS.includes(first)) return { tier: first, vitestArgs: others }
+  if (Object.hasOwn(TIERS, first)) return { tier: first, vitestArgs: others }
   return { tier: first === undefined || first.startsWith('-') ? 'default' : 'all', vitestArgs: args }
 }
 

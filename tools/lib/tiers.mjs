@@ -1,28 +1,37 @@
-// Assigns test files to tiers. Each tier includes the ones before it; CONTRIBUTING.md says when to run which.
-// Files named *.slow.test.ts run only in the tiers `all` and `full`, whichever folder they are in.
+// Assigns test files to tiers and processes. CONTRIBUTING.md says when to run which tier.
+// The patterns match compiled files, relative to dist.
 
-export const TIERS = ['unit', 'default', 'all', 'full']
+const SLOW = '**/*.slow.test.js'
+const FULL = '**/*.full.test.js'
+const EVERY_FILE = ['**/*.test.js']
 
 /** Tests of pure modules, and the checks of the project's conventions. */
-export const UNIT = [
-  'test/app/entity',
-  'test/common/access',
-  'test/common/base',
-  'test/common/range',
-  'test/conventions',
-  'test/store/kv',
-  'test/store/placement',
-  'test/store/raft',
+const UNIT = [
+  'test/app/entity/**/*.test.js',
+  'test/common/{access,base,range}/**/*.test.js',
+  'test/conventions/**/*.test.js',
+  'test/store/{kv,placement,raft}/**/*.test.js',
 ]
 
-/** Tests that leave no global state behind, so that many files can share one warmed-up process. */
-export const SHARED_PROCESS = [
-  ...UNIT,
-  'test/app/host',
-  'test/app/workflow',
-  'test/client',
-  'test/histories',
-  'test/sim',
-  'test/store/replicas',
-  'test/testing',
+/** The files of each tier. A tier includes the ones before it. */
+export const TIERS = {
+  unit: { include: UNIT, exclude: [SLOW, FULL] },
+  default: { include: EVERY_FILE, exclude: [SLOW, FULL] },
+  all: { include: EVERY_FILE, exclude: [FULL] },
+  full: { include: EVERY_FILE, exclude: [] },
+}
+
+/**
+ * Files that get a process of their own. All others share one process per core, because loading the code and warming up
+ * the JIT compiler takes longer than most files' tests.
+ */
+export const ISOLATED = [
+  // These run real clusters and other programs for a long time, so what a failed test leaves behind could disturb others.
+  'jepsen-like-tests/**/*.{slow,full}.test.js',
+  'test/{cli,common,deploy,server}/**/*.{slow,full}.test.js',
+  'test/app/{console,http}/*.{slow,full}.test.js',
+  'test/app/*.{slow,full}.test.js',
+  // These change global state that Vitest cannot restore.
+  'test/app/http/tracing.test.js',
+  'test/store/storage/leveldb-files.*.test.js',
 ]

@@ -1,0 +1,8 @@
+import { afterAll, vi } from 'vitest'
+
+// Loaded before each test file. Most files share a process, so none may leave its spies or fake timers to the next.
+afterAll(() => {
+  vi.restoreAllMocks()
+  vi.unstubAllEnvs()
+  vi.useRealTimers()
+})
