@@ -166,23 +166,61 @@ describe('a host process', () => {
 })
 
 describe('the command line', () => {
-  it('calls entities, and shows them with their hosts', async () => {
-    const { host } = await openHere('cli', [List])
+  // Each test continues where the one before it ended.
+  describe('with one entity', () => {
     const inApp = (line: string) => holdfast(`${line} --app cli`)
-    expect((await inApp('entity call list/a add {"n":9007199254740993} --as ann')).json).toEqual([1])
-    expect(await inApp('entity call list/a reject -7')).toMatchObject({ exit: 5, err: 'rejected: NO -7\n' })
-    expect((await inApp('entity query list/a items')).json).toEqual([[{ n: { $bigint: '9007199254740993' } }]])
-    expect((await inApp('entity get list/a --revision 0')).json).toEqual([{ revision: 0, state: { items: [] } }])
-    expect((await inApp('entity history list/a')).out).toMatch(
-      /^1 \S+Z call add by ann\n +event added .*\n +reply 1\n2 \S+Z call reject\n +rejected NO -7\n$/,
-    )
-    expect((await inApp('entity list list')).out).toBe('list/a\n')
-    expect((await inApp('host list')).out).toMatch(new RegExp(`\\ncli +${host} +127.0.0.1:.* list\\n$`))
-    expect((await holdfast('app check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
-    expect(JSON.parse((await inApp('entity rebuild list/a --dry-run --from 1')).out)).toMatchObject({ revision: 2 })
-    expect((await inApp('entity delete list/a')).out).toBe('deleted\n')
-    for (const command of ['get', 'delete']) expect((await inApp(`entity ${command} list/a`)).exit).toBe(1)
-    expect((await inApp('entity history list/a')).out).toMatch(/\n3 \S+Z operator\n +entity deleted\n$/)
+    let app: App
+    beforeAll(async () => {
+      app = await createApp(cluster.db, { name: 'cli', modules: [List], timeout: 120_000, watchdogTimeout: 0 })
+    })
+    afterAll(() => app.close())
+
+    it('prints the reply of a command', async () => {
+      expect((await inApp('entity call list/a add {"n":9007199254740993} --as ann')).json).toEqual([1])
+    })
+
+    it('prints the rejection of a command', async () => {
+      expect(await inApp('entity call list/a reject -7')).toMatchObject({ exit: 5, err: 'rejected: NO -7\n' })
+    })
+
+    it('prints a view without rounding large integers', async () => {
+      expect((await inApp('entity query list/a items')).json).toEqual([[{ n: { $bigint: '9007199254740993' } }]])
+    })
+
+    it('prints the state at an earlier revision', async () => {
+      expect((await inApp('entity get list/a --revision 0')).json).toEqual([{ revision: 0, state: { items: [] } }])
+    })
+
+    it('prints the history with callers, events, replies and rejections', async () => {
+      expect((await inApp('entity history list/a')).out).toMatch(
+        /^1 \S+Z call add by ann\n +event added .*\n +reply 1\n2 \S+Z call reject\n +rejected NO -7\n$/,
+      )
+    })
+
+    it('lists the entities of a type', async () => {
+      expect((await inApp('entity list list')).out).toBe('list/a\n')
+    })
+
+    it('lists the hosts with their types', async () => {
+      expect((await inApp('host list')).out).toMatch(new RegExp(`\\ncli +${app.host} +127.0.0.1:.* list\\n$`))
+    })
+
+    it("checks the app's rows", async () => {
+      expect((await holdfast('app check cli')).out).toBe('entities: 1, commits: 2, problems: 0, warnings: 0\n')
+    })
+
+    it('shows what a rebuild would give with --dry-run', async () => {
+      expect(JSON.parse((await inApp('entity rebuild list/a --dry-run --from 1')).out)).toMatchObject({ revision: 2 })
+    })
+
+    it('deletes the entity, and records that in its history', async () => {
+      expect((await inApp('entity delete list/a')).out).toBe('deleted\n')
+      expect((await inApp('entity history list/a')).out).toMatch(/\n3 \S+Z operator\n +entity deleted\n$/)
+    })
+
+    it.each(['get', 'delete'])('exits with 1 from entity %s once the entity is deleted', async (command) => {
+      expect((await inApp(`entity ${command} list/a`)).exit).toBe(1)
+    })
   })
 
   it('explains invalid arguments', async () => {

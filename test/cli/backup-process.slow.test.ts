@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
 import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
@@ -13,12 +13,11 @@ import { eventually } from '../support/eventually.js'
 import { isFullVolume } from '../support/volume.js'
 import { CliProcess, runHoldfast } from './cli-process.js'
 
-async function startFixture(options: Parameters<typeof ProcessCluster.start>[0]) {
+async function startFixture() {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-backup-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   const cluster = await ProcessCluster.start({
     nodes: 1,
-    ...options,
     onCreated: (made) => onTestFinished(() => made.stop()),
   })
   const db = await cluster.connect({ timeout: 60_000 })
@@ -38,88 +37,157 @@ async function succeeds(...argv: string[]): Promise<string> {
   return out
 }
 
-it('restores a TLS cluster on other nodes to a point in time, with its users, and with its app paused', async () => {
-  const { folder, cluster, db } = await startFixture({ hasTls: true, splitAt: ['h', 'q'] })
-  const [location, certs] = [join(folder, 'backups'), cluster.certs!]
-  const asRoot = ['--certs', join(certs, 'user-root'), '--timeout', '60000']
-  const ann = { certs: join(certs, 'client'), user: 'ann', password: 'a secret of ann' }
-  await db.auth.putRole('saver', ['backup'])
-  await db.auth.putUser('ann', { roles: ['saver'], password: ann.password })
-  await db.put([['$app'], 'shop'], null)
-  await db.put('a', 1)
-  const env = { ...process.env, HOLDFAST_CERTS: ann.certs, HOLDFAST_USER: ann.user, HOLDFAST_PASSWORD: ann.password }
-  const follower = new CliProcess(['backup', 'create', location, '--interval', '1s', '-e', cluster.endpoints.join()], {
-    env,
-  })
-  onTestFinished(async () => void (await follower.stop('SIGKILL')))
-  await follower.until(/full backup of 3 rows/)
-  await db.put('k', 2)
-  const { version } = await db.put('z', 3)
-  const expected = await all(db)
-  const { version: accident } = await db.delete('a')
-  await eventually(() => [...follower.out.matchAll(/version (\d+)/g)].some(([, to]) => Number(to) >= accident))
-  expect(await follower.stop('SIGTERM')).toBe(0)
-  expect(await succeeds('backup', 'verify', location)).toMatch(/^verified/)
-  expect(await succeeds('backup', 'prune', location, '--retention', '7d')).toBe('deleted 0 backups\n')
-  expect(await succeeds('backup', 'list', location)).toContain('full, changes')
+// Each test continues where the one before it ended.
+describe('the backup of a TLS cluster', () => {
+  const password = 'a secret of ann'
+  let folder: string
+  let location: string
+  let original: ProcessCluster
+  let db: Holdfast
+  /** The version to restore, and the entries that the cluster had then. */
+  let target: { version: number; entries: Awaited<ReturnType<typeof all>> }
+  /** The version of a delete that came after the target. */
+  let accident: number
 
-  const addresses = (await freePorts(6)).map((port) => `127.0.0.1:${port}`)
-  const peers = addresses.slice(0, 3)
-  const nodes = peers.map((peerListen, at) => {
-    const directory = join(folder, `node-${at}`)
-    const place = { peerListen, listen: addresses[3 + at]!, http: 'off' }
-    return new NodeProcess({
-      addresses: place,
-      directory,
-      logFile: `${directory}.log`,
-      join: peers,
-      flags: ['--certs', join(certs, 'node-all')],
+  const certsOf = (holder: string) => join(original.certs!, holder)
+
+  beforeAll(async () => {
+    folder = mkdtempSync(join(tmpdir(), 'holdfast-backup-'))
+    location = join(folder, 'backups')
+    const onCreated = (created: ProcessCluster) => {
+      original = created
+    }
+    await ProcessCluster.start({ nodes: 1, hasTls: true, splitAt: ['h', 'q'], onCreated })
+    db = await original.connect({ timeout: 60_000 })
+    await db.auth.putRole('saver', ['backup'])
+    await db.auth.putUser('ann', { roles: ['saver'], password })
+    await db.put([['$app'], 'shop'], null)
+    await db.put('a', 1)
+  })
+  afterAll(async () => {
+    await db?.close()
+    await original.stop()
+    rmSync(folder, { recursive: true })
+  })
+
+  it('follows the changes after a full backup, until SIGTERM', async () => {
+    const env = { ...process.env, HOLDFAST_CERTS: certsOf('client'), HOLDFAST_USER: 'ann', HOLDFAST_PASSWORD: password }
+    const argv = ['backup', 'create', location, '--interval', '1s', '-e', original.endpoints.join()]
+    const follower = new CliProcess(argv, { env })
+    onTestFinished(async () => void (await follower.stop('SIGKILL')))
+    await follower.until(/full backup of 3 rows/)
+    await db.put('k', 2)
+    const { version } = await db.put('z', 3)
+    target = { version, entries: await all(db) }
+    accident = (await db.delete('a')).version
+    await eventually(() => [...follower.out.matchAll(/version (\d+)/g)].some(([, to]) => Number(to) >= accident))
+    expect(await follower.stop('SIGTERM')).toBe(0)
+  })
+
+  it('passes verification', async () => {
+    expect(await succeeds('backup', 'verify', location)).toMatch(/^verified/)
+  })
+
+  it('is not pruned within its retention', async () => {
+    expect(await succeeds('backup', 'prune', location, '--retention', '7d')).toBe('deleted 0 backups\n')
+  })
+
+  it('is listed with its changes', async () => {
+    expect(await succeeds('backup', 'list', location)).toContain('full, changes')
+  })
+
+  describe('restored on three other nodes', () => {
+    let peers: string[]
+    let nodes: NodeProcess[]
+    let restored: ProcessCluster
+
+    beforeAll(async () => {
+      const addresses = (await freePorts(6)).map((port) => `127.0.0.1:${port}`)
+      peers = addresses.slice(0, 3)
+      nodes = peers.map((peerListen, at) => {
+        const directory = join(folder, `node-${at}`)
+        return new NodeProcess({
+          addresses: { peerListen, listen: addresses[3 + at]!, http: 'off' },
+          directory,
+          logFile: `${directory}.log`,
+          join: peers,
+          flags: ['--certs', certsOf('node-all')],
+        })
+      })
+      restored = new ProcessCluster(nodes)
+      restored.certs = original.certs
+    })
+    afterAll(() => restored.stop())
+
+    const restore = (at: number) => [
+      ...['backup', 'restore', location, '--data-dir', nodes[at]!.directory, '--node', `${at + 1}`],
+      ...['--at', `${target.version}`, '--peers', peers.join(), '--name', 'second', '--replicas', '2'],
+    ]
+    const asRoot = () => ['-e', restored.endpoints.join(), '--certs', certsOf('user-root'), '--timeout', '60000']
+
+    async function connectAsAnn(): Promise<Holdfast> {
+      const client = await restored.connect({ certs: certsOf('client'), user: 'ann', password, timeout: 120_000 })
+      onTestFinished(() => client.close())
+      return client
+    }
+
+    it('fails for a time that it does not cover, and then the node does not start', async () => {
+      expect((await runHoldfast(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
+      const { err } = await runHoldfast('start', '--data-dir', nodes[0]!.directory)
+      expect(err).toContain('run `holdfast backup restore` again')
+    })
+
+    it('can be repeated after a failure, but not after a success', async () => {
+      await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
+      expect(await runHoldfast(...restore(0))).toMatchObject({
+        code: 5,
+        err: expect.stringContaining('expected an empty'),
+      })
+    })
+
+    it('does not let a node start inside the restored directory', async () => {
+      const { err } = await runHoldfast('start', '--data-dir', join(nodes[0]!.directory, 'data'))
+      expect(err).toContain('it is inside the data')
+    })
+
+    it('has the users and the entries of the chosen point in time', async () => {
+      for (const node of nodes) node.start()
+      expect(await all(await connectAsAnn())).toEqual(target.entries)
+    })
+
+    it('keeps the versions of entries, and continues above all versions of the original', async () => {
+      const root = await restored.connect({ timeout: 120_000 })
+      onTestFinished(() => root.close())
+      const { version } = await root.put('a', 'new', { ifVersion: target.entries[0]!.version })
+      expect(version).toBeGreaterThan(accident)
+    })
+
+    it('issues tokens that the original rejects', async () => {
+      const ann = await connectAsAnn()
+      const { token } = await ann.auth.login()
+      const connecting = connect({ endpoints: original.endpoints, certs: certsOf('client'), token, timeout: 60_000 })
+      await expect(connecting).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
+    })
+
+    it("cannot add to the original's backups", async () => {
+      expect(await runHoldfast('backup', 'create', location, ...asRoot())).toMatchObject({
+        code: 5,
+        err: expect.stringContaining('WRONG_CLUSTER'),
+      })
+    })
+
+    it('keeps its apps paused until they are resumed', async () => {
+      expect(await succeeds('app', 'list', ...asRoot())).toMatch(/^shop +paused/m)
+      await succeeds('app', 'resume', 'shop', ...asRoot())
+      expect(await succeeds('app', 'list', ...asRoot())).toMatch(/^shop +active/m)
     })
   })
-  const second = new ProcessCluster(nodes)
-  second.certs = certs
-  onTestFinished(() => second.stop())
-  const restore = (at: number) => [
-    ...['backup', 'restore', location, '--data-dir', nodes[at]!.directory, '--node', `${at + 1}`, '--at', `${version}`],
-    ...['--peers', peers.join(), '--name', 'second', '--replicas', '2'],
-  ]
-  expect((await runHoldfast(...restore(0), '--at', '2020-01-01T00:00Z')).err).toContain('is not covered')
-  expect((await runHoldfast('start', '--data-dir', nodes[0]!.directory)).err).toContain(
-    'run `holdfast backup restore` again',
-  )
-  await Promise.all(nodes.map((_, at) => succeeds(...restore(at))))
-  expect(await runHoldfast(...restore(0))).toMatchObject({
-    code: 5,
-    err: expect.stringContaining('expected an empty'),
-  })
-  expect((await runHoldfast('start', '--data-dir', join(nodes[0]!.directory, 'data'))).err).toContain(
-    'it is inside the data',
-  )
-  for (const node of nodes) node.start()
-  const [restored, asAnn] = [
-    await second.connect({ timeout: 120_000 }),
-    await second.connect({ ...ann, timeout: 120_000 }),
-  ]
-  onTestFinished(async () => void (await Promise.all([restored.close(), asAnn.close()])))
-  expect(await all(asAnn)).toEqual(expected)
-  expect((await restored.put('a', 'new', { ifVersion: expected[0]!.version })).version).toBeGreaterThan(accident)
-  const { token } = await asAnn.auth.login()
-  const withToken = connect({ endpoints: cluster.endpoints, certs: ann.certs, token, timeout: 60_000 })
-  await expect(withToken).rejects.toMatchObject({ code: 'UNAUTHENTICATED' })
-  const at = ['-e', second.endpoints.join(), ...asRoot]
-  expect(await runHoldfast('backup', 'create', location, ...at)).toMatchObject({
-    code: 5,
-    err: expect.stringContaining('WRONG_CLUSTER'),
-  })
-  expect(await succeeds('app', 'list', ...at)).toMatch(/^shop +paused/m)
-  await succeeds('app', 'resume', 'shop', ...at)
-  expect(await succeeds('app', 'list', ...at)).toMatch(/^shop +active/m)
 })
 
 // This test needs root to mount a file system of its own.
 if (isFullVolume) {
   it('a power cut, full disk or kill never leaves a partial backup or a partly restored node that starts', async () => {
-    const { folder, cluster, db } = await startFixture({})
+    const { folder, cluster, db } = await startFixture()
     const disk = await LoopDisk.create({ directory: folder, name: 'disk', mebibytes: 320 })
     onTestFinished(() => disk.remove())
     const [location, data] = [join(disk.mountPoint, 'backups'), join(disk.mountPoint, 'data')]

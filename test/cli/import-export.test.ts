@@ -97,26 +97,34 @@ describe('export and import', () => {
     expect(readFileSync(file, 'utf8').trim().split('\n')).toHaveLength(3)
   })
 
-  it('a failed export leaves the old file, and the next one replaces it', async () => {
-    const large = { key: 'large', value: 'x'.repeat(100_000), codec: 'utf8' }
-    await cli.run(['import', rowsFile([...VALUES, large])])
-    const file = join(folder, 'out.jsonl')
-    writeFileSync(file, 'older', { mode: 0o600 })
-    const { scan } = cli.cluster
-    cli.cluster.scan = async function* <T>(options?: ScanOptions) {
-      yield* scan.call(cli.cluster, options) as AsyncGenerator<Entry<T>>
-      throw new HoldfastError('UNAVAILABLE', 'nobody there')
-    }
-    expect((await cli.run(['export', '-o', file])).exit).toBe(3)
-    expect(readFileSync(file, 'utf8')).toBe('older')
-    expect(readdirSync(folder).sort()).toEqual(['out.jsonl', 'rows.jsonl'])
-    cli.cluster.scan = scan
-    const link = join(folder, 'link.jsonl')
-    symlinkSync(file, link)
-    expect((await cli.run(['export', '-o', link])).exit).toBe(0)
-    expect(readFileSync(file, 'utf8').trim().split('\n')).toHaveLength(VALUES.length + 1)
-    expect(statSync(file).mode & 0o777).toBe(0o600)
-    expect(readdirSync(folder).sort()).toEqual(['link.jsonl', 'out.jsonl', 'rows.jsonl'])
+  describe('over an existing file', () => {
+    let file: string
+    beforeEach(async () => {
+      const large = { key: 'large', value: 'x'.repeat(100_000), codec: 'utf8' }
+      await cli.run(['import', rowsFile([...VALUES, large])])
+      file = join(folder, 'out.jsonl')
+      writeFileSync(file, 'older', { mode: 0o600 })
+    })
+
+    it('a failed export leaves the old file, and no temporary one', async () => {
+      const { scan } = cli.cluster
+      cli.cluster.scan = async function* <T>(options?: ScanOptions) {
+        yield* scan.call(cli.cluster, options) as AsyncGenerator<Entry<T>>
+        throw new HoldfastError('UNAVAILABLE', 'nobody there')
+      }
+      expect((await cli.run(['export', '-o', file])).exit).toBe(3)
+      expect(readFileSync(file, 'utf8')).toBe('older')
+      expect(readdirSync(folder).sort()).toEqual(['out.jsonl', 'rows.jsonl'])
+    })
+
+    it('an export replaces the target of a symbolic link, and keeps its mode', async () => {
+      const link = join(folder, 'link.jsonl')
+      symlinkSync(file, link)
+      expect((await cli.run(['export', '-o', link])).exit).toBe(0)
+      expect(readFileSync(file, 'utf8').trim().split('\n')).toHaveLength(VALUES.length + 1)
+      expect(statSync(file).mode & 0o777).toBe(0o600)
+      expect(readdirSync(folder).sort()).toEqual(['link.jsonl', 'out.jsonl', 'rows.jsonl'])
+    })
   })
 
   it('a device is written directly, not replaced', async () => {

@@ -67,18 +67,31 @@ describe('put, get, delete', () => {
     expect(await run(db.getMany([['b'], 'x', 'a', 'a']))).toEqual([2, undefined, 1, 1])
   })
 
-  it('invalid arguments cause a rejection', async () => {
+  it.each<[string, (db: ReturnType<typeof setUp>['db']) => Promise<unknown>]>([
+    ['a put of an empty key', (db) => db.put('', 1)],
+    ['a put of undefined', (db) => db.put('a', undefined)],
+    ['a put with a negative ifVersion', (db) => db.put('a', 1, { ifVersion: -1 })],
+    ['a get of an empty key', (db) => db.get('')],
+  ])('%s is rejected as invalid', async (_, call) => {
+    await expect(call(setUp().db)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
+  it.each([
+    [undefined, 'by is undefined; expected an integer'],
+    ['1', 'by is "1"; expected an integer'],
+  ])('an increment by %j is rejected', async (by, message) => {
     const { db, run } = setUp()
-    await expect(db.put('', 1)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-    await expect(db.put('a', undefined)).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-    await expect(run(db.increment('a', undefined))).rejects.toThrow('by is undefined; expected an integer')
-    await expect(run(db.increment('a', '1' as never))).rejects.toThrow('by is "1"; expected an integer')
-    await expect(db.put('a', new Uint8Array(2 ** 20 + 1), { codec: 'bytes' })).rejects.toMatchObject({
+    await expect(run(db.increment('a', by as never))).rejects.toThrow(message)
+  })
+
+  it('a value that is too large is rejected with its size and the limit', async () => {
+    await expect(setUp().db.put('a', new Uint8Array(2 ** 20 + 1), { codec: 'bytes' })).rejects.toMatchObject({
       code: 'TOO_LARGE',
       message: expect.stringMatching(/1048577.*1048576/),
     })
-    await expect(db.get('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
-    await expect(db.put('a', 1, { ifVersion: -1 })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' })
+  })
+
+  it('an unknown codec is rejected', () => {
     expect(() => new HoldfastClient(new ModelCluster().core, 'xml' as Codec)).toThrow(/codec is "xml"/)
   })
 })

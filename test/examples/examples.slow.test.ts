@@ -104,29 +104,51 @@ describe('the examples', () => {
     expect(await end()).toBe(0)
   })
 
-  it('sessions', async () => {
-    const { request, end } = await startService('sessions')
-    expect(await request('GET', '')).toMatchObject({ status: 401 })
-    const { cookie } = await request('POST', 'login', { body: 'ann' })
-    const known = { headers: { cookie } }
-    expect(await request('GET', '', known)).toMatchObject({ status: 200, body: 'hello ann' })
-    expect(await request('POST', 'logout', known)).toMatchObject({ status: 200, body: 'goodbye ann' })
-    expect(await request('GET', '', known)).toMatchObject({ status: 401 })
+  describe('sessions', () => {
+    let service: Awaited<ReturnType<typeof startService>>
+    beforeAll(async () => {
+      service = await startService('sessions')
+    })
+    afterAll(async () => expect(await service.end()).toBe(0))
 
-    const bob = { headers: { cookie: (await request('POST', 'login', { body: 'bob' })).cookie } }
-    const key = ['session', /=([\w-]+)/.exec(bob.headers.cookie)![1]!]
-    const hoursLeft = async () => ((await cluster.db.getEntry(key))!.expiresAt! - Date.now()) / 3_600_000
-    expect(await hoursLeft()).toBeCloseTo(1, 1)
-    await cluster.db.put(key, 'bob', { ttl: '10m' })
-    expect(await request('GET', '', bob)).toMatchObject({ body: 'hello bob' })
-    expect(await hoursLeft()).toBeCloseTo(1, 1)
-    await cluster.db.put(key, 'bob', { ttl: 1 })
-    await expect.poll(() => cluster.db.get(key), { timeout: 60_000 }).toBeUndefined()
-    expect(await request('GET', '', bob)).toMatchObject({ status: 401 })
+    async function logIn(user: string) {
+      const { cookie } = await service.request('POST', 'login', { body: user })
+      return { init: { headers: { cookie } }, key: ['session', /=([\w-]+)/.exec(cookie)![1]!] }
+    }
 
-    await cluster.db.deleteRange({ prefix: ['logins'] })
-    const logins = await Promise.all(Array.from({ length: 12 }, () => request('POST', 'login', { body: 'eve' })))
-    expect(logins.map(({ status }) => status).filter((status) => status !== 200)).toEqual([429, 429])
-    expect(await end()).toBe(0)
+    it('rejects a request without a session', async () => {
+      expect(await service.request('GET', '')).toMatchObject({ status: 401 })
+    })
+
+    it('knows a user from login to logout', async () => {
+      const { init } = await logIn('ann')
+      expect(await service.request('GET', '', init)).toMatchObject({ status: 200, body: 'hello ann' })
+      expect(await service.request('POST', 'logout', init)).toMatchObject({ status: 200, body: 'goodbye ann' })
+      expect(await service.request('GET', '', init)).toMatchObject({ status: 401 })
+    })
+
+    it('keeps a session for an hour after its last use', async () => {
+      const { init, key } = await logIn('bob')
+      const hoursLeft = async () => ((await cluster.db.getEntry(key))!.expiresAt! - Date.now()) / 3_600_000
+      expect(await hoursLeft()).toBeCloseTo(1, 1)
+      await cluster.db.put(key, 'bob', { ttl: '10m' })
+      expect(await service.request('GET', '', init)).toMatchObject({ body: 'hello bob' })
+      expect(await hoursLeft()).toBeCloseTo(1, 1)
+    })
+
+    it('rejects a session that has expired', async () => {
+      const { init, key } = await logIn('bob')
+      await cluster.db.put(key, 'bob', { ttl: 1 })
+      await expect.poll(() => cluster.db.get(key), { timeout: 60_000 }).toBeUndefined()
+      expect(await service.request('GET', '', init)).toMatchObject({ status: 401 })
+    })
+
+    it('allows ten of twelve simultaneous logins', async () => {
+      await cluster.db.deleteRange({ prefix: ['logins'] })
+      const logins = await Promise.all(
+        Array.from({ length: 12 }, () => service.request('POST', 'login', { body: 'eve' })),
+      )
+      expect(logins.map(({ status }) => status).filter((status) => status !== 200)).toEqual([429, 429])
+    })
   })
 })

@@ -1,5 +1,6 @@
 import { cp } from 'node:fs/promises'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import type { Holdfast } from '../../src/client/index.js'
 import { initCluster } from '../../src/client/index.js'
 import { forkNode, rejoinNode } from '../../src/server/index.js'
 import { callIdentify } from '../../src/server/peers/peer-calls.js'
@@ -9,10 +10,10 @@ const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
 
 /** New nodes at other addresses, on copies of the directories of stopped nodes. */
-async function copiesOf(nodes: readonly TestNode[]): Promise<TestNode[]> {
+async function copiesOf(nodes: readonly TestNode[], owner = fixture): Promise<TestNode[]> {
   const copies: TestNode[] = []
   for (const node of nodes) {
-    const copy = await fixture.node()
+    const copy = await owner.node()
     await cp(node.directory, copy.directory, { recursive: true })
     copies.push(copy)
   }
@@ -24,35 +25,50 @@ async function stopAll(nodes: readonly TestNode[]): Promise<void> {
   await Promise.all(nodes.map((node) => node.stop({ drain: false })))
 }
 
+// Each test continues where the one before it ended.
 describe('copies of the directories of a whole cluster', () => {
-  test('never affect the original, and become a separate cluster with one command per node', async () => {
-    const nodes = await fixture.cluster(3)
-    const db = await fixture.connect(nodes)
+  const shared = new ServerFixture()
+  let nodes: TestNode[]
+  let db: Holdfast
+  let copies: TestNode[]
+  let copy: TestNode
+  let staging: Holdfast
+  beforeAll(async () => {
+    nodes = await shared.cluster(3)
+    db = await shared.connect(nodes)
     await db.put('a', 'original')
     await stopAll(nodes)
-    const copies = await copiesOf(nodes)
-    const [copy] = copies
-    // The copy is rejected even while the original is down.
-    const { code, message } = await rejectionOf(copy!.start())
+    copies = await copiesOf(nodes, shared)
+    copy = copies[0]!
+  })
+  afterAll(() => shared.clear())
+
+  test('do not start even while the original is down, and suggest a fork', async () => {
+    const { code, message } = await rejectionOf(copy.start())
     expect([code, message]).toEqual([
       'FAILED_PRECONDITION',
-      expect.stringContaining(`belongs to node 1 at ${nodes[0]!.peer}, but was started at ${copy!.peer}`),
+      expect.stringContaining(`belongs to node 1 at ${nodes[0]!.peer}, but was started at ${copy.peer}`),
     ])
-    expect(message).toContain(`run \`holdfast node fork --data-dir ${copy!.directory} --name NAME\` on each`)
+    expect(message).toContain(`run \`holdfast node fork --data-dir ${copy.directory} --name NAME\` on each`)
+  })
+
+  test('can neither move nor rejoin while the original runs', async () => {
     await Promise.all(nodes.map((node) => node.start()))
     await waitUntilServing(db, { nodes: 3, ranges: 2 })
-    expect((await rejectionOf(copy!.start({ moved: true }))).message).toContain(
+    expect((await rejectionOf(copy.start({ moved: true }))).message).toContain(
       'still runs at its old address: this is a copy',
     )
-    expect((await rejectionOf(rejoinNode({ dataDir: copy!.directory }))).message).toContain(
+    expect((await rejectionOf(rejoinNode({ dataDir: copy.directory }))).message).toContain(
       `node 1 runs at ${nodes[0]!.peer}`,
     )
+  })
 
-    await forkNode({ dataDir: copy!.directory, name: 'a typo that the next call corrects' })
+  test('become a separate cluster with one fork per node, which may be repeated', async () => {
+    await forkNode({ dataDir: copy.directory, name: 'a typo that the next call corrects' })
     for (const { directory } of copies) await forkNode({ dataDir: directory, name: 'staging' })
     const [again] = await Promise.all(copies.map(({ directory }) => forkNode({ dataDir: directory, name: 'staging' })))
     await Promise.all(copies.map((each) => each.start()))
-    const staging = await fixture.connect(copies)
+    staging = await shared.connect(copies)
     const { cluster, nodes: listed } = await waitUntilServing(staging, { nodes: 3, ranges: 2 })
     const original = (await callIdentify(nodes[0]!.peer)).cluster
     expect(again).toEqual({ node: 1, cluster, from: original })
@@ -61,10 +77,13 @@ describe('copies of the directories of a whole cluster', () => {
     // Each node must learn the new addresses of the others.
     const addresses = copies.map(({ client }) => client).sort()
     await eventually(async () => {
-      const { nodes: reported } = await initCluster(copy!.client)
+      const { nodes: reported } = await initCluster(copy.client)
       const now = reported.map(({ clientAddress }) => clientAddress).sort()
       return now.join() === addresses.join() ? now : null
     })
+  })
+
+  test('then have the data of the original, and never affect it', async () => {
     expect(await staging.get('a')).toBe('original')
     await staging.put('a', 'staging')
     expect(await db.get('a')).toBe('original')

@@ -1,11 +1,19 @@
 import { readdir, rm } from 'node:fs/promises'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { nodesTable, statusSummary } from '../../cli/output/status-tables.js'
+import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { initCluster } from '../../src/client/index.js'
 import { rejoinNode } from '../../src/server/index.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
 import { protoClient } from './proto-client.js'
-import { eventually, ignoreUnavailable, rejectionOf, ServerFixture, waitUntilServing } from './support.js'
+import {
+  eventually,
+  ignoreUnavailable,
+  rejectionOf,
+  ServerFixture,
+  type TestNode,
+  waitUntilServing,
+} from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -40,38 +48,56 @@ describe('a cluster that starts with one node', () => {
 })
 
 describe('a node that joins after init', () => {
-  test('gets an id, is listed, and serves as a router without replicas', async () => {
-    const nodes = await fixture.cluster(3, ['m'])
-    const joiner = await fixture.node([nodes[2]!.peer])
-    await joiner.start()
-    const db = await fixture.connect(nodes)
-    const { nodes: listed, ranges } = await waitUntilServing(db, { nodes: 4, ranges: 3 })
-    const own = listed.find(({ address }) => address === joiner.client)
-    expect(own).toMatchObject({ id: joiner.id, up: true, replicas: 0, leaders: 0, pid: process.pid })
-    for (const { replicas } of ranges) expect(replicas).not.toContain(joiner.id)
-
-    const viaJoiner = await fixture.connect([joiner])
-    await viaJoiner.put('a', 1)
-    await viaJoiner.put('z', 2)
-    expect(await viaJoiner.getMany(['a', 'z'])).toEqual([1, 2])
-    await viaJoiner.cluster.split('f')
-    // The split takes effect immediately, but reaches the meta range a little later.
-    const starts = await eventually(async () => {
-      const found = (await viaJoiner.cluster.ranges()).map(({ start }) => start).slice(2)
-      return found.length === 2 ? found : null
+  describe('and has no replicas', () => {
+    // The fixture of the other tests is cleared after each of them.
+    const shared = new ServerFixture()
+    let joiner: TestNode
+    let status: ClusterStatus
+    let viaJoiner: Holdfast
+    beforeAll(async () => {
+      const nodes = await shared.cluster(3, ['m'])
+      joiner = await shared.node([nodes[2]!.peer])
+      await joiner.start()
+      status = await waitUntilServing(await shared.connect(nodes), { nodes: 4, ranges: 3 })
+      viaJoiner = await shared.connect([joiner])
     })
-    expect(starts).toEqual(['f', 'm'])
-    const keys: unknown[] = []
-    for await (const { key } of viaJoiner.scan()) keys.push(key)
-    expect(keys).toEqual(['a', 'z'])
-    expect(await viaJoiner.delete('a')).toMatchObject({ deleted: true })
+    afterAll(() => shared.clear())
 
-    const call = protoClient(joiner.client, fixture)
-    expect((await call('KeyValue', 'Put', { key: Buffer.from('u'), value: Buffer.from('v') })).error).toBeNull()
-    expect((await call('KeyValue', 'Get', { key: Buffer.from('u') })).reply).toMatchObject({
-      entry: { value: Buffer.from('v') },
+    test('gets an id, and is listed', () => {
+      const { nodes: listed, ranges } = status
+      const own = listed.find(({ address }) => address === joiner.client)
+      expect(own).toMatchObject({ id: joiner.id, up: true, replicas: 0, leaders: 0, pid: process.pid })
+      for (const { replicas } of ranges) expect(replicas).not.toContain(joiner.id)
     })
-    expect((await call('Admin', 'Status', {})).reply).toMatchObject({ status: { node: { node: String(joiner.id) } } })
+
+    test('routes writes, reads and scans', async () => {
+      await viaJoiner.put('a', 1)
+      await viaJoiner.put('z', 2)
+      expect(await viaJoiner.getMany(['a', 'z'])).toEqual([1, 2])
+      const keys: unknown[] = []
+      for await (const { key } of viaJoiner.scan()) keys.push(key)
+      expect(keys).toEqual(['a', 'z'])
+      expect(await viaJoiner.delete('a')).toMatchObject({ deleted: true })
+    })
+
+    test('routes a split', async () => {
+      await viaJoiner.cluster.split('f')
+      // The split takes effect immediately, but reaches the meta range a little later.
+      const starts = await eventually(async () => {
+        const found = (await viaJoiner.cluster.ranges()).map(({ start }) => start).slice(2)
+        return found.length === 2 ? found : null
+      })
+      expect(starts).toEqual(['f', 'm'])
+    })
+
+    test('serves unary calls', async () => {
+      const call = protoClient(joiner.client, fixture)
+      expect((await call('KeyValue', 'Put', { key: Buffer.from('u'), value: Buffer.from('v') })).error).toBeNull()
+      expect((await call('KeyValue', 'Get', { key: Buffer.from('u') })).reply).toMatchObject({
+        entry: { value: Buffer.from('v') },
+      })
+      expect((await call('Admin', 'Status', {})).reply).toMatchObject({ status: { node: { node: String(joiner.id) } } })
+    })
   })
 
   test('may hold replicas, so the only initial member is allowed to rejoin', async () => {

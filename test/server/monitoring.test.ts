@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { PerformanceObserver } from 'node:perf_hooks'
 import { text as readText } from 'node:stream/consumers'
 import { register } from 'prom-client'
-import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { initCluster } from '../../src/client/index.js'
 import { startNode } from '../../src/server/index.js'
 import { nodeGauges } from '../../src/server/monitoring/gauges.js'
@@ -146,36 +146,59 @@ test('a node without its disk reserve is not ready, and reports that before othe
 })
 
 describe('the metrics of a node', () => {
-  test("count requests by kind and code, and show the node's memory and queues", async () => {
-    const node = await fixture.node()
-    const http = await startWithHttp(node)
-    await initCluster(node.client, {})
-    const db = await fixture.connect([node])
-    for (let i = 0; i < 5; i++) await db.put(`k${i}`, i)
-    await db.get('k1')
-    await rejectionOf(db.put('k1', 2, { ifAbsent: true }))
-    await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
-    const { status, type, body } = await httpRequest(http, '/metrics')
-    expect([status, type]).toEqual([200, expect.stringContaining('text/plain; version=0.0.4')])
-    expect(sampleOf(body, 'holdfast_requests_total{kind="write",code="OK"}')).toBe(5)
-    expect(sampleOf(body, 'holdfast_requests_total{kind="write",code="CONDITION_FAILED"}')).toBe(1)
-    expect(sampleOf(body, 'holdfast_requests_total{kind="get",code="OK"}')).toBe(1)
-    expect(sampleOf(body, 'holdfast_ready')).toBe(1)
-    expect(sampleOf(body, 'holdfast_replicas')).toBe(2)
-    expect(sampleOf(body, 'holdfast_leaders')).toBe(2)
-    expect(sampleOf(body, 'holdfast_ranges_without_leader')).toBe(0)
-    expect(sampleOf(body, 'holdfast_client_connections')).toBeGreaterThanOrEqual(1)
-    expect(sampleOf(body, 'holdfast_wal_size_bytes')).toBeGreaterThan(1_000_000)
-    expect(sampleOf(body, 'holdfast_loop_iteration_seconds_count')).toBeGreaterThan(10)
-    expect(sampleOf(body, 'holdfast_wal_fsync_seconds_count')).toBeGreaterThan(5)
-    expect(sampleOf(body, 'holdfast_wal_batch_bytes_sum')).toBeGreaterThan(5 * 4_096)
-    expect(sampleOf(body, 'holdfast_anonymous_memory_bytes')).toBeGreaterThan(1_000_000)
-    // The node itself proposes commands from time to time.
-    const queues = ['pending_proposals', 'pending_reads', 'pending_disk_reads', 'client_requests_in_flight']
-    await eventually(async () => {
-      const { body: now } = await httpRequest(http, '/metrics')
-      return queues.every((queue) => sampleOf(now, `holdfast_${queue}`) === 0)
+  describe('after five puts, a get and a failed put', () => {
+    // The fixture of the other tests is cleared after each of them.
+    const shared = new ServerFixture()
+    let http: string
+    let metrics: HttpResponse
+    beforeAll(async () => {
+      const node = await shared.node()
+      http = await startWithHttp(node)
+      await initCluster(node.client, {})
+      const db = await shared.connect([node])
+      for (let i = 0; i < 5; i++) await db.put(`k${i}`, i)
+      await db.get('k1')
+      await rejectionOf(db.put('k1', 2, { ifAbsent: true }))
+      await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+      metrics = await httpRequest(http, '/metrics')
     })
+    afterAll(() => shared.clear())
+
+    test("are served in Prometheus's text format", () => {
+      expect(metrics).toMatchObject({ status: 200, type: expect.stringContaining('text/plain; version=0.0.4') })
+    })
+
+    test.each([
+      ['holdfast_requests_total{kind="write",code="OK"}', 5],
+      ['holdfast_requests_total{kind="write",code="CONDITION_FAILED"}', 1],
+      ['holdfast_requests_total{kind="get",code="OK"}', 1],
+      ['holdfast_ready', 1],
+      ['holdfast_replicas', 2],
+      ['holdfast_leaders', 2],
+      ['holdfast_ranges_without_leader', 0],
+    ])('%s is %i', (sample, value) => {
+      expect(sampleOf(metrics.body, sample)).toBe(value)
+    })
+
+    test.each([
+      ['holdfast_client_connections', 0],
+      ['holdfast_wal_size_bytes', 1_000_000],
+      ['holdfast_loop_iteration_seconds_count', 10],
+      ['holdfast_wal_fsync_seconds_count', 5],
+      ['holdfast_wal_batch_bytes_sum', 5 * 4_096],
+      ['holdfast_anonymous_memory_bytes', 1_000_000],
+    ])('%s is above %i', (sample, value) => {
+      expect(sampleOf(metrics.body, sample)).toBeGreaterThan(value)
+    })
+
+    // These are polled, because the node itself proposes commands from time to time.
+    test.each(['pending_proposals', 'pending_reads', 'pending_disk_reads', 'client_requests_in_flight'])(
+      'holdfast_%s returns to 0',
+      async (queue) => {
+        const length = async () => sampleOf((await httpRequest(http, '/metrics')).body, `holdfast_${queue}`)
+        await expect.poll(length, { timeout: 60_000 }).toBe(0)
+      },
+    )
   })
 
   test('compute the store stats once per scrape', async () => {

@@ -57,7 +57,7 @@ describe('a client that knows one node and the .proto', () => {
     await expect(follow(nodes[2]!, { cursor: 'x' })()).rejects.toMatchObject({ code: grpc.status.INVALID_ARGUMENT })
   })
 
-  test('writes with conditions and in batches, deletes, and scans several ranges page by page', async () => {
+  test('writes nothing of a batch whose condition fails, and says why', async () => {
     const call = protoClient(nodes[2]!.client, fixture)
     const operations = ['n1', 'n2', 'n3'].map((name) => ({ put: { key: bytes(name), value: bytes('x') } }))
     expect((await call('KeyValue', 'Batch', { operations })).error).toBeNull()
@@ -67,8 +67,18 @@ describe('a client that knows one node and the .proto', () => {
     expect(codeOf(rejected)).toBe('CONDITION_FAILED')
     expect(rejected.error?.details).toMatch(/nothing was written: "n1" has version \d+$/)
     expect(rejected.error?.metadata.get('holdfast-may-have-been-applied')).toEqual(['false'])
-    expect((await call('KeyValue', 'Delete', { key: bytes('n3') })).reply).toMatchObject({ deleted: true })
-    await call('KeyValue', 'Put', { key: bytes('l1'), value: bytes('x') })
+    expect(await db.getEntry('n2')).toBeDefined()
+  })
+
+  test('deletes a key', async () => {
+    const call = protoClient(nodes[2]!.client, fixture)
+    await db.put('deleted', 1)
+    expect((await call('KeyValue', 'Delete', { key: bytes('deleted') })).reply).toMatchObject({ deleted: true })
+    expect(await db.get('deleted')).toBeUndefined()
+  })
+
+  test('increments alone and in a batch, but not beyond the safe integers', async () => {
+    const call = protoClient(nodes[2]!.client, fixture)
     const [seven, less] = [
       { key: bytes('sum'), by: 7, codec: 'CODEC_JSON' },
       { key: bytes('sum'), by: '-9007199254740991' },
@@ -79,11 +89,15 @@ describe('a client that knows one node and the .proto', () => {
     })
     expect(codeOf(await call('KeyValue', 'Increment', less))).toBe('INVALID_ARGUMENT')
     expect(await db.get('sum')).toBe(-9_007_199_254_740_984)
+  })
 
+  test('scans several ranges page by page', async () => {
+    const call = protoClient(nodes[2]!.client, fixture)
+    for (const key of ['l1', 'm1', 'm2']) await db.put(key, 'x')
     const found: string[] = []
     let start = bytes('l')
     for (;;) {
-      const page = { start, end: bytes('o'), limit: 1 }
+      const page = { start, end: bytes('n'), limit: 1 }
       const { reply, error } = await call('KeyValue', 'Scan', page)
       expect(error).toBeNull()
       const { entries, next } = reply as { entries: { key: Buffer }[]; next?: Buffer }
@@ -91,7 +105,7 @@ describe('a client that knows one node and the .proto', () => {
       if (next === undefined || next === null) break
       start = next
     }
-    expect(found).toEqual(['l1', 'n1', 'n2'])
+    expect(found).toEqual(['l1', 'm1', 'm2'])
   })
 
   test('gets no next page if nothing of the requested span is left', async () => {

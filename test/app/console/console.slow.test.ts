@@ -17,6 +17,7 @@ import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { CliHarness } from '../../cli/harness.js'
+import { eventually } from '../../support/eventually.js'
 import { errorOf, List, take, upTo } from '../host/fixtures.js'
 import * as orders from './checkout.js'
 import * as trips from './trip.js'
@@ -130,38 +131,58 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       .toMatch(/range 2: .*voters/)
   })
 
-  it('finds a stuck run, shows why, and repairs it', async () => {
-    await Promise.all([
-      verify('s-1', 'ann'),
-      verify('s-2', 'bob'),
-      verify('s-3', 'van dam'),
-      shop.start(sellers.verifySeller, 'eve', { id: 's-4' }),
-    ])
-    const run = shop.getRun(sellers.verifySeller, 's-3')
-    await follow('workflows', 'verify-seller')
-    await page.getByLabel('Status').selectOption('stuck')
-    await click('button', 'Search')
-    expect((await text()).match(/\bs-\d/g)).toEqual(['s-3'])
-    await click('button', 'Retry the failed tasks of all stuck runs (1)')
-    expect(await text('[role=status]')).toBe('Runs retried: 1.')
-    await errorOf(run.result())
-    await page.reload()
-    await follow('s-3')
-    await screenshotAbove('Steps', 'run')
-    expect(await page.locator('[data-node=notify] rect').getAttribute('stroke')).toBe('#cf222e')
-    expect(await text('[role=alert]')).toMatch(/^notify: .*invalid email address/)
-    expect(await page.locator('details', { hasText: 'Stack trace' }).first().textContent()).toMatch(
-      /invalid email address.*\n +at /,
-    )
-    await submit('New value of fetch-seller', '{oops', 'Override fetch-seller and retry notify')
-    expect(await text()).toMatch(/data is "{oops"; expected JSON/)
-    await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Override fetch-seller')
-    expect(await run.result()).toMatch(/^to v@x/)
-    await submit('Data of clause', '"no fees"', 'Rerun from make-contract')
-    await run.result()
-    await page.reload()
-    expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*rerun/s)
-    expect((await run.history()).filter(({ type }) => type === 'rerun')).toHaveLength(1)
+  // Each test continues on the page where the one before it ended.
+  describe('a stuck run', () => {
+    const stuckRun = () => shop.getRun(sellers.verifySeller, 's-3')
+
+    it('is found by its status', async () => {
+      await Promise.all([
+        verify('s-1', 'ann'),
+        verify('s-2', 'bob'),
+        verify('s-3', 'van dam'),
+        shop.start(sellers.verifySeller, 'eve', { id: 's-4' }),
+      ])
+      await follow('workflows', 'verify-seller')
+      await page.getByLabel('Status').selectOption('stuck')
+      await click('button', 'Search')
+      expect((await text()).match(/\bs-\d/g)).toEqual(['s-3'])
+    })
+
+    it('is retried with all others', async () => {
+      await click('button', 'Retry the failed tasks of all stuck runs (1)')
+      expect(await text('[role=status]')).toBe('Runs retried: 1.')
+      await errorOf(stuckRun().result())
+    })
+
+    it('shows the step that failed, its error and the stack trace', async () => {
+      await page.reload()
+      await follow('s-3')
+      await screenshotAbove('Steps', 'run')
+      expect(await page.locator('[data-node=notify] rect').getAttribute('stroke')).toBe('#cf222e')
+      expect(await text('[role=alert]')).toMatch(/^notify: .*invalid email address/)
+      expect(await page.locator('details', { hasText: 'Stack trace' }).first().textContent()).toMatch(
+        /invalid email address.*\n +at /,
+      )
+    })
+
+    it('rejects an override that is not JSON', async () => {
+      await submit('New value of fetch-seller', '{oops', 'Override fetch-seller and retry notify')
+      expect(await text()).toMatch(/data is "{oops"; expected JSON/)
+    })
+
+    it('completes after an override', async () => {
+      await submit('New value of fetch-seller', '{"name":"v","email":"v@x"}', 'Override fetch-seller')
+      expect(await stuckRun().result()).toMatch(/^to v@x/)
+    })
+
+    it('can then be run again from one of its steps', async () => {
+      const run = stuckRun()
+      await submit('Data of clause', '"no fees"', 'Rerun from make-contract')
+      await run.result()
+      await page.reload()
+      expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*rerun/s)
+      expect((await run.history()).filter(({ type }) => type === 'rerun')).toHaveLength(1)
+    })
   })
 
   it('draws every step of a run with its status', async () => {
@@ -219,28 +240,43 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await expect.poll(deadLetters, LONG_WAIT).toBe(0)
   })
 
-  it('starts a run from a form, and follows it through its children, failure and compensation', async () => {
-    await follow('workflows', 'trip', 'Start a run')
-    await page.getByLabel('Run ID').fill('trip-7')
-    await submit('Input', '</textarea>', 'Start run')
-    expect(await text('[role=alert]')).toContain('expected JSON')
-    expect(await page.getByLabel('Input').inputValue()).toBe('</textarea>')
-    await submit('Input', '["Rome", "Oslo"]', 'Start run')
-    await follow('trip/trip-7')
-    await shop.getRun(trips.trip, 'trip-7').signal('visa', false)
-    await live('#status').toBe('failed')
-    await page.getByText('Stack trace').first().click()
-    expect(await text('[role=alert]')).toMatch(/^issue-tickets: .*the visa was refused.*at .*trip\.[jt]s/s)
-    await page.getByText('Stack trace').first().click()
-    expect(await text('.timeline')).toMatch(/refund-flight undoes book-flight\s+completed/)
-    const attempt = async (step: string) => (await page.locator(`[data-step=${step}] .attempt`).last().boundingBox())!
-    expect((await attempt('refund-flight')).x).toBeGreaterThan((await attempt('book-flight')).x)
-    expect(await text('#section-steps')).toMatch(/map of hotel.*2 of 2 completed.*command to counter\/trips/s)
-    await screenshotAbove('History', 'saga')
-    await follow('$')
-    expect(await text()).toMatch(/hotel\/\$.*Input\s+"Rome"/s)
-    await follow('trip/trip-7')
-    expect(await text('h1')).toBe('trip/trip-7')
+  // Each test continues on the page where the one before it ended.
+  describe('a run that is started from a form', () => {
+    it('keeps invalid input in the form, and says what is wrong', async () => {
+      await follow('workflows', 'trip', 'Start a run')
+      await page.getByLabel('Run ID').fill('trip-7')
+      await submit('Input', '</textarea>', 'Start run')
+      expect(await text('[role=alert]')).toContain('expected JSON')
+      expect(await page.getByLabel('Input').inputValue()).toBe('</textarea>')
+    })
+
+    it('shows its failure without a reload', async () => {
+      await submit('Input', '["Rome", "Oslo"]', 'Start run')
+      await follow('trip/trip-7')
+      await shop.getRun(trips.trip, 'trip-7').signal('visa', false)
+      await live('#status').toBe('failed')
+      await page.getByText('Stack trace').first().click()
+      expect(await text('[role=alert]')).toMatch(/^issue-tickets: .*the visa was refused.*at .*trip\.[jt]s/s)
+      await page.getByText('Stack trace').first().click()
+    })
+
+    it('shows a compensation after the step that it undoes', async () => {
+      expect(await text('.timeline')).toMatch(/refund-flight undoes book-flight\s+completed/)
+      const attempt = async (step: string) => (await page.locator(`[data-step=${step}] .attempt`).last().boundingBox())!
+      expect((await attempt('refund-flight')).x).toBeGreaterThan((await attempt('book-flight')).x)
+    })
+
+    it('shows the progress of a map and the target of a command', async () => {
+      expect(await text('#section-steps')).toMatch(/map of hotel.*2 of 2 completed.*command to counter\/trips/s)
+      await screenshotAbove('History', 'saga')
+    })
+
+    it('links to its children, which link back', async () => {
+      await follow('$')
+      expect(await text()).toMatch(/hotel\/\$.*Input\s+"Rome"/s)
+      await follow('trip/trip-7')
+      expect(await text('h1')).toBe('trip/trip-7')
+    })
   })
 
   it.each([
@@ -351,18 +387,34 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
   })
 })
 
-it('the console accepts only loopback addresses and its own origin, and rejects invalid requests', async () => {
-  const status = async (path: string, init = {}) => (await fetch(running.url + path, init)).status
-  const run = '/workflows/shop/verify-seller/run?id=nobody'
-  expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^INVALID_ARGUMENT/)
-  expect(await status(`${run}&action=terminate`, { method: 'POST', headers: { origin: 'http://example.com' } })).toBe(
-    403,
-  )
-  const policy = (await fetch(running.url)).headers.get('content-security-policy')
-  expect(policy).toMatch(/^default-src 'none'; script-src 'self';/)
-  expect([await status('/assets/..%2f..%2fpackage.json'), await status('/nodes/99')]).toEqual([404, 404])
-  const paths = [run, '/nowhere', '/workflows/shop/verify-seller/run', '/data?prefix=[', '/data?prefix=[]']
-  expect(await Promise.all(paths.map((path) => status(path)))).toEqual([404, 404, 400, 400, 200])
+describe('the console', () => {
+  const missingRun = '/workflows/shop/verify-seller/run?id=nobody'
+
+  it('listens only on loopback', async () => {
+    expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^INVALID_ARGUMENT/)
+  })
+
+  it('rejects an action from another origin', async () => {
+    const init = { method: 'POST', headers: { origin: 'http://example.com' } }
+    expect((await fetch(`${running.url}${missingRun}&action=terminate`, init)).status).toBe(403)
+  })
+
+  it('allows only its own scripts', async () => {
+    const policy = (await fetch(running.url)).headers.get('content-security-policy')
+    expect(policy).toMatch(/^default-src 'none'; script-src 'self';/)
+  })
+
+  it.each([
+    ['/assets/..%2f..%2fpackage.json', 404],
+    ['/nodes/99', 404],
+    [missingRun, 404],
+    ['/nowhere', 404],
+    ['/workflows/shop/verify-seller/run', 400],
+    ['/data?prefix=[', 400],
+    ['/data?prefix=[]', 200],
+  ])('answers %s with status %i', async (path, status) => {
+    expect((await fetch(running.url + path)).status).toBe(status)
+  })
 })
 
 it('the Data page lists string and tuple keys across pages, without the internal rows of apps', async () => {
@@ -380,48 +432,96 @@ it('the Data page lists string and tuple keys across pages, without the internal
   expect(pages).not.toContain('"shop"')
 })
 
-it('the console and the command line list, resend and discard dead-lettered messages', async () => {
-  const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
-  const holdfast = (line: string) => cli.run(['dead-letter', ...line.split(' '), '--timeout', '120000'])
-  const url = `${running.url}/dead-letters/shop/list`
+const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
+const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '120000'])
+
+// Each test continues where the one before it ended.
+describe('dead-lettered messages', () => {
+  const url = () => `${running.url}/dead-letters/shop/list`
   const post = async (action: string, id: string) =>
-    (await fetch(url, { method: 'POST', body: new URLSearchParams({ action, id }) })).text()
+    (await fetch(url(), { method: 'POST', body: new URLSearchParams({ action, id }) })).text()
   const reasons = async () => (await take(9, shop.listDeadLetters(List))).map(({ reason }) => reason)
-  await shop.entity(List, 'a').tell('b', 'reject', ['w', 'x', 'y', 'z'])
-  await expect.poll(reasons, LONG_WAIT).toHaveLength(4)
-  expect(await (await fetch(url)).text()).toMatch(/list\/a#1.0.*reject to list\/b.*NO: w.*Resend.*Discard/s)
-  expect((await holdfast('list --limit 1')).out).toMatch(/^list\/a#1.0 +\S+Z +reject to list\/b +NO: w\n$/)
-  expect(await post('resend', 'list/a#1.1')).toContain('Message resent.')
-  expect(await post('discard', 'list/a#1.2')).toContain('Message discarded.')
-  expect((await holdfast('resend list/a#1.0')).out).toBe('resent list/a#1.0\n')
-  expect(await holdfast('discard list/a#1.2 list/a#1.3')).toMatchObject({
-    exit: 1,
-    out: 'not found: list/a#1.2\ndiscarded list/a#1.3\n',
+  beforeAll(async () => {
+    await shop.entity(List, 'a').tell('b', 'reject', ['w', 'x', 'y', 'z'])
+    await eventually(async () => (await reasons()).length === 4)
   })
-  await expect.poll(reasons, LONG_WAIT).toEqual(['NO: x', 'NO: w'])
+
+  it('are listed by the console', async () => {
+    expect(await (await fetch(url())).text()).toMatch(/list\/a#1.0.*reject to list\/b.*NO: w.*Resend.*Discard/s)
+  })
+
+  it('are listed by the command line', async () => {
+    expect((await holdfast('dead-letter list --limit 1')).out).toMatch(
+      /^list\/a#1.0 +\S+Z +reject to list\/b +NO: w\n$/,
+    )
+  })
+
+  it('are resent and discarded by the console', async () => {
+    expect(await post('resend', 'list/a#1.1')).toContain('Message resent.')
+    expect(await post('discard', 'list/a#1.2')).toContain('Message discarded.')
+  })
+
+  it('are resent and discarded by the command line, which names those that it does not find', async () => {
+    expect((await holdfast('dead-letter resend list/a#1.0')).out).toBe('resent list/a#1.0\n')
+    expect(await holdfast('dead-letter discard list/a#1.2 list/a#1.3')).toMatchObject({
+      exit: 1,
+      out: 'not found: list/a#1.2\ndiscarded list/a#1.3\n',
+    })
+  })
+
+  it('return if they were resent and fail again', async () => {
+    await expect.poll(reasons, LONG_WAIT).toEqual(['NO: x', 'NO: w'])
+  })
 })
 
-it('the command line does the same', async () => {
-  const cli = new CliHarness((options) => connect({ ...options, endpoints: cluster.endpoints }))
-  const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '120000'])
+// Each test continues where the one before it ended.
+describe('holdfast workflow', () => {
   const run = (line: string) => holdfast(line.replace(/^\w+/, 'workflow $& verify-seller/c-1'))
-  expect(await run('history')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })
-  expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +signal +pending/s)
-  expect(await run('signal verdict {"ok":false} --wait')).toMatchObject({
-    exit: 5,
-    err: expect.stringMatching(/^rejected: STUCK: notify/),
+
+  it('history exits with 1 for a run that never started', async () => {
+    expect(await run('history')).toMatchObject({ exit: 1, err: expect.stringContaining('never started') })
   })
-  expect((await holdfast('workflow list --status stuck --since 1h')).out).toMatch(
-    /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/,
+
+  it('start shows what the run waits for', async () => {
+    expect((await run('start "a\\u0020b"')).out).toMatch(/is running.*verdict +signal +pending/s)
+  })
+
+  it('signal --wait reports that the run got stuck', async () => {
+    expect(await run('signal verdict {"ok":false} --wait')).toMatchObject({
+      exit: 5,
+      err: expect.stringMatching(/^rejected: STUCK: notify/),
+    })
+  })
+
+  it.each([
+    ['list --status stuck --since 1h', /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/],
+    ['count', /shop +verify-seller +\d +1 /],
+    ['tasks', /notify@1/],
+  ])('%s shows the stuck run', async (line, output) => {
+    expect((await holdfast(`workflow ${line}`)).out).toMatch(output)
+  })
+
+  it.each(['terminate-all verify-seller', 'override verify-seller/c-1 verdict'])(
+    '%s is a usage error',
+    async (line) => {
+      expect((await holdfast(`workflow ${line}`)).exit).toBe(2)
+    },
   )
-  expect((await holdfast('workflow count')).out).toMatch(/shop +verify-seller +\d +1 /)
-  expect((await holdfast('workflow tasks')).out).toContain('notify@1')
-  expect([(await holdfast('workflow terminate-all verify-seller')).exit, (await run('override verdict')).exit]).toEqual(
-    [2, 2],
-  )
-  expect((await run('complete notify 7 --wait')).json).toEqual([7])
-  expect((await run('history')).out).toMatch(/skipped approve\n.*\n +notify → running/)
-  expect((await run('graph --format svg')).out).toMatch(/^<svg /)
+
+  it('complete --wait repairs the run and prints its result', async () => {
+    expect((await run('complete notify 7 --wait')).json).toEqual([7])
+  })
+
+  it('history shows how each step changed', async () => {
+    expect((await run('history')).out).toMatch(/skipped approve\n.*\n +notify → running/)
+  })
+
+  it('graph draws the run', async () => {
+    expect((await run('graph --format svg')).out).toMatch(/^<svg /)
+  })
+})
+
+it('holdfast consumer lists a dead letter and skips it', async () => {
   await shop.entity(Counter, 'odd#2').add(1)
   await expect
     .poll(async () => (await holdfast('consumer list')).out, LONG_WAIT)

@@ -83,7 +83,7 @@ function withHono(readsBody: boolean) {
   }
 }
 
-it.each([
+describe.each([
   ['Express', '/api', withExpress()],
   ['Express at a mount path', '', withExpress(undefined, '/api')],
   ['Express behind its JSON parser', '/api', withExpress(express.json())],
@@ -92,27 +92,66 @@ it.each([
   ['Fastify with a prefix', '', withFastify('/api')],
   ['Hono', '/api', withHono(false)],
   ['Hono behind middleware that reads the body', '/api', withHono(true)],
-])('mounts in %s', async (name, basePath, mount) => {
-  const authenticate = (_: Request, { user }: { user: string }) => user
+])('a handler mounted in %s', (name, basePath, mount) => {
   const cors = { origins: ['https://friend.example'] }
-  const api = app.httpHandler({ basePath, expose: [CART, expose(double)], authenticate, cors })
-  const url = await mount(api)
-  const cart = `${url}/api/cart/${name}`
-  const events = eventsOf(await fetch(`${cart}/count`, { headers: STREAM }))
-  expect((await events.next()).value).toBe(0)
-  expect((await fetch(`${cart}/credit`, post([]))).status).toBe(404)
-  expect((await fetch(`${cart}/secret`)).status).toBe(404)
-  expect((await fetch(`${cart}/add`, post([{ quantity: 0 }]))).status).toBe(400)
-  expect(await (await fetch(`${cart}/add`, post([{ quantity: 2 }], { origin: url }))).json()).toBe(2)
-  expect((await events.next()).value).toBe(2)
-  expect(await (await fetch(`${cart}/whoAmI`, post())).json()).toBe('ann')
-  expect(await (await fetch(`${url}/api/orders/open`)).text()).toBe('mine')
-  const headers = { origin: cors.origins[0]!, 'access-control-request-method': 'POST' }
-  expect((await fetch(`${cart}/add`, { method: 'OPTIONS', headers })).status).toBe(204)
-  const started = await fetch(`${url}/api/-/runs/double`, post({ n: 4 }))
-  expect(await (await fetch(`${url}${started.headers.get('location')}?wait=1m`)).json()).toBe(8)
-  await api.close()
-  expect((await events.next()).done).toBe(true)
+
+  /** Starts a server with the handler. Each test gets a cart of its own. */
+  async function serve(cartId: string) {
+    const authenticate = (_: Request, { user }: { user: string }) => user
+    const api = app.httpHandler({ basePath, expose: [CART, expose(double)], authenticate, cors })
+    onTestFinished(() => api.close())
+    const url = await mount(api)
+    return { api, url, cart: `${url}/api/cart/${name} ${cartId}` }
+  }
+
+  it('runs a command from its own origin, and streams the change of a view', async () => {
+    const { url, cart } = await serve('streamed')
+    const events = eventsOf(await fetch(`${cart}/count`, { headers: STREAM }))
+    expect((await events.next()).value).toBe(0)
+    expect(await (await fetch(`${cart}/add`, post([{ quantity: 2 }], { origin: url }))).json()).toBe(2)
+    expect((await events.next()).value).toBe(2)
+  })
+
+  it('ends its streams when it is closed', async () => {
+    const { api, cart } = await serve('closed')
+    const events = eventsOf(await fetch(`${cart}/count`, { headers: STREAM }))
+    await events.next()
+    await api.close()
+    expect((await events.next()).done).toBe(true)
+  })
+
+  it('hides the commands and views that are not exposed', async () => {
+    const { cart } = await serve('hidden')
+    expect((await fetch(`${cart}/credit`, post([]))).status).toBe(404)
+    expect((await fetch(`${cart}/secret`)).status).toBe(404)
+  })
+
+  it('validates the body', async () => {
+    const { cart } = await serve('validated')
+    expect((await fetch(`${cart}/add`, post([{ quantity: 0 }]))).status).toBe(400)
+  })
+
+  it("sees the user whom the server's middleware logged in", async () => {
+    const { cart } = await serve('known')
+    expect(await (await fetch(`${cart}/whoAmI`, post())).json()).toBe('ann')
+  })
+
+  it("leaves the server's own routes below its base path alone", async () => {
+    const { url } = await serve('unused')
+    expect(await (await fetch(`${url}/api/orders/open`)).text()).toBe('mine')
+  })
+
+  it('answers a preflight request', async () => {
+    const { cart } = await serve('preflight')
+    const headers = { origin: cors.origins[0]!, 'access-control-request-method': 'POST' }
+    expect((await fetch(`${cart}/add`, { method: 'OPTIONS', headers })).status).toBe(204)
+  })
+
+  it('gives the location at which the result of a run can be awaited', async () => {
+    const { url } = await serve('unused')
+    const started = await fetch(`${url}/api/-/runs/double`, post({ n: 4 }))
+    expect(await (await fetch(`${url}${started.headers.get('location')}?wait=1m`)).json()).toBe(8)
+  })
 })
 
 it('refuses a number that the JSON parser of Express has rounded', async () => {
@@ -166,24 +205,44 @@ describe('access', () => {
     ])
   })
 
-  it('keeps a run with a generated id private to the caller who started it', async () => {
+  describe('to a run with a generated id', () => {
     const options = { operations: ['start', 'result', 'cancel'], signals: ['verdict'] } as const
-    const request = clientOf({ expose: [expose(review, options)] })
-    const { json } = await request('/-/runs/review', post(undefined, { from: 'ann', 'idempotency-key': 'order-1' }))
-    const run = `/-/runs/review/${json.id}`
-    for (const headers of [{ from: 'eve' }, {}]) {
+    const isOwnerOrAdmin = expose(review, { authorize: ({ isOwner, caller }) => isOwner || caller === 'admin' })
+    let run: string
+    beforeAll(async () => {
+      const request = clientOf({ expose: [expose(review, options)] })
+      const { json } = await request('/-/runs/review', post(undefined, { from: 'ann', 'idempotency-key': 'order-1' }))
+      run = `/-/runs/review/${json.id}`
+    })
+
+    it('is granted to the caller who started it', async () => {
+      const request = clientOf({ expose: [expose(review, options)] })
+      expect((await request(`${run}/result`, { headers: { from: 'ann' } })).status).toBe(202)
+    })
+
+    it.each([
+      ['another caller', { from: 'eve' }],
+      ['an anonymous caller', {}],
+    ])('is denied to %s', async (_, headers) => {
+      const request = clientOf({ expose: [expose(review, options)] })
       expect((await request(`${run}/result`, { headers })).status).toBe(403)
       expect((await request(`${run}/cancel`, post(undefined, headers))).status).toBe(403)
       expect((await request(`${run}/signals/verdict`, post({ ok: true }, headers))).status).toBe(403)
-    }
-    expect((await request(`${run}/result`, { headers: { from: 'ann' } })).status).toBe(202)
-
-    const shared = clientOf({
-      expose: [expose(review, { authorize: ({ isOwner, caller }) => isOwner || caller === 'admin' })],
     })
-    for (const [from, status] of Object.entries({ ann: 202, admin: 202, eve: 403 }))
-      expect((await shared(`${run}/result`, { headers: { from } })).status).toBe(status)
-    expect((await shared(run, { method: 'PUT', headers: { from: 'admin' } })).status).toBe(403)
+
+    it.each([
+      ['ann', 202],
+      ['admin', 202],
+      ['eve', 403],
+    ])('can be widened by authorize: %s gets %i', async (from, status) => {
+      const request = clientOf({ expose: [isOwnerOrAdmin] })
+      expect((await request(`${run}/result`, { headers: { from } })).status).toBe(status)
+    })
+
+    it('never includes starting a run with that id', async () => {
+      const request = clientOf({ expose: [isOwnerOrAdmin] })
+      expect((await request(run, { method: 'PUT', headers: { from: 'admin' } })).status).toBe(403)
+    })
   })
 
   it('does not reveal a result through wait', async () => {
@@ -312,20 +371,32 @@ describe('runs', () => {
     expect(JSON.stringify(response)).not.toContain('hunter2')
   })
 
-  it('can be inspected and repaired', async () => {
-    const request = clientOf({ expose: [expose(broken, { operations: ['list', 'graph', 'history', 'complete'] })] })
-    const run = await app.start(broken)
-    await expect(run.result()).rejects.toThrow('STUCK')
-    const path = `/-/runs/broken/${run.id}`
-    expect((await request(path)).json.status).toBe('stuck')
-    expect((await request(`${path}/history`)).json[0].type).toBe('started')
-    expect((await request(`${path}/complete`, post({ value: 7 }))).status).toBe(400)
-    expect((await request(`${path}/complete`, post('fail'))).json.message).toContain('a JSON object')
-    expect((await request(`${path}/complete`, post({ step: 'fail', value: 7 }))).status).toBe(200)
-    expect(await run.result()).toBe(7)
-    expect((await request('/-/runs/broken?status=completed')).json).toMatchObject({
-      runs: [{ id: run.id }],
-      next: null,
+  describe('that are stuck', () => {
+    async function startStuckRun() {
+      const request = clientOf({ expose: [expose(broken, { operations: ['list', 'graph', 'history', 'complete'] })] })
+      const run = await app.start(broken)
+      await expect(run.result()).rejects.toThrow('STUCK')
+      return { request, run, path: `/-/runs/broken/${run.id}` }
+    }
+
+    it('show their status and history', async () => {
+      const { request, path } = await startStuckRun()
+      expect((await request(path)).json.status).toBe('stuck')
+      expect((await request(`${path}/history`)).json[0].type).toBe('started')
+    })
+
+    it('reject a malformed repair', async () => {
+      const { request, path } = await startStuckRun()
+      expect((await request(`${path}/complete`, post({ value: 7 }))).status).toBe(400)
+      expect((await request(`${path}/complete`, post('fail'))).json.message).toContain('a JSON object')
+    })
+
+    it('can be completed, and are then listed as completed', async () => {
+      const { request, run, path } = await startStuckRun()
+      expect((await request(`${path}/complete`, post({ step: 'fail', value: 7 }))).status).toBe(200)
+      expect(await run.result()).toBe(7)
+      const { json } = await request('/-/runs/broken?status=completed')
+      expect(json).toMatchObject({ runs: [{ id: run.id }], next: null })
     })
   })
 })

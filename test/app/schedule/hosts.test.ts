@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { fn, type Occurrence, schedule, workflow } from '../../../src/app/index.js'
 import { errorOf, scenario } from '../host/fixtures.js'
 
@@ -25,25 +25,49 @@ it('self-managed hosts share a schedule, and miss no occurrence when they crash'
   })
 })
 
-it('names the run that blocks a schedule, and can delete a schedule that is no longer in the code', () => {
+describe('a schedule whose run stays open', () => {
   const waits = workflow('waits', { shards: 1 }, (w, signal: string) => w.waitForSignal(signal))
   const often = schedule('often', { cron: '*/2 * * * * *', input: 'go' }, waits)
-  return scenario({ modules: [waits, often] }, async ({ cluster, hosts: [host], app }) => {
-    const handle = app.schedule('often')
-    await cluster.clock.sleep(5_000)
-    const { id } = (await handle.status()).running[0]!
-    expect(host!.logs).toContain(`warn: the schedule often skipped an occurrence: the run waits/${id} is still open`)
-    expect(await errorOf(handle.trigger())).toMatch(/^ALREADY_RUNNING/)
-    await handle.pause()
-    expect(await errorOf(host!.restart({ schedules: [often] }))).toContain('export or list that too')
-    await host!.restart({ workflows: [waits] })
-    await app.getRun(waits, id).cancel()
-    await cluster.clock.sleep(1_000)
-    expect(await handle.status()).toMatchObject({ isPaused: true, failed: 1, lastRun: { id, status: 'cancelled' } })
-    const run = app.getRun(waits, (await handle.trigger()).id)
-    await handle.delete()
-    await run.signal('go', 7)
-    expect(await run.result()).toBe(7)
-    expect(await errorOf(handle.resume())).toMatch(/^NOT_FOUND/)
-  })
+  const modules = [waits, often]
+
+  it('names that run when it skips an occurrence, and cannot be triggered', () =>
+    scenario({ modules }, async ({ cluster, hosts: [host], app }) => {
+      await cluster.clock.sleep(5_000)
+      const { id } = (await app.schedule('often').status()).running[0]!
+      expect(host!.logs).toContain(`warn: the schedule often skipped an occurrence: the run waits/${id} is still open`)
+      expect(await errorOf(app.schedule('often').trigger())).toMatch(/^ALREADY_RUNNING/)
+    }))
+
+  it('cannot be hosted without its workflow', () =>
+    scenario({ modules }, async ({ hosts: [host] }) => {
+      expect(await errorOf(host!.restart({ schedules: [often] }))).toContain('export or list that too')
+    }))
+
+  it('still records the end of that run when it is no longer in the code', () =>
+    scenario({ modules }, async ({ cluster, hosts: [host], app }) => {
+      const handle = app.schedule('often')
+      await cluster.clock.sleep(5_000)
+      const { id } = (await handle.status()).running[0]!
+      await handle.pause()
+      await host!.restart({ workflows: [waits] })
+      await app.getRun(waits, id).cancel()
+      await cluster.clock.sleep(1_000)
+      expect(await handle.status()).toMatchObject({ isPaused: true, failed: 1, lastRun: { id, status: 'cancelled' } })
+    }))
+
+  it('can be triggered and deleted when it is no longer in the code, and its run continues', () =>
+    scenario({ modules }, async ({ cluster, hosts: [host], app }) => {
+      const handle = app.schedule('often')
+      await cluster.clock.sleep(5_000)
+      const { id } = (await handle.status()).running[0]!
+      await handle.pause()
+      await host!.restart({ workflows: [waits] })
+      await app.getRun(waits, id).cancel()
+      await cluster.clock.sleep(1_000)
+      const run = app.getRun(waits, (await handle.trigger()).id)
+      await handle.delete()
+      await run.signal('go', 7)
+      expect(await run.result()).toBe(7)
+      expect(await errorOf(handle.resume())).toMatch(/^NOT_FOUND/)
+    }))
 })

@@ -1,5 +1,6 @@
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest'
 import {
+  type App,
   entity,
   NonRetryableError,
   type Ref,
@@ -12,6 +13,7 @@ import {
   workflow,
 } from '../../../src/app/index.js'
 import { checkGraph, type NodeSpec } from '../../../src/app/workflow/graph.js'
+import { type SimulatedCluster, simulate } from '../../../src/testing/index.js'
 import { errorOf, scenario, take, upTo } from '../host/fixtures.js'
 
 const double = task('double', (_, n: number) => 2 * n)
@@ -95,23 +97,52 @@ describe('a run', () => {
     })
   })
 
-  it('accepts a signal once, immediate or scheduled, until its timeout', () =>
+  it('accepts the same signal twice, and keeps it across a restart', () =>
     scenario({ modules: runs }, async ({ app, hosts }) => {
-      const [now, later, never] = (await Promise.all(upTo(3).map(() => app.start(waits)))) as [Run, Run, Run]
-      const at = app.nowMs() + 5_000
-      await Promise.all([now.signal('n', 1), now.signal('n', 1), later.signal('n', 2, { at: new Date(at) })])
-      expect(await errorOf(later.signal('n', 3))).toMatch(/^ALREADY_SIGNALED.*override/)
-      expect(await errorOf(never.signal('n', 3, { at: at + 60_000 }))).toMatch(/^EXPIRED/)
-      expect(await errorOf(never.signal('m', 3))).toMatch(/^UNKNOWN_NAME.*no signal "m"; it has n/)
-      await later.override('n', 3)
+      const run = await app.start(waits)
+      await Promise.all([run.signal('n', 1), run.signal('n', 1)])
       await hosts[0]!.restart()
-      expect([await now.result(), await later.result()]).toEqual([1, 3])
-      expect((await later.graph()).updatedAt).toBeGreaterThanOrEqual(at)
-      expect(await errorOf(never.result({ timeout: 100 }))).toMatch(
+      expect(await run.result()).toBe(1)
+    }))
+
+  it('lets only override change a scheduled signal, which is delivered at its time even after a restart', () =>
+    scenario({ modules: runs }, async ({ app, hosts }) => {
+      const run = await app.start(waits)
+      const at = app.nowMs() + 5_000
+      await run.signal('n', 2, { at: new Date(at) })
+      expect(await errorOf(run.signal('n', 3))).toMatch(/^ALREADY_SIGNALED.*override/)
+      await run.override('n', 3)
+      await hosts[0]!.restart()
+      expect(await run.result()).toBe(3)
+      expect((await run.graph()).updatedAt).toBeGreaterThanOrEqual(at)
+    }))
+
+  it('rejects a signal that is scheduled for after its timeout', () =>
+    scenario({ modules: runs }, async ({ app }) => {
+      const run = await app.start(waits)
+      expect(await errorOf(run.signal('n', 3, { at: app.nowMs() + 65_000 }))).toMatch(/^EXPIRED/)
+    }))
+
+  it('rejects an unknown signal, and names those that it has', () =>
+    scenario({ modules: runs }, async ({ app }) => {
+      const run = await app.start(waits)
+      expect(await errorOf(run.signal('m', 3))).toMatch(/^UNKNOWN_NAME.*no signal "m"; it has n/)
+    }))
+
+  it('says how to inspect it when waiting for its result times out', () =>
+    scenario({ modules: runs }, async ({ app }) => {
+      const run = await app.start(waits)
+      expect(await errorOf(run.result({ timeout: 100 }))).toMatch(
         /^DEADLINE_EXCEEDED.*holdfast workflow describe waits\//,
       )
-      expect(await errorOf(never.result({ timeout: Number.POSITIVE_INFINITY }))).toMatch(/^SKIPPED/)
-      expect(await errorOf(never.signal('n', 4))).toMatch(/^FINISHED.*n = 4 is too late/)
+    }))
+
+  it('skips a signal at its timeout, even after a restart, and rejects it afterwards', () =>
+    scenario({ modules: runs }, async ({ app, hosts }) => {
+      const run = await app.start(waits)
+      await hosts[0]!.restart()
+      expect(await errorOf(run.result({ timeout: Number.POSITIVE_INFINITY }))).toMatch(/^SKIPPED/)
+      expect(await errorOf(run.signal('n', 4))).toMatch(/^FINISHED.*n = 4 is too late/)
     }))
 
   it('starts a timer when its dependencies have finished', () => {
@@ -171,41 +202,65 @@ describe('a run', () => {
 })
 
 describe('many runs', () => {
-  it('can be counted, listed newest first, and retried or terminated in bulk', () =>
-    scenario({ modules: runs }, async ({ app }) => {
-      const start = (n: number) => app.start(chain, n, { id: `${n}` }).then((run) => errorOf(run.result()))
-      await Promise.all(upTo(40).map(start))
-      const since = (await take(1, app.listRuns({ workflow: chain })))[0]!.updatedAt + 1
-      await Promise.all(upTo(300).map((n) => start(-n)))
-      const requiredTasks = { 'double@1': 300, 'positive@1': 300 }
-      expect(await app.listRuns({ workflow: chain }).counts()).toEqual({
-        running: 0,
-        stuck: 300,
-        completed: 40,
-        failed: 0,
-        cancelled: 0,
-        terminated: 0,
-        requiredTasks,
+  // The tests share their runs, and each continues where the one before it ended.
+  describe('of which 40 have completed and 300 later ones are stuck', () => {
+    const NO_RUNS = { running: 0, stuck: 0, completed: 0, failed: 0, cancelled: 0, terminated: 0, requiredTasks: {} }
+    let cluster: SimulatedCluster
+    let app: App
+    /** The time between the completed runs and the stuck ones. */
+    let since: number
+
+    beforeAll(async () => {
+      cluster = simulate({ seed: 1, nodes: 1 })
+      await cluster.run(async () => {
+        await cluster.host({ name: 'test', modules: runs })
+        app = await cluster.app({ name: 'test' })
+        const start = (n: number) => app.start(chain, n, { id: `${n}` }).then((run) => errorOf(run.result()))
+        await Promise.all(upTo(40).map(start))
+        since = (await take(1, app.listRuns({ workflow: chain })))[0]!.updatedAt + 1
+        await Promise.all(upTo(300).map((n) => start(-n)))
       })
-      const found = await all(app.listRuns({ workflow: chain }))
-      expect(found.map(({ status }) => status)).toEqual([...Array(300).fill('stuck'), ...Array(40).fill('completed')])
-      expect(await all(app.listRuns({ workflow: chain, after: found[99], limit: 50 }))).toEqual(found.slice(100, 150))
-      expect(await all(app.listRuns({ workflow: chain, until: since }))).toEqual(found.slice(300))
-      expect(await app.listRuns({ workflow: chain, status: 'stuck', since }).retry()).toBe(300)
-      await Promise.all(upTo(300).map((n) => errorOf(app.getRun(chain, `${-n}`).result())))
-      await app.getRun(chain, '-1').override('double', 5)
-      expect(await app.getRun(chain, '-1').result()).toBe(10)
-      expect(await app.listRuns({ workflow: chain }).terminate()).toBe(299)
-      expect(await app.listRuns({ workflow: chain }).counts()).toEqual({
-        running: 0,
-        stuck: 0,
-        completed: 41,
-        failed: 0,
-        cancelled: 0,
-        terminated: 299,
-        requiredTasks: {},
-      })
-    }))
+    })
+    afterAll(() => cluster.verify())
+
+    it('are counted by status and by the tasks that they need', () =>
+      cluster.run(async () => {
+        const requiredTasks = { 'double@1': 300, 'positive@1': 300 }
+        expect(await app.listRuns({ workflow: chain }).counts()).toEqual({
+          ...NO_RUNS,
+          stuck: 300,
+          completed: 40,
+          requiredTasks,
+        })
+      }))
+
+    it('are listed newest first', () =>
+      cluster.run(async () => {
+        const found = await all(app.listRuns({ workflow: chain }))
+        expect(found.map(({ status }) => status)).toEqual([...Array(300).fill('stuck'), ...Array(40).fill('completed')])
+      }))
+
+    it('are listed after a given run, or until a given time', () =>
+      cluster.run(async () => {
+        const found = await all(app.listRuns({ workflow: chain }))
+        expect(await all(app.listRuns({ workflow: chain, after: found[99], limit: 50 }))).toEqual(found.slice(100, 150))
+        expect(await all(app.listRuns({ workflow: chain, until: since }))).toEqual(found.slice(300))
+      }))
+
+    it('are retried in bulk', () =>
+      cluster.run(async () => {
+        expect(await app.listRuns({ workflow: chain, status: 'stuck', since }).retry()).toBe(300)
+        await Promise.all(upTo(300).map((n) => errorOf(app.getRun(chain, `${-n}`).result())))
+      }))
+
+    it('are terminated in bulk, except for those that have finished', () =>
+      cluster.run(async () => {
+        await app.getRun(chain, '-1').override('double', 5)
+        expect(await app.getRun(chain, '-1').result()).toBe(10)
+        expect(await app.listRuns({ workflow: chain }).terminate()).toBe(299)
+        expect(await app.listRuns({ workflow: chain }).counts()).toEqual({ ...NO_RUNS, completed: 41, terminated: 299 })
+      }))
+  })
 
   it('write one row per commit and only one index row if they finish quickly', () =>
     scenario({ modules: runs }, async ({ app, cluster }) => {

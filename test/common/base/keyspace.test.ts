@@ -27,16 +27,26 @@ describe('stored keys', () => {
     expect(() => splitStoredKey('abc' as never)).toThrow('begins with its key space')
   })
 
-  test('meta and data cover everything, each key space is in one of them, and the spans of key spaces are adjacent', () => {
+  test('meta and data cover everything', () => {
     expect(META_SPAN.start).toBe('')
     expect(META_SPAN.end).toBe(DATA_SPAN.start)
     expect(DATA_SPAN.end).toBeNull()
+  })
+
+  test('the meta key space is in the meta span', () => {
     expect(contains(META_SPAN, storedKey(KEYSPACES.meta, '\xff\xff'))).toBe(true)
-    for (const id of [KEYSPACES.raw, KEYSPACES.tuple]) {
+  })
+
+  test.each([KEYSPACES.raw, KEYSPACES.tuple])(
+    'key space %i is in the data span, and its own span has exactly its keys',
+    (id) => {
       expect(contains(DATA_SPAN, storedKey(id, ''))).toBe(true)
       expect(contains(keyspaceSpan(id), storedKey(id, '\xff\xff'))).toBe(true)
       expect(contains(keyspaceSpan(id), storedKey(id + 1, ''))).toBe(false)
-    }
+    },
+  )
+
+  test('the spans of key spaces are adjacent', () => {
     expect(keyspaceSpan(KEYSPACES.raw).end).toBe(keyspaceSpan(KEYSPACES.tuple).start)
   })
 })

@@ -2,7 +2,7 @@ import { cpSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterEach, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { startRunnerService } from '../../../src/app/runner/node/service.js'
 import { eventually } from '../../support/eventually.js'
@@ -37,7 +37,6 @@ export default defineApp({
 })`
 
 const fixture = new TlsFixture()
-afterEach(() => fixture.clear())
 
 async function startRunner() {
   const users = { runner: ['runner:app'], ci: ['deploy:app'], ann: ['call:app/*', 'view:app/*'], scraper: ['monitor'] }
@@ -64,62 +63,116 @@ async function startRunner() {
   return { db, options, appCerts, runner }
 }
 
-it("a deployed app migrates and uses tables, transactions, TTLs and locks with the app's permissions", async () => {
-  const { appCerts, runner } = await startRunner()
-  cpSync(fixture.certs('host-app'), join(appCerts, 'app'), { recursive: true })
+// Each test continues where the one before it ended.
+describe('a deployed app with tables', () => {
+  let started: Awaited<ReturnType<typeof startRunner>>
+  beforeAll(async () => {
+    started = await startRunner()
+    cpSync(fixture.certs('host-app'), join(started.appCerts, 'app'), { recursive: true })
+  })
+  afterAll(() => fixture.clear())
+
   const deploy = async (options = {}) => {
+    const { appCerts } = started
     await writeFile(join(appCerts, 'app.ts'), tablesSource(options))
     return fixture.cli('user-ci', `deploy ${appCerts}/app.ts --app app --migrate-timeout 1h`)
   }
-  expect((await deploy()).err).toMatch(/not activated.*its migrate hook failed.*the user app /s)
 
-  const grants = ['["$table","users",*]', '["own",*]'].map((keys) => `read:${keys} write:${keys}`)
-  expect(await fixture.cli('user-root', `role put app host:app ${grants.join(' ')}`)).toMatchObject({ exit: 0 })
-  await fixture.root.cluster.split(['own'])
-  const hanging = deploy({ migrate: "db.put(['own', 'hangs'], true).then(() => new Promise(() => {}))" })
-  await eventually(() => fixture.root.get(['own', 'hangs']))
-  expect(await deploy()).toMatchObject({ exit: 0, err: '' })
-  expect((await hanging).err).toContain('another deploy has started')
-  expect(await fixture.cli('user-ann', 'invoke join 1 --app app')).toMatchObject({ json: ['joined'] })
-  expect(await fixture.cli('user-ann', 'invoke join 2 --app app')).toMatchObject({ json: ['byEmail'] })
-  expect(await fixture.root.getEntry(['own', 'login'])).toMatchObject({ value: 1, expiresAt: expect.any(Number) })
+  it('is not activated if its own user may not migrate them', async () => {
+    expect((await deploy()).err).toMatch(/not activated.*its migrate hook failed.*the user app /s)
+  })
 
-  expect(await deploy({ indexes: "byCity: { on: ['city'] }" })).toMatchObject({ exit: 0, err: '' })
-  expect(await fixture.https('client', runner.urls.get('app')!)).toMatchObject({ body: '1' })
+  it('is activated once it may, even if the migration of an earlier deploy hangs', async () => {
+    const grants = ['["$table","users",*]', '["own",*]'].map((keys) => `read:${keys} write:${keys}`)
+    expect(await fixture.cli('user-root', `role put app host:app ${grants.join(' ')}`)).toMatchObject({ exit: 0 })
+    await fixture.root.cluster.split(['own'])
+    const hanging = deploy({ migrate: "db.put(['own', 'hangs'], true).then(() => new Promise(() => {}))" })
+    await eventually(() => fixture.root.get(['own', 'hangs']))
+    expect(await deploy()).toMatchObject({ exit: 0, err: '' })
+    expect((await hanging).err).toContain('another deploy has started')
+  })
+
+  it('uses them with transactions, TTLs and locks', async () => {
+    expect(await fixture.cli('user-ann', 'invoke join 1 --app app')).toMatchObject({ json: ['joined'] })
+    expect(await fixture.cli('user-ann', 'invoke join 2 --app app')).toMatchObject({ json: ['byEmail'] })
+    expect(await fixture.root.getEntry(['own', 'login'])).toMatchObject({ value: 1, expiresAt: expect.any(Number) })
+  })
+
+  it('reads an index that a later release adds', async () => {
+    expect(await deploy({ indexes: "byCity: { on: ['city'] }" })).toMatchObject({ exit: 0, err: '' })
+    expect(await fixture.https('client', started.runner.urls.get('app')!)).toMatchObject({ body: '1' })
+  })
 })
 
-it('with TLS, runner, deployer, app and caller each work with only their own permission', async () => {
-  const { db, options, appCerts, runner } = await startRunner()
-  await expect(startRunnerService(db, { ...options, apps: null })).rejects.toThrow('lacks the permission "runner:*"')
-  await expect(startRunnerService(db, { ...options, appCerts: undefined })).rejects.toThrow('--app-certs')
-
-  const file = join(appCerts, 'app.ts')
-  await writeFile(file, SOURCE)
-  const deployAs = (certName: string) => fixture.cli(certName, `deploy ${file} --app app`)
-  expect((await deployAs('host-app')).err).toContain('lacks the permission "deploy:app"')
-  expect((await deployAs('user-ci')).err).toContain('the runner has no certificate for app')
-  cpSync(fixture.certs('host-app'), join(appCerts, 'app'), { recursive: true })
-  expect(await deployAs('user-ci')).toMatchObject({ exit: 0, err: '' })
-  expect((await fixture.cli('user-ci', 'release list app')).out).toMatch(/ active .* ci /)
-
-  await eventually(() =>
-    fixture.cli('user-ci', 'logs app').then(({ out }) => out.includes('the host stopped') || sleep(500, false)),
-  )
-  expect(await fixture.cli('user-ann', 'invoke who --app app')).toMatchObject({ json: ['app'] })
-  expect(await fixture.https('client', runner.urls.get('app')!)).toMatchObject({ body: 'page' })
-  expect((await fixture.cli('user-ann', 'logs app')).err).toContain('lacks the permission "inspect:app/*"')
-  expect(await fixture.https('user-ann', runner.metricsUrl!)).toMatchObject({ status: 403 })
-  // On a slow machine, the app can fall asleep between a call and the scrape.
-  const body = await eventually(async () => {
-    await fixture.cli('user-ann', 'invoke who --app app')
-    const response = await fixture.https('user-scraper', runner.metricsUrl!)
-    return response.body.includes('holdfast_host_') && response.body
+// Each test continues where the one before it ended.
+describe('with TLS and only their own permissions', () => {
+  let started: Awaited<ReturnType<typeof startRunner>>
+  beforeAll(async () => {
+    started = await startRunner()
+    await writeFile(join(started.appCerts, 'app.ts'), SOURCE)
   })
-  expect(body).toContain('holdfast_runner_hosts{app="app"}')
-  expect(body).toContain('holdfast_host_task_attempts_total{task="who@1"')
+  afterAll(() => fixture.clear())
 
-  const audit = fixture.logged('audit')
-  expect(audit).toContainEqual(expect.objectContaining({ user: 'ci', action: 'deploy', app: 'app', outcome: 'OK' }))
-  expect(audit).toContainEqual(expect.objectContaining({ user: 'ann', app: 'app', type: 'who' }))
-  expect(JSON.stringify(fixture.logged('access denied'))).not.toMatch(/the user (runner|ci|app) /)
+  const deployAs = (certName: string) => fixture.cli(certName, `deploy ${join(started.appCerts, 'app.ts')} --app app`)
+
+  it('a runner cannot serve all apps', async () => {
+    const { db, options } = started
+    await expect(startRunnerService(db, { ...options, apps: null })).rejects.toThrow('lacks the permission "runner:*"')
+  })
+
+  it('a runner needs certificates for its apps', async () => {
+    const { db, options } = started
+    await expect(startRunnerService(db, { ...options, appCerts: undefined })).rejects.toThrow('--app-certs')
+  })
+
+  it('an app cannot deploy itself', async () => {
+    expect((await deployAs('host-app')).err).toContain('lacks the permission "deploy:app"')
+  })
+
+  it('a deploy fails while the runner has no certificate for the app', async () => {
+    expect((await deployAs('user-ci')).err).toContain('the runner has no certificate for app')
+  })
+
+  it('a deployer deploys, and is recorded as the author of the release', async () => {
+    cpSync(fixture.certs('host-app'), join(started.appCerts, 'app'), { recursive: true })
+    expect(await deployAs('user-ci')).toMatchObject({ exit: 0, err: '' })
+    expect((await fixture.cli('user-ci', 'release list app')).out).toMatch(/ active .* ci /)
+  })
+
+  it('a caller wakes the app, which acts as its own user', async () => {
+    await eventually(() =>
+      fixture.cli('user-ci', 'logs app').then(({ out }) => out.includes('the host stopped') || sleep(500, false)),
+    )
+    expect(await fixture.cli('user-ann', 'invoke who --app app')).toMatchObject({ json: ['app'] })
+  })
+
+  it('a client without a user gets the pages of the app', async () => {
+    expect(await fixture.https('client', started.runner.urls.get('app')!)).toMatchObject({ body: 'page' })
+  })
+
+  it('a caller can read neither logs nor metrics', async () => {
+    expect((await fixture.cli('user-ann', 'logs app')).err).toContain('lacks the permission "inspect:app/*"')
+    expect(await fixture.https('user-ann', started.runner.metricsUrl!)).toMatchObject({ status: 403 })
+  })
+
+  it('a monitoring user reads the metrics of the runner and its hosts', async () => {
+    // On a slow machine, the app can fall asleep between a call and the scrape.
+    const body = await eventually(async () => {
+      await fixture.cli('user-ann', 'invoke who --app app')
+      const response = await fixture.https('user-scraper', started.runner.metricsUrl!)
+      return response.body.includes('holdfast_host_') && response.body
+    })
+    expect(body).toContain('holdfast_runner_hosts{app="app"}')
+    expect(body).toContain('holdfast_host_task_attempts_total{task="who@1"')
+  })
+
+  it('the audit log names the deployer and the caller', () => {
+    const audit = fixture.logged('audit')
+    expect(audit).toContainEqual(expect.objectContaining({ user: 'ci', action: 'deploy', app: 'app', outcome: 'OK' }))
+    expect(audit).toContainEqual(expect.objectContaining({ user: 'ann', app: 'app', type: 'who' }))
+  })
+
+  it('the runner, the deployer and the app are never denied access by a node', () => {
+    expect(JSON.stringify(fixture.logged('access denied'))).not.toMatch(/the user (runner|ci|app) /)
+  })
 })

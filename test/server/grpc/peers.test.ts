@@ -463,7 +463,7 @@ describe('an invalid peer is rejected, and both sides log the reason once', () =
 })
 
 describe('calls between nodes without a session', () => {
-  test('identify, join and bootstrap reach the node, and errors name the address', async () => {
+  test('identify returns what the node says about itself', async () => {
     const info = identity(1, 9).info
     const found = {
       token: 't',
@@ -477,26 +477,38 @@ describe('calls between nodes without a session', () => {
       initialMembers: [],
       incarnation: 1 as IncarnationId,
     }
+    const node = await listen(2, 0, { identify: () => found })
+    expect(await callIdentify(`127.0.0.1:${node.port}`)).toEqual(found)
+  })
+
+  test('identify names the address that it cannot reach', async () => {
+    await expect(callIdentify('127.0.0.1:1')).rejects.toThrow('127.0.0.1:1: ')
+  })
+
+  test("join returns the node's answer, or its error with the address", async () => {
     const joins: unknown[] = []
-    const bootstrapConfigs: BootstrapConfig[] = []
     const answers: JoinResponse[] = [{ kind: 'notInitialised' }, { kind: 'redirect', peerAddress: 'b:1' }]
     const node = await listen(2, 0, {
-      identify: () => found,
       join: async (request) => {
         joins.push(request)
         const answer = answers.shift()
         if (answer === undefined) throw new Error('no more')
         return answer
       },
-      bootstrap: async (document) => void bootstrapConfigs.push(document),
     })
     const address = `127.0.0.1:${node.port}`
-    expect(await callIdentify(address)).toEqual(found)
     const request = { token: 't', clientAddress: 'a:1', peerAddress: 'a:2', pid: 7 }
     expect(await callJoin(address, request)).toEqual({ kind: 'notInitialised' })
     expect(await callJoin(address, request)).toEqual({ kind: 'redirect', peerAddress: 'b:1' })
     await expect(callJoin(address, request)).rejects.toThrow(`${address}: no more`)
     expect(joins).toEqual([request, request, request])
+  })
+
+  test('bootstrap delivers a configuration, unless it has no ranges', async () => {
+    const info = identity(1, 9).info
+    const bootstrapConfigs: BootstrapConfig[] = []
+    const node = await listen(2, 0, { bootstrap: async (document) => void bootstrapConfigs.push(document) })
+    const address = `127.0.0.1:${node.port}`
     const range = {
       range: 1 as never,
       span: { start: '' as never, end: null },
@@ -517,7 +529,6 @@ describe('calls between nodes without a session', () => {
     await expect(callBootstrap(address, { ...document, ranges: [] })).rejects.toMatchObject({
       code: 'INVALID_ARGUMENT',
     })
-    await expect(callIdentify('127.0.0.1:1')).rejects.toThrow('127.0.0.1:1: ')
   })
 
   test('end at their deadline', async () => {

@@ -1,7 +1,7 @@
 import grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import healthPackage from 'grpc-health-check'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterEach, describe, expect, test, vi } from 'vitest'
 import { init } from '../../../src/client/grpc/connector.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { RangeId, Version } from '../../../src/common/base/ids.js'
@@ -54,76 +54,57 @@ const entry: Entry = {
 }
 
 describe('a client generated from the .proto', () => {
-  test('gets, puts, deletes, batches, scans, splits, transfers leadership', async () => {
-    const requests: unknown[] = []
-    const recordAndReturn =
-      <Result>(result: Result) =>
-      async (request: unknown): Promise<Result> => {
-        requests.push(request)
-        return result
-      }
-    const version = 7 as Version
-    const { address } = await start({
-      get: recordAndReturn({ entry }),
-      getMany: recordAndReturn({ results: [{ entry }, { entry: null }] }),
-      put: recordAndReturn({ version }),
-      delete: recordAndReturn({ version, deleted: true }),
-      increment: recordAndReturn({ version, value: -7 }),
-      batch: recordAndReturn({ version, results: [2] }),
-      scan: recordAndReturn({ entries: [entry], next: Buffer.from('l') }),
-      split: recordAndReturn({ range: 12 as RangeId }),
-      transferLeader: recordAndReturn({}),
-    })
-    const call = protoClient(address, 'KeyValue')
-    const k = Buffer.from('k')
-    const wire = {
-      key: k,
-      value: Buffer.from('{}'),
-      codec: 2,
-      version: '4503599627370496',
-      expiresAtMs: '1800000000000',
-    }
-    expect((await call('Get', { key: k })).reply).toMatchObject({ entry: wire })
-    expect((await call('GetMany', { keyType: 'KEY_TYPE_TUPLE', keys: [k, k] })).reply.results).toMatchObject([
-      { entry: wire },
-      {},
-    ])
-    const put = { key: k, value: k, codec: 'CODEC_UTF8', condition: { version: '9' }, ttlMs: 500 }
-    expect((await call('Put', put)).reply).toMatchObject({ version: '7' })
-    expect((await call('Delete', { key: k, condition: { absent: true } })).reply).toMatchObject({
-      version: '7',
-      deleted: true,
-    })
-    const operations = [
-      { put: { key: k, value: k, codec: 3 } },
-      { delete: { key: k } },
-      { check: { key: k, condition: { value: { value: k, codec: 1 } } } },
-      { increment: { key: k, by: -3, ttlMs: 60 } },
-    ]
-    expect((await call('Batch', { operations })).reply).toMatchObject({ version: '7', results: ['2'] })
-    expect((await call('Increment', { key: k, by: 5 })).reply).toMatchObject({ version: '7', value: '-7' })
-    const page = (
-      await call('Scan', {
-        start: k,
-        end: Buffer.from('m'),
-        reverse: true,
-        keysOnly: true,
-        weak: { kind: 'KIND_STALE', maxStaleMs: 250 },
-      })
-    ).reply
-    expect(page).toMatchObject({ entries: [wire], next: Buffer.from('l') })
-    expect((await protoClient(address, 'Admin')('Split', { key: k })).reply).toMatchObject({ range: '12' })
-    expect(await protoClient(address, 'Admin')('TransferLeader', { range: 12, node: 3 })).toEqual({
-      error: null,
-      reply: {},
-    })
-    const value = { value: k, codec: 'utf8' }
-    expect(requests).toEqual([
-      { keyType: 'raw', key: k, weak: null },
-      { keyType: 'tuple', keys: [k, k], weak: null },
-      { keyType: 'raw', key: k, ...value, condition: { kind: 'version', version: 9 }, ttlMs: 500 },
-      { keyType: 'raw', key: k, condition: { kind: 'absent', absent: true } },
-      {
+  const k = Buffer.from('k')
+  const version = 7 as Version
+  const value = { value: k, codec: 'utf8' }
+  const wire = { key: k, value: Buffer.from('{}'), codec: 2, version: '4503599627370496', expiresAtMs: '1800000000000' }
+
+  /** For each call: what a client sends, what the handler receives and returns, and the reply that the client gets. */
+  const calls = [
+    {
+      call: 'KeyValue.Get',
+      handler: 'get',
+      sent: { key: k },
+      received: { keyType: 'raw', key: k, weak: null },
+      returned: { entry },
+      reply: { entry: wire },
+    },
+    {
+      call: 'KeyValue.GetMany',
+      handler: 'getMany',
+      sent: { keyType: 'KEY_TYPE_TUPLE', keys: [k, k] },
+      received: { keyType: 'tuple', keys: [k, k], weak: null },
+      returned: { results: [{ entry }, { entry: null }] },
+      reply: { results: [{ entry: wire }, {}] },
+    },
+    {
+      call: 'KeyValue.Put',
+      handler: 'put',
+      sent: { key: k, value: k, codec: 'CODEC_UTF8', condition: { version: '9' }, ttlMs: 500 },
+      received: { keyType: 'raw', key: k, ...value, condition: { kind: 'version', version: 9 }, ttlMs: 500 },
+      returned: { version },
+      reply: { version: '7' },
+    },
+    {
+      call: 'KeyValue.Delete',
+      handler: 'delete',
+      sent: { key: k, condition: { absent: true } },
+      received: { keyType: 'raw', key: k, condition: { kind: 'absent', absent: true } },
+      returned: { version, deleted: true },
+      reply: { version: '7', deleted: true },
+    },
+    {
+      call: 'KeyValue.Batch',
+      handler: 'batch',
+      sent: {
+        operations: [
+          { put: { key: k, value: k, codec: 3 } },
+          { delete: { key: k } },
+          { check: { key: k, condition: { value: { value: k, codec: 1 } } } },
+          { increment: { key: k, by: -3, ttlMs: 60 } },
+        ],
+      },
+      received: {
         keyType: 'raw',
         operations: [
           { kind: 'put', key: k, value: k, codec: 'msgpack', ttlMs: null },
@@ -132,8 +113,28 @@ describe('a client generated from the .proto', () => {
           { kind: 'increment', key: k, by: -3, codec: 'msgpack', ttlMs: 60 },
         ],
       },
-      { keyType: 'raw', key: k, by: 5, codec: 'msgpack', ttlMs: null },
-      {
+      returned: { version, results: [2] },
+      reply: { version: '7', results: ['2'] },
+    },
+    {
+      call: 'KeyValue.Increment',
+      handler: 'increment',
+      sent: { key: k, by: 5 },
+      received: { keyType: 'raw', key: k, by: 5, codec: 'msgpack', ttlMs: null },
+      returned: { version, value: -7 },
+      reply: { version: '7', value: '-7' },
+    },
+    {
+      call: 'KeyValue.Scan',
+      handler: 'scan',
+      sent: {
+        start: k,
+        end: Buffer.from('m'),
+        reverse: true,
+        keysOnly: true,
+        weak: { kind: 'KIND_STALE', maxStaleMs: 250 },
+      },
+      received: {
         keyType: 'raw',
         start: k,
         end: Buffer.from('m'),
@@ -142,10 +143,37 @@ describe('a client generated from the .proto', () => {
         keysOnly: true,
         weak: { kind: 'stale', maxStaleMs: 250 },
       },
-      { keyType: 'raw', key: k },
-      { range: 12, node: 3 },
-    ])
-  })
+      returned: { entries: [entry], next: Buffer.from('l') },
+      reply: { entries: [wire], next: Buffer.from('l') },
+    },
+    {
+      call: 'Admin.Split',
+      handler: 'split',
+      sent: { key: k },
+      received: { keyType: 'raw', key: k },
+      returned: { range: 12 as RangeId },
+      reply: { range: '12' },
+    },
+    {
+      call: 'Admin.TransferLeader',
+      handler: 'transferLeader',
+      sent: { range: 12, node: 3 },
+      received: { range: 12, node: 3 },
+      returned: {},
+      reply: {},
+    },
+  ]
+
+  test.each(calls)(
+    '$call decodes its request and encodes its reply',
+    async ({ call, handler, sent, received, returned, reply }) => {
+      const handle = vi.fn(async (_request: unknown) => returned)
+      const { address } = await start({ [handler]: handle })
+      const [service, method] = call.split('.') as ['KeyValue' | 'Admin', string]
+      expect(await protoClient(address, service)(method, sent)).toMatchObject({ error: null, reply })
+      expect(handle.mock.calls.map(([request]) => request)).toEqual([received])
+    },
+  )
 
   test('gets the status of a node', async () => {
     const status = {

@@ -26,23 +26,43 @@ describe('a plan file', () => {
     )
   })
 
-  it('is rejected with the path, the actual value and the expected one', () => {
-    expect(parse({ ...some, nodes: 'three' })).toThrow(
+  it.each([
+    [
+      'a value of the wrong type',
+      { ...some, nodes: 'three' },
       /^invalid plan file:\n {2}plan\.nodes: .*expected number.*, found "three"$/,
-    )
-    expect(parse({ ...some, extra: 1 })).toThrow(/plan: .*extra/)
-    expect(parse(withFault({ kind: 'flood' }))).toThrow(
+    ],
+    ['an unknown field', { ...some, extra: 1 }, /plan: .*extra/],
+    [
+      'an unknown fault',
+      withFault({ kind: 'flood' }),
       /plan\.faults\[0\]\.kind: expected one of crash, .*, found "flood"/,
-    )
-    expect(parse(withFault({ kind: 'crash', targets: ['lader'] }))).toThrow(
+    ],
+    [
+      'a misspelled target',
+      withFault({ kind: 'crash', targets: ['lader'] }),
       /plan\.faults\[0\]\.targets\[0\]: expected a node's number or 'leader', found "lader"/,
-    )
-    expect(parse(withFault({ kind: 'full', target: 4 }))).toThrow(/plan\.faults\[0\]: there is no node 4 of 3/)
-    expect(parse(withFault({ kind: 'full', target: 1, during: 'lunch' }))).toThrow(
+    ],
+    [
+      'a node that does not exist',
+      withFault({ kind: 'full', target: 4 }),
+      /plan\.faults\[0\]: there is no node 4 of 3/,
+    ],
+    [
+      'an unknown phase',
+      withFault({ kind: 'full', target: 1, during: 'lunch' }),
       /faults\[0\]\.during: .*, found "lunch"/,
-    )
-    expect(parse(undefined)).toThrow(/plan: .*, found nothing/)
+    ],
+    ['no plan', undefined, /plan: .*, found nothing/],
+  ])('is rejected with the path, the actual value and the expected one if it has %s', (_, plan, message) => {
+    expect(parse(plan)).toThrow(message)
+  })
+
+  it('is rejected if it is not JSON', () => {
     expect(() => parsePlanFile('{')).toThrow(/^invalid plan file: /)
+  })
+
+  it('is rejected if it has an older format', () => {
     expect(() => parsePlanFile('{"format":1}')).toThrow(/format: .*2.*, found 1/)
   })
 })

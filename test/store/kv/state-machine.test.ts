@@ -370,7 +370,7 @@ describe('split', () => {
     expect(range.apply({ ...splitAt(3, ''), at: group }).outcomes).toMatchObject([{ kind: 'split' }])
   })
 
-  test('gives parent and child the span, generation, clock, digest and sessions as of this entry', () => {
+  function splitAfterWrite() {
     const range = new Harness(
       bookkeeping({ lineage: { range: 1 as RangeId, to: v(0), before: null }, expiryThreshold: v(0) }),
     )
@@ -378,11 +378,21 @@ describe('split', () => {
       writeAt(1, [put('x', '1')], { origin: origin('s', 4) }),
       splitAt(3, 'm', { session: 't' }),
     )
-    expect(applied.outcomes[1]).toEqual({ kind: 'split', version: 3, child: 7 })
-    const parent = range.machine.bookkeeping
+    return { range, applied, parent: range.machine.bookkeeping, child: applied.split!.bookkeeping }
+  }
+
+  test('returns its version and the id of the child', () => {
+    expect(splitAfterWrite().applied.outcomes[1]).toEqual({ kind: 'split', version: 3, child: 7 })
+  })
+
+  test('leaves the parent the lower keys and its lineage, in a new generation', () => {
+    const { parent } = splitAfterWrite()
     expect(parent.descriptor).toEqual(descriptor({ span: span('', 'm'), generation: 2 as Generation }))
     expect(parent.lineage).toEqual({ range: 1, to: 0, before: null })
-    const child = applied.split!.bookkeeping
+  })
+
+  test('gives the child the upper keys, and replicas on the same nodes', () => {
+    const { child } = splitAfterWrite()
     expect(child.descriptor).toEqual({
       range: 7,
       span: span('m', null),
@@ -395,10 +405,18 @@ describe('split', () => {
       ],
       nextReplica: 4,
     })
+  })
+
+  test('gives the child the clock, digest and lineage as of this entry', () => {
+    const { parent, child } = splitAfterWrite()
     expect(child).toMatchObject({ clock: 3, rangeVersion: 1, expiryThreshold: 0, digest: parent.digest })
     expect(child.lineage).toEqual({ range: RANGE, to: 3, before: parent.lineage })
     expect(child.lineage!.before).toBe(parent.lineage)
     expect(parent.digest).not.toBe(0)
+  })
+
+  test('gives the child all sessions, including the outcome of the split', () => {
+    const { range, applied } = splitAfterWrite()
     const { childSessions } = applied.split!
     expect(childSessions.dump()).toEqual(range.machine.sessions.dump())
     expect(childSessions.lookup(origin('t', 1))).toEqual(applied.outcomes[1])
