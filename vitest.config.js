@@ -1,5 +1,5 @@
 import { defineConfig } from 'vitest/config'
-import { ISOLATED, TIERS } from './tools/lib/tiers.mjs'
+import { CONVENTIONS, ISOLATED, TIERS } from './tools/lib/tiers.mjs'
 
 const tier = process.env.HOLDFAST_TIER ?? 'default'
 if (!Object.hasOwn(TIERS, tier)) {
@@ -24,7 +24,8 @@ const settings = {
   server: { deps: { external: [/\/dist\/(?!.*\.test\.js$)/] } },
 }
 
-const shared = { ...settings, name: 'shared', include, exclude: [...exclude, ...ISOLATED], isolate: false }
+const shared = { ...settings, name: 'shared', include, exclude: [...exclude, CONVENTIONS, ...ISOLATED], isolate: false }
+const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], exclude, isolate: false }
 const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude }
 
 export default defineConfig({
@@ -37,6 +38,6 @@ export default defineConfig({
       exclude: ['**/generated/**'],
       reporter: ['text-summary', 'lcov'],
     },
-    projects: (tier === 'unit' ? [shared] : [shared, isolated]).map((test) => ({ test })),
+    projects: [conventions, shared, ...(tier === 'unit' ? [] : [isolated])].map((test) => ({ test })),
   },
 })

@@ -169,9 +169,15 @@ const expected = {
 
 /**
  * Users' tests run with the limits of production, not with the small ones that Holdfast's own simulations use to reach
- * rare code paths. Only the WAL's files are smaller: they are held in memory here, and clients cannot observe their size.
+ * rare code paths. Only the WAL's files and the cache are smaller, which changes no result. They are allocated up front,
+ * and a cache of production size would make V8 collect its whole heap for every node that starts.
  */
-const USER_LIMITS: LimitValues = { ...limits, walSegmentBytes: 256 * 1024, walLookaheadBytes: 16 * 1024 }
+const USER_LIMITS: LimitValues = {
+  ...limits,
+  latestCacheBytes: 4 * 1024 * 1024,
+  walSegmentBytes: 256 * 1024,
+  walLookaheadBytes: 16 * 1024,
+}
 const REPLICAS = 3
 const CHECK_EVERY_MS = 100
 /**

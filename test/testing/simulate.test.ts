@@ -91,9 +91,10 @@ describe('a simulated cluster for users', () => {
         await simulate({ seed, faults }).run(async () => {})
         const cluster = start.mock.contexts[seed] as SimCluster
         expect(cluster.nodes).toHaveLength(3)
-        expect(LIMIT_NAMES.filter((name) => cluster.limits[name] !== limits[name])).toEqual([
-          'walSegmentBytes',
+        expect(LIMIT_NAMES.filter((name) => cluster.limits[name] !== limits[name]).sort()).toEqual([
+          'latestCacheBytes',
           'walLookaheadBytes',
+          'walSegmentBytes',
         ])
       }
     },

@@ -5,11 +5,17 @@ const SLOW = '**/*.slow.test.js'
 const FULL = '**/*.full.test.js'
 const EVERY_FILE = ['**/*.test.js']
 
+/**
+ * The checks of the project's conventions. They share processes only with each other, because their syntax trees of all
+ * sources would slow down every garbage collection of later tests.
+ */
+export const CONVENTIONS = 'test/conventions/**/*.test.js'
+
 /** Tests of pure modules, and the checks of the project's conventions. */
 const UNIT = [
   'test/app/entity/**/*.test.js',
   'test/common/{access,base,range}/**/*.test.js',
-  'test/conventions/**/*.test.js',
+  CONVENTIONS,
   'test/store/{kv,placement,raft}/**/*.test.js',
 ]
 

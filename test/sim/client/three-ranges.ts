@@ -15,8 +15,8 @@ export interface Fixture {
 /** Creates a test on the ranges 2, 3 and 4, which meet at 'h' and 'p'. It must leave no lock behind. */
 export function onThreeRanges(body: (fixture: Fixture) => Promise<void>, options: Partial<SimClusterOptions> = {}) {
   return async (): Promise<void> => {
-    const { latestCacheBytes, writeBufferBytesMax, scanReadBytesMax, tailBytesMax } = limits
-    const sizes = { latestCacheBytes, writeBufferBytesMax, scanReadBytesMax, tailBytesMax }
+    const { writeBufferBytesMax, scanReadBytesMax, tailBytesMax } = limits
+    const sizes = { latestCacheBytes: 4 * 1024 * 1024, writeBufferBytesMax, scanReadBytesMax, tailBytesMax }
     const cluster = new SimCluster({ seed: 1, splitAt: ['h', 'p'].map(rawKey), limits: sizes, ...options })
     await cluster.start()
     const sleep = (ms: number) => new Promise<void>((resolve) => cluster.scheduler.schedule(ms, resolve, true))
