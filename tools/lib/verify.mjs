@@ -1,5 +1,11 @@
+import { randomUUID } from 'node:crypto'
+import { closeSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { basename, join } from 'node:path'
 import { run } from './processes.mjs'
+
+/** The checks that load the compiler take about a gigabyte of memory each. */
+const CONCURRENCY_MAX = 4
 
 const packageChecks = (tarball) => [
   { name: basename(tarball), script: 'publint/src/cli.js', args: ['run', tarball, '--strict'] },
@@ -31,14 +37,40 @@ export async function verify({ root, args }) {
   }
   const { pack } = await import('./pack.mjs')
   const tarballs = await pack(root, join(root, 'dist', 'packages'))
-  const failed = []
-  for (const check of checksFor(first === '--update-api', tarballs)) {
-    console.log(`--- ${check.name}`)
-    const script = join(root, 'node_modules', check.script)
-    const code = await run(process.execPath, [script, ...check.args], { cwd: root })
-    if (code > 128) return code
-    if (code !== 0) failed.push(check.name)
-  }
+  const results = await runChecks(root, checksFor(first === '--update-api', tarballs))
+  const interrupted = results.find(({ code }) => code > 128)
+  if (interrupted !== undefined) return interrupted.code
+  const failed = results.filter(({ code }) => code !== 0).map(({ name }) => name)
   console.log(failed.length === 0 ? 'verified' : `not verified: ${failed.join('; ')}`)
   return failed.length === 0 ? 0 : 1
+}
+
+/** Runs one check per core at a time, because most of them use only one. Starts no further check after a signal. */
+async function runChecks(root, checks) {
+  const waiting = [...checks]
+  const results = []
+  async function work() {
+    while (waiting.length > 0) {
+      const check = waiting.shift()
+      const code = await runCheck(root, check)
+      results.push({ name: check.name, code })
+      if (code > 128) waiting.length = 0
+    }
+  }
+  await Promise.all(Array.from({ length: Math.min(availableParallelism(), CONCURRENCY_MAX) }, work))
+  return results
+}
+
+/** Prints the output of a check when it has ended, so that it is not mixed with that of others. */
+async function runCheck(root, { name, script, args }) {
+  const logPath = join(root, 'dist', `verify-${randomUUID()}.log`)
+  const log = openSync(logPath, 'w')
+  const startedMs = performance.now()
+  const program = join(root, 'node_modules', script)
+  const code = await run(process.execPath, [program, ...args], { cwd: root, stdio: ['ignore', log, log] })
+  closeSync(log)
+  console.log(`--- ${name} (${Math.round((performance.now() - startedMs) / 1000)} s)`)
+  process.stdout.write(readFileSync(logPath))
+  rmSync(logPath)
+  return code
 }
