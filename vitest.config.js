@@ -1,3 +1,4 @@
+import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
 import { CONVENTIONS, ISOLATED, TIERS } from './tools/lib/tiers.mjs'
 
@@ -28,11 +29,13 @@ const shared = { ...settings, name: 'shared', include, exclude: [...exclude, CON
 const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], exclude, isolate: false }
 const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude }
 
+// Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
+const spareWorkers = tier === 'all' || tier === 'full' ? 1 : 0
+
 export default defineConfig({
   test: {
-    // Vitest's default leaves one core idle, which is half of a small CI machine. The projects do not inherit this
-    // setting, because `--maxWorkers` could not override it there.
-    maxWorkers: '100%',
+    // The projects do not inherit this setting, because `--maxWorkers` could not override it there.
+    maxWorkers: availableParallelism() + spareWorkers,
     coverage: {
       include: ['dist/src/**/*.js', 'dist/cli/**/*.js'],
       exclude: ['**/generated/**'],

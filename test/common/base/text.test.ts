@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { times } from '../../support/property.js'
 import { textFromUtf8, utf8FromText } from '../../../src/common/base/text.js'
 
 const units = fc.string({ unit: fc.integer({ min: 0, max: 0xffff }).map((unit) => String.fromCharCode(unit)) })
@@ -14,7 +15,7 @@ describe('utf-8 as binary strings', () => {
         expect(utf8FromText(text)).toBe(Buffer.from(text, 'utf8').toString('latin1'))
         expect(textFromUtf8(utf8FromText(text)!)).toBe(text)
       }),
-      { seed: 1, numRuns: 2_000 },
+      times(200, 1, 2_000),
     )
   })
 
@@ -27,7 +28,7 @@ describe('utf-8 as binary strings', () => {
         const lossless = Buffer.from(text, 'utf8').toString('utf8') === text
         expect(utf8FromText(text) !== null).toBe(lossless)
       }),
-      { seed: 2, numRuns: 2_000 },
+      times(200, 2, 2_000),
     )
   })
 
@@ -43,7 +44,7 @@ describe('utf-8 as binary strings', () => {
         }
         expect(textFromUtf8(String.fromCharCode(...bytes))).toBe(expected)
       }),
-      { seed: 3, numRuns: 20_000 },
+      times(2_000, 3, 20_000),
     )
     expect(textFromUtf8('\u0100')).toBeNull()
   })

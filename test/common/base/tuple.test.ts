@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { times } from '../../support/property.js'
 import { decodeTuple, encodeTuple, type TupleElement, tuplePrefixSpan } from '../../../src/common/base/tuple.js'
 
 /** A simple reference implementation of the tuple order. */
@@ -82,7 +83,7 @@ describe('tuple order', () => {
         const order = forms[0] < forms[1] ? -1 : forms[0] > forms[1] ? 1 : 0
         expect(order).toBe(Math.sign(compareTuples(a, b)))
       }),
-      { seed: 11, numRuns: 20_000 },
+      times(2_000, 11, 20_000),
     )
   })
 
@@ -94,7 +95,7 @@ describe('tuple order', () => {
         const order = forms[0] < forms[1] ? -1 : forms[0] > forms[1] ? 1 : 0
         expect(order).toBe(Math.sign(compareElements(a, b)))
       }),
-      { seed: 12, numRuns: 30_000 },
+      times(3_000, 12, 30_000),
     )
   })
 
@@ -115,7 +116,7 @@ describe('encoded tuples', () => {
       fc.property(tuples, (tuple) => {
         expect(decodeTuple(encodeTuple(tuple))).toEqual(tuple)
       }),
-      { seed: 13, numRuns: 10_000 },
+      times(1_000, 13, 10_000),
     )
     const large = 3n ** 12_000n
     expect(decodeTuple(encodeTuple([large, -large]))).toEqual([large, -large])
@@ -141,7 +142,7 @@ describe('encoded tuples', () => {
         const begins = other.length >= prefix.length && compareTuples(other.slice(0, prefix.length), prefix) === 0
         expect(inside(other)).toBe(begins)
       }),
-      { seed: 14, numRuns: 5_000 },
+      times(500, 14, 5_000),
     )
     const span = tuplePrefixSpan(['a'])
     expect(encodeTuple(['a\0b']) < span.end && encodeTuple(['a\0b']) >= span.start).toBe(false)
@@ -172,7 +173,7 @@ describe('encoded tuples', () => {
         }
         expect(encodeTuple(decoded)).toBe(changed)
       }),
-      { seed: 15, numRuns: 20_000 },
+      times(2_000, 15, 20_000),
     )
   })
 })

@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { times } from '../../support/property.js'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../../src/common/base/ids.js'
 import { compareEnds, contains, intersection, isValid, mergeSpans, overlaps } from '../../../src/common/base/span.js'
@@ -34,7 +35,7 @@ describe('spans', () => {
         const both = intersection(a, b)
         expect(both === null ? [] : keysOf(both)).toEqual(common)
       }),
-      { seed: 1, numRuns: 2_000 },
+      times(200, 1, 2_000),
     )
   })
 
@@ -80,7 +81,7 @@ describe('range map', () => {
         expect(map.gaps(span).flatMap(keysOf)).toEqual(free)
         expect(map.gaps(span).every(isValid)).toBe(true)
       }),
-      { seed: 2, numRuns: 3_000 },
+      times(300, 2, 3_000),
     )
   })
 

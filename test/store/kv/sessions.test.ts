@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { times } from '../../support/property.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import { type SessionDump, SessionTable } from '../../../src/store/kv/sessions.js'
@@ -121,7 +122,7 @@ describe('session table', () => {
           if (each.outcome.version >= model.threshold) fromThreshold.record(each.origin, each.outcome)
         expect(fromThreshold.dump()).toEqual(table.dump())
       }),
-      { seed: 21, numRuns: 3_000 },
+      times(300, 21, 3_000),
     )
   })
 
