@@ -24,7 +24,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/disk-faults/disk-reserve.slow.test.ts' },
   { file: 'test/sim/disk-faults/divergence.test.ts' },
   { file: 'test/sim/replication/rolling-restart.test.ts' },
-  { file: 'test/sim/fault-plans/single-faults.slow.test.ts' },
+  { file: 'test/sim/fault-plans/single-faults.full.test.ts' },
   { file: 'test/sim/ranges/key-groups.test.ts' },
   { file: 'test/sim/client/long-scan.test.ts' },
   { file: 'test/sim/disk-faults/rolled-back-disk.test.ts' },
@@ -69,7 +69,7 @@ export const properties: readonly Suite[] = [
 
 /** Tests that try every possible position, for instance of a corrupt byte. */
 export const exhaustive: readonly Suite[] = [
-  { file: 'test/store/raft/quiescence/quiescence.slow.test.ts' },
+  { file: 'test/store/raft/quiescence/quiescence.full.test.ts' },
   {
     file: 'test/store/storage/wal/corruption.test.ts',
     tests: [

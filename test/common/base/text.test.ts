@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { times } from '../../support/property.js'
 import { textFromUtf8, utf8FromText } from '../../../src/common/base/text.js'
+import { times } from '../../support/property.js'
 
 const units = fc.string({ unit: fc.integer({ min: 0, max: 0xffff }).map((unit) => String.fromCharCode(unit)) })
 const anyBytes = fc.array(

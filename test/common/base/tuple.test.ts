@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { times } from '../../support/property.js'
 import { decodeTuple, encodeTuple, type TupleElement, tuplePrefixSpan } from '../../../src/common/base/tuple.js'
+import { times } from '../../support/property.js'
 
 /** A simple reference implementation of the tuple order. */
 function compareTuples(a: readonly TupleElement[], b: readonly TupleElement[]): number {

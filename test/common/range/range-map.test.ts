@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { times } from '../../support/property.js'
 import type { Span } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId } from '../../../src/common/base/ids.js'
 import { compareEnds, contains, intersection, isValid, mergeSpans, overlaps } from '../../../src/common/base/span.js'
 import { isNewer, type RangeExtent, RangeMap } from '../../../src/common/range/range-map.js'
+import { times } from '../../support/property.js'
 
 const key = (n: number) => String.fromCharCode(n) as Key
 const KEYS = 12

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { isFullVolume } from '../../support/volume.js'
 import { entity } from '../../../src/app/entity/definition.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
+import { isFullVolume } from '../../support/volume.js'
 import { expectValues, fill } from '../helpers.js'
 import { Disaster } from './disaster.js'
 
@@ -30,7 +30,9 @@ async function startCluster(seed: string, splitAt: readonly string[] = []) {
 }
 
 describe('a recovery from a lost majority', () => {
-  it.each(isFullVolume ? [1, 2, 3] : [2])('keeps its guarantees in a random disaster (seed %i)', (seed) => new Disaster(seed).run())
+  it.each(isFullVolume ? [1, 2, 3] : [2])('keeps its guarantees in a random disaster (seed %i)', (seed) =>
+    new Disaster(seed).run(),
+  )
 
   it('is rejected if it is not needed, if a node named as lost is reachable, or if another node is unreachable', async () => {
     const { cluster, db, survivor, lost, recover } = await startCluster('refused')

@@ -1,10 +1,10 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { times } from '../../support/property.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import { type SessionDump, SessionTable } from '../../../src/store/kv/sessions.js'
 import type { Outcome } from '../../../src/store/kv/types.js'
+import { times } from '../../support/property.js'
 import { origin, v } from './helpers.js'
 
 type Recorded = { readonly origin: RequestOrigin; readonly outcome: Outcome & { readonly version: Version } }
