@@ -1,6 +1,6 @@
 import { cp, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
 import { CliProcess, runHoldfast } from '../cli/cli-process.js'
 import { isFullVolume } from '../support/volume.js'
@@ -291,24 +291,58 @@ describe('a lost disk', () => {
     expect(await db.get('a')).toBe(1)
   })
 
-  test('rejoin rejects a running node, a wrong node id and an unusable directory', async () => {
-    const [one, two] = await fixture.cluster(2)
-    const empty = join(await fixture.folder(), 'empty')
+  // Each test continues where the one before it ended.
+  describe('rejoin', () => {
+    const shared = new ServerFixture()
+    let one: TestNode
+    let two: TestNode
+    let empty: string
+    beforeAll(async () => {
+      const nodes = await shared.cluster(2)
+      one = nodes[0]!
+      two = nodes[1]!
+      empty = join(await shared.folder(), 'empty')
+    })
+    afterAll(() => shared.clear())
+
     const rejoinError = async (from?: { node: number; join: string }, dataDir = empty) =>
       rejectionOf(rejoinNode({ dataDir, ...(from === undefined ? {} : { from }) }))
-    expect((await rejoinError(undefined, one!.directory)).message).toContain('is in use by process')
-    expect((await rejoinError()).message).toContain('does not exist')
-    await expect(readdir(empty)).rejects.toThrow('ENOENT')
-    expect((await rejoinError({ node: 9, join: one!.peer })).message).toMatch(/cluster \S+ has no node 9, only 1, 2/)
-    expect((await rejoinError({ node: 1, join: one!.peer })).message).toContain(`node 1 runs at ${one!.peer}`)
-    expect((await rejoinError({ node: 2, join: one!.peer })).message).toContain(`node 2 runs at ${two!.peer}`)
-    expect((await rejoinError()).message).toContain('belongs to no cluster')
-    await two!.stop()
-    const other = await rejoinError({ node: 1, join: one!.peer }, two!.directory)
-    expect(other.message).toContain('belongs to node 2, not to node 1')
-    expect((await rejoinError({ node: 2, join: two!.peer })).code).toBe('UNAVAILABLE')
-    // The failed attempts must not turn the directory into that of a node.
-    expect(await readdir(empty)).not.toContain('node.json')
+
+    test('rejects a directory that is in use', async () => {
+      expect((await rejoinError(undefined, one.directory)).message).toContain('is in use by process')
+    })
+
+    test('rejects a missing directory, and does not create it', async () => {
+      expect((await rejoinError()).message).toContain('does not exist')
+      await expect(readdir(empty)).rejects.toThrow('ENOENT')
+    })
+
+    test('rejects a node that the cluster does not have', async () => {
+      expect((await rejoinError({ node: 9, join: one.peer })).message).toMatch(/cluster \S+ has no node 9, only 1, 2/)
+    })
+
+    test('rejects a node that is running', async () => {
+      expect((await rejoinError({ node: 1, join: one.peer })).message).toContain(`node 1 runs at ${one.peer}`)
+      expect((await rejoinError({ node: 2, join: one.peer })).message).toContain(`node 2 runs at ${two.peer}`)
+    })
+
+    test('rejects an empty directory unless it is told which node to become', async () => {
+      expect((await rejoinError()).message).toContain('belongs to no cluster')
+    })
+
+    test('rejects the directory of another node', async () => {
+      await two.stop()
+      const other = await rejoinError({ node: 1, join: one.peer }, two.directory)
+      expect(other.message).toContain('belongs to node 2, not to node 1')
+    })
+
+    test('fails if it cannot reach the cluster', async () => {
+      expect((await rejoinError({ node: 2, join: two.peer })).code).toBe('UNAVAILABLE')
+    })
+
+    test('does not turn the directory into that of a node by failing', async () => {
+      expect(await readdir(empty)).not.toContain('node.json')
+    })
   })
 
   const corruptions = [

@@ -54,15 +54,25 @@ async function firstChangedKey(db: Holdfast, from: string): Promise<unknown> {
 }
 
 describe('the only replica of a range', () => {
-  it('fails with DATA_LOSS for corrupt keys, also after a restart, serves the other keys, and lets a put restore a key', async () => {
-    const { cluster, db } = await startWithData('refuses')
-    await loseRecord(cluster, KEYS[7]!)
+  async function startWithLostRecord() {
+    const started = await startWithData('refuses')
+    await loseRecord(started.cluster, KEYS[7]!)
     // The next key counts as lost too, because the missing record could have been a newer version of it.
-    expect(await findLostKeys(cluster, db)).toEqual([KEYS[7], KEYS[8]])
+    expect(await findLostKeys(started.cluster, started.db)).toEqual([KEYS[7], KEYS[8]])
+    return started
+  }
+
+  it('fails with DATA_LOSS for every call that depends on a corrupt key', async () => {
+    const { cluster, db } = await startWithLostRecord()
     await expect(cluster.run(() => db.get(KEYS[7]!))).rejects.toThrow(/range 2 .*corrupt/)
     expect(await cluster.run(valueOrCode(() => db.delete(KEYS[7]!)))).toBe('DATA_LOSS')
     expect(await cluster.run(valueOrCode(() => db.put(KEYS[7]!, 'again', { ifAbsent: true })))).toBe('DATA_LOSS')
     expect(await cluster.run(valueOrCode(() => db.getMany([KEYS[1]!, KEYS[8]!])))).toBe('DATA_LOSS')
+    expect(cluster.violations).toEqual([])
+  })
+
+  it('remembers corrupt keys after a restart, until a put restores them', async () => {
+    const { cluster, db } = await startWithLostRecord()
     cluster.crash(1)
     cluster.restart(1)
     expect(await findLostKeys(cluster, db)).toEqual([KEYS[7], KEYS[8]])

@@ -190,23 +190,44 @@ describe('a corrupt or torn WAL', () => {
     }
   })
 
-  it('keeps the index and term of a corrupt entry, reads up to it, and accepts its repair', async () => {
+  /** Opens a WAL in which entry 2 of range 3 has a flipped byte. */
+  async function openWithCorruptEntry() {
     const image = written.images[2]!
     const at = Buffer.from(image.get(FIRST)!).indexOf('z'.repeat(2000)) + 1000
     const files = filesOf(flip(image, FIRST, at))
-    const wal = await openTestWal(files, SEGMENT_BYTES)
+    return { files, wal: await openTestWal(files, SEGMENT_BYTES) }
+  }
+
+  it('keeps the index and term of a corrupt entry', async () => {
+    const { wal } = await openWithCorruptEntry()
     expect(wal.recovered.get(rangeId(3))).toMatchObject({
       corruptIndexes: [2],
       lastIndex: 2,
       lastTerm: 1,
       hasLostData: false,
     })
+  })
+
+  it('reads up to a corrupt entry', async () => {
+    const { wal } = await openWithCorruptEntry()
     expect(readAll(wal, 3, 1, 2)).toHaveLength(1)
     expect(() => readAll(wal, 3, 2, 2)).toThrow('must not start at a corrupt entry')
+  })
+
+  it('rejects a repair of another length', async () => {
+    const { wal } = await openWithCorruptEntry()
     await expect(append(wal, [repairItem(3, entry(2, 1))])).rejects.toThrow('differs in length')
+  })
+
+  it('ignores the repair of an entry that it does not have', async () => {
+    const { wal } = await openWithCorruptEntry()
     // Replaced or truncated while the repair was waiting for another batch: there is nothing to repair.
     await append(wal, [repairItem(3, entry(2, 2)), repairItem(3, entry(9, 1)), repairItem(7, entry(1, 1))])
     expect(wal.corruptIndexes(rangeId(3))).toEqual([2])
+  })
+
+  it('repairs a corrupt entry durably', async () => {
+    const { files, wal } = await openWithCorruptEntry()
     await append(wal, [repairItem(3, entry(2, 1, 'z'.repeat(2000)))])
     expect(wal.corruptIndexes(rangeId(3))).toEqual([])
     expect(readAll(wal, 3, 1, 2)[1]).toEqual(entry(2, 1, 'z'.repeat(2000)))
