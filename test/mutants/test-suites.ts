@@ -13,7 +13,8 @@ export interface Suite {
 
 /** Tests that drive a simulated cluster into a specific situation. */
 export const scenarios: readonly Suite[] = [
-  { file: 'test/sim/recovery/backup.test.ts' },
+  { file: 'test/sim/recovery/incremental-backup.test.ts' },
+  { file: 'test/sim/recovery/backup.slow.test.ts' },
   { file: 'test/sim/client/watch.test.ts' },
   { file: 'test/sim/client/spans.test.ts' },
   { file: 'test/sim/client/transactions.slow.test.ts' },
@@ -23,20 +24,21 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/disk-faults/corrupt-or-full.test.ts' },
   { file: 'test/sim/disk-faults/disk-reserve.slow.test.ts' },
   { file: 'test/sim/disk-faults/divergence.test.ts' },
-  { file: 'test/sim/replication/rolling-restart.test.ts' },
+  { file: 'test/sim/replication/rolling-restart.slow.test.ts' },
   { file: 'test/sim/fault-plans/single-faults.full.test.ts' },
   { file: 'test/sim/ranges/key-groups.test.ts' },
-  { file: 'test/sim/client/long-scan.test.ts' },
+  { file: 'test/sim/client/long-scan.slow.test.ts' },
   { file: 'test/sim/disk-faults/rolled-back-disk.test.ts' },
   { file: 'test/sim/disk-faults/single-replica.test.ts' },
-  { file: 'test/sim/replication/placement.test.ts' },
-  { file: 'test/sim/recovery/lost-majority.test.ts' },
+  { file: 'test/sim/replication/joining.test.ts' },
+  { file: 'test/sim/replication/placement.slow.test.ts' },
+  { file: 'test/sim/recovery/lost-majority.slow.test.ts' },
   { file: 'test/sim/replication/replacement.slow.test.ts' },
   { file: 'test/sim/ranges/splits.test.ts' },
-  { file: 'test/sim/ranges/quiescence.test.ts' },
+  { file: 'test/sim/ranges/quiescence.slow.test.ts' },
   { file: 'test/sim/client/unknown-outcome.test.ts' },
   { file: 'test/sim/client/weak-reads.test.ts' },
-  { file: 'test/sim/ranges/split-durability.test.ts' },
+  { file: 'test/sim/ranges/split-durability.slow.test.ts' },
 ]
 
 /** For the mutants of a simulation other than the store's, the tests of situations that its seeds rarely or never reach. */
@@ -64,7 +66,7 @@ export const properties: readonly Suite[] = [
   { file: 'test/store/kv/state-machine.model.test.ts' },
   { file: 'test/store/storage/wal/model.test.ts' },
   { file: 'test/store/storage/state-cache.test.ts' },
-  { file: 'test/store/storage/state-churn.test.ts' },
+  { file: 'test/store/storage/state-churn.slow.test.ts' },
 ]
 
 /** Tests that try every possible position, for instance of a corrupt byte. */
@@ -89,7 +91,7 @@ export const exhaustive: readonly Suite[] = [
     ],
   },
   {
-    file: 'test/store/storage/gc.test.ts',
+    file: 'test/store/storage/gc.slow.test.ts',
     tests: ['never lets a power cut change what reads at or above the GC threshold see'],
   },
 ]

@@ -13,7 +13,7 @@ import type { Replica } from '../../replica/replica.js'
  *
  * A range's history from before it was split off is in the change logs of its ancestors, and a snapshot includes those.
  * If A split off B and B split off C, the snapshots of all three would carry A's log. A chain of n ranges would
- * transfer n²/2 logs (tested in test/sim/replication/snapshots.test.ts).
+ * transfer n²/2 logs (tested in test/sim/replication/snapshots.slow.test.ts).
  *
  * So the receiver looks for a local replica with a common ancestor. A range is split off only once, so the two share
  * their history up to the point where they parted. That replica keeps history only above its own GC and session expiry

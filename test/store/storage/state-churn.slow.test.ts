@@ -7,7 +7,7 @@ import { churn } from './churn.js'
 
 const BATCHES = isFullVolume ? 100_000 : 10_000
 
-/** A stress test of the read barrier on real LevelDB; gc.test.ts tests its rule directly. */
+/** A stress test of the read barrier on real LevelDB; gc.slow.test.ts tests its rule directly. */
 test(`garbage-collecting ${BATCHES} batches under constant reads neither loses nor resurrects a key`, async () => {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-churn-'))
   try {

@@ -8,7 +8,7 @@ import type { Version } from '../../../src/common/base/ids.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
 import { backupId } from '../../../src/server/backup/catalog.js'
 import { planRestore } from '../../../src/server/backup/restore.js'
-import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
+import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { EPOCH_MS } from '../../../src/testing/simulator/world/process.js'
@@ -16,54 +16,11 @@ import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { errorOf, List, upTo } from '../../app/host/fixtures.js'
 import { BackupWorkload } from '../store/backups.js'
 import { checkRestores, startRestoredCluster } from '../store/restore.js'
-
-async function startCluster(options: Partial<SimClusterOptions> = {}) {
-  const cluster = new SimCluster({ seed: 'backup', splitAt: [rawKey('m')], ...options })
-  await cluster.start()
-  const db = cluster.client()
-  const backups = new BackupWorkload(cluster, new SeededRandom(1))
-  const put = (value: unknown, ...names: string[]) =>
-    cluster.run(() => Promise.all(names.map((name) => db.put(name, value))))
-  const snapshot = (isFull = false) => cluster.run(() => backups.backup().snapshot({ isFull }), 600_000)
-  const check = async () => {
-    await checkRestores(cluster, backups, new SeededRandom(2))
-    expect(cluster.violations).toEqual([])
-  }
-  /** Runs one round of continuous backup. It writes a backup of the changes, or a snapshot if they are unavailable. */
-  const follow = () => {
-    const stop = new AbortController()
-    return cluster.run(() => backups.backup(stop.signal).follow(1, () => stop.abort()))
-  }
-  const kinds = async () => (await backups.store.snapshotRepository().catalog()).backups.map(({ kind }) => kind)
-  return { cluster, db, backups, put, snapshot, follow, kinds, check }
-}
+import { numberedKeys, startCluster } from './backup-fixture.js'
 
 const SHARDS = 4
-const numberedKeys = (prefix: string, count: number) => upTo(count).map((n) => `${prefix}${n}`)
 
 describe('a backup', () => {
-  it('after the first contains only the keys written or deleted since, even if that history was garbage-collected', async () => {
-    const { cluster, db, put, snapshot, follow, kinds, check } = await startCluster({
-      limits: { historyRetentionMs: 1_000 },
-    })
-    await put(1, ...numberedKeys('a', 20), ...numberedKeys('z', 20))
-    await snapshot()
-    await put(2, 'a3', 'new')
-    await cluster.run(() =>
-      Promise.all([...numberedKeys('z', 12).map((key) => db.delete(key)), db.cluster.split('a5')]),
-    )
-    await cluster.runFor(20_000)
-    const { chunks } = (await snapshot()).manifest
-    expect(chunks.reduce((sum, { records }) => sum + records, 0)).toBe(14)
-    await put(3, 'z1', 'a1')
-    await follow()
-    await put(4, 'z1', 'a1')
-    await cluster.runFor(20_000)
-    await follow()
-    expect(await kinds()).toEqual(['full', 'incremental', 'changes', 'incremental'])
-    await check()
-  })
-
   it.each([300, 3_000])(
     'after the first reads only what has changed among %i rows, even across a split',
     async (count) => {
