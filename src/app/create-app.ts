@@ -15,7 +15,7 @@ import { inCleanContext } from './async-context.js'
 import { refuseHostInRelease } from './deploy/release-process.js'
 import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { type AppLimits, appLimits } from './entity/limits.js'
-import { APP_OPTION_TYPES, openApp, workerTimeouts } from './host/app.js'
+import { APP_OPTION_TYPES, openApp, stopHostingOf, workerTimeouts } from './host/app.js'
 import type { HostMetrics } from './host/metrics.js'
 import type { App, AppOptions } from './host/types.js'
 import { GrpcHostNetwork } from './host-network.js'
@@ -26,12 +26,15 @@ import { gatewayLimits } from './http/limits.js'
 import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from './http/options.js'
 import { HttpService } from './http/service.js'
 import { openTracer } from './monitoring/opentelemetry.js'
+import { replaceHosts } from './process-hosts.js'
+import { schedulesIn } from './schedule/schedule.js'
 import { openSecurity } from './security.js'
 import { closeOnSigterm } from './sigterm.js'
 import { openSubprocessPool } from './subprocess/open.js'
 import type { SubprocessPool } from './subprocess/pool.js'
 import { ProcessUserCodeRunner } from './user-code.js'
 import type { WatchdogOptions } from './watchdog.js'
+import { tasksIn } from './workflow/task.js'
 
 /** The options of {@link createApp}. */
 export interface CreateAppOptions extends AppOptions, HttpOptions {
@@ -85,6 +88,14 @@ export interface CreateAppOptions extends AppOptions, HttpOptions {
    */
   readonly isolatedModule?: string | undefined
   /**
+   * Whether this host replaces the earlier hosts in this process that run any of the same definitions for the same app,
+   * as a development server's hot reload needs. Their apps can still make calls. Set it to false to run several hosts in
+   * one process on purpose; such a host is not replaced either.
+   *
+   * @defaultValue true
+   */
+  readonly replaceHost?: boolean | undefined
+  /**
    * Receives the app's log, including failed commands and the audit log. Pass `console`, or a pino or winston logger.
    * The logger given to `connect` is not inherited.
    *
@@ -121,6 +132,7 @@ const OPTION_TYPES = {
   metrics: 'a string or undefined',
   insecure: 'true or false or undefined',
   watchdogTimeout: 'a duration or undefined',
+  replaceHost: 'true or false or undefined',
   logger: 'an object with debug, info, warn and error methods or undefined',
   http: 'a string or undefined',
   ...HTTP_OPTION_TYPES,
@@ -164,7 +176,43 @@ const consoleLogger: Logger = {
  */
 export function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
   // Listeners and timers inherit the context in which they are created, and would pass it on to HTTP handlers.
-  return inCleanContext(async () => (await startApp(db, options, appLimits)).app)
+  return inCleanContext(async () => {
+    const { core } = connectionOf(db)
+    expectOptions(options, OPTION_TYPES)
+    const names = hostedNames(listedDefinitions(options))
+    if (names.length === 0 || options.replaceHost === false) return (await startApp(db, options, appLimits)).app
+    const cluster = core.ready().then(
+      (hello) => hello.cluster,
+      () => null,
+    )
+    const started = await replaceHosts({ app: options.name, names, cluster }, async ({ hasReplaced, onClosed }) => {
+      const what = `this host of ${options.name} replaces an earlier host in the same process`
+      if (hasReplaced) loggerOf(options).log('warn', `${what}; to run both, pass replaceHost: false to createApp`)
+      const host = await startApp(db, options, appLimits)
+      const { close } = host.app
+      host.app.close = () => close().finally(onClosed)
+      return host
+    })
+    return started.app
+  })
+}
+
+function hostedNames(modules: readonly object[]): string[] {
+  const schedules = schedulesIn(modules).map(({ name }) => `schedule ${name}`)
+  const tasks = [...tasksIn(modules).keys()].map((id) => `task ${id}`)
+  return [...definitionsIn(modules).keys(), ...tasks, ...schedules]
+}
+
+function loggerOf({ logger }: CreateAppOptions): Logger {
+  return logger === undefined ? consoleLogger : fromLeveledLogger(logger)
+}
+
+interface StartedApp {
+  readonly app: RunningApp
+  readonly httpServer: Server | undefined
+  readonly isolation: SubprocessPool | undefined
+  /** Closes the host and its listeners. The app can still make calls, also from the handlers of `httpHandler`. */
+  stopHosting(): Promise<void>
 }
 
 /** Implements `createApp`. A runner's child process calls it directly, to set the limits and observe HTTP traffic. */
@@ -173,13 +221,13 @@ export async function startApp(
   options: CreateAppOptions,
   limits: AppLimits,
   deployment?: { readonly generation: number; readonly memoryMb: number; readonly metrics: HostMetrics | undefined },
-): Promise<{ app: RunningApp; httpServer: Server | undefined; isolation: SubprocessPool | undefined }> {
+): Promise<StartedApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
   const modules = listedDefinitions(options)
   if (modules.length > 0 && deployment === undefined) refuseHostInRelease()
   const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
-  const logger = options.logger === undefined ? consoleLogger : fromLeveledLogger(options.logger)
+  const logger = loggerOf(options)
   const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
   const httpAddress = gatewayAddress(options, hasTls)
   const metricsAddress = resolveMetricsAddress(options, hasTls)
@@ -251,6 +299,9 @@ export async function startApp(
   const close = async () => {
     await Promise.all(httpServices.map((each) => each.close()))
     await closeApp()
+    await releaseHostResources()
+  }
+  const releaseHostResources = async () => {
     await isolation?.close()
     metricsServer?.close()
     await userCode.close()
@@ -262,7 +313,13 @@ export async function startApp(
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
-    return { app: Object.assign(app, { close, url, metricsUrl, httpHandler }), httpServer: gateway?.server, isolation }
+    const stopHosting = async () => {
+      await gateway?.close()
+      await stopHostingOf(app)
+      await releaseHostResources()
+    }
+    const running = Object.assign(app, { close, url, metricsUrl, httpHandler })
+    return { app: running, httpServer: gateway?.server, isolation, stopHosting }
   } catch (error) {
     await close()
     throw error

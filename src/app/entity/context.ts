@@ -68,6 +68,7 @@ export class HandlerContext {
       const result = expectSynchronous('it', ctx.#access === null ? handler(ctx) : protectBuiltIns(() => handler(ctx)))
       // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
       if (ctx.#reducerError !== null) throw ctx.#reducerError
+      ctx.#access?.finish()
       return result
     } finally {
       ctx.#hasReturned = true

@@ -386,10 +386,9 @@ export class EntityMachine {
     try {
       const view = handlerOf(this.definition, 'views', name)
       const evaluate = (state: unknown) => expectSynchronous('it', view(state, ...decodeArguments(args)))
-      const reply =
-        this.definition.category === 'entity'
-          ? protectBuiltIns(() => evaluate(new ReadOnlyAccess().wrap(this.state)))
-          : evaluate(this.state)
+      const access = this.definition.category === 'entity' ? new ReadOnlyAccess() : null
+      const reply = access === null ? evaluate(this.state) : protectBuiltIns(() => evaluate(access.wrap(this.state)))
+      access?.finish()
       const outcome = encodeChecked('its value', { reply }, this.limits)
       this.#expectUnshared('its value', reply)
       return outcome

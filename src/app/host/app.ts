@@ -117,6 +117,11 @@ export function hostLoadOf(app: App): Omit<HostLoad, 'utilization'> {
   return (app as AppImpl).sampleLoad()
 }
 
+/** Shuts down the host of an app as `close` does, but leaves the app open for calls to other hosts. */
+export function stopHostingOf(app: App): Promise<void> {
+  return (app as AppImpl).stopHosting()
+}
+
 interface Hosting {
   readonly sampler: LoadSampler
   readonly owner: ShardOwner
@@ -136,6 +141,7 @@ class AppImpl implements App {
   #hasLeft = false
   #isStoreUnreachable = false
   #closed: Promise<void> | null = null
+  #hostingStopped: Promise<void> | null = null
 
   constructor(ports: AppPorts, name: string, timeoutMs: number, timeouts: WorkerTimeouts) {
     const prefix = randomName(ports.random, 16)
@@ -295,8 +301,27 @@ class AppImpl implements App {
     return this.#closed
   }
 
+  stopHosting(): Promise<void> {
+    this.#hostingStopped ??= this.#closed ?? this.#stopHosting()
+    return this.#hostingStopped
+  }
+
+  async #stopHosting(): Promise<void> {
+    const hosting = this.#hosting
+    if (hosting === null) return
+    await this.#drain(hosting)
+    await this.#leave(hosting)
+    this.#hosting = null
+    // The app is a caller from now on, and so polls the directory again.
+    this.#router.directory.self = null
+    this.#hasLeft = false
+    hosting.inbound.close()
+    await hosting.listener.close()
+  }
+
   async #close(): Promise<void> {
     const context = this.#context
+    if (this.#hostingStopped !== null) await this.#hostingStopped
     // Drain the worker first, because running tasks may still call entities and start runs.
     if (this.#hosting !== null) await this.#drain(this.#hosting)
     context.isClosed = true

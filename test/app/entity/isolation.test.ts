@@ -133,16 +133,12 @@ describe('a command or view', () => {
     (s) => Reflect.deleteProperty(s, 'value'),
     (s) => s.map.get('a')!.n++,
     (s) => s.set.clear(),
+    (s) => s.date.setTime(5),
+    (s) => s.bytes.fill(1),
   ])('cannot change the state (%#)', (change) => {
     const box = boxWith(change)
     expect(box.call.direct).toThrow(/only reducers may change it/)
     expect(() => box.query('direct')).toThrow(/only reducers may change it/)
-  })
-
-  it('gets copies of dates and bytes', () => {
-    const box = boxWith((s) => [s.date.setTime(5), s.bytes.fill(1)])
-    box.call.direct()
-    expect(box.state).toEqual(initialState())
   })
 
   it('can return and clone parts of the state', () => {

@@ -17,6 +17,14 @@ describe('an idempotency key without a time', () => {
       expect(await list.withOptions(once).as('bob').add('x')).toBe(22)
     }))
 
+  it('runs a call once even if it has the form that is reserved for generated keys', () =>
+    scenario({}, async ({ app, hosts }) => {
+      const list = app.entity(List, 'a').withOptions({ idempotencyKey: 'order@42' })
+      expect(await list.add('x')).toBe(1)
+      await hosts[0]!.restart()
+      expect(await list.add('x')).toBe(1)
+    }))
+
   it('outlives the log of a deleted entity, and then expires without leaving a row', () => {
     const limits = { idempotencyRecordMs: 15_000, timerIndexPeriodMs: 1_000 }
     return scenario({ modules: [listEntity({ retention: '1s', shards: 1 })], limits }, async ({ app, cluster }) => {

@@ -32,7 +32,7 @@ afterAll(async () => {
 })
 
 async function open(options: Partial<CreateAppOptions>) {
-  const app = await openApp(cluster, { tracing: true, ...options })
+  const app = await openApp(cluster, { tracing: true, replaceHost: false, ...options })
   onTestFinished(() => app.close())
   return app
 }

@@ -107,6 +107,7 @@ export class TlsFixture extends ServerFixture {
   async open(db: Holdfast, options: Partial<CreateAppOptions> = {}) {
     const app = await createApp(db, {
       name: 'app',
+      replaceHost: false,
       logger: this.hostLines,
       timeout: 60_000,
       watchdogTimeout: 0,

@@ -5,7 +5,7 @@ import { valueAt } from '../delta/undo-log.js'
 import { cloneValue, encode } from '../values.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
 import { DraftNode } from './draft-node.js'
-import { isLeaf } from './read-only.js'
+import { copyOfLeaf, isLeaf } from './read-only.js'
 import { addRecord, changedConstantError, findRecord } from './shared-objects.js'
 import { isObject, type StateAccess, type StateNode, stateError, targetOf } from './state-proxy.js'
 
@@ -235,8 +235,4 @@ class Draft implements StateAccess, ReducerTrace {
   #tooDeep(): Error {
     return stateError(`the state would be nested over ${DEPTH_MAX} deep, at ${formatPath(this.#path)}; use a flat list`)
   }
-}
-
-function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
-  return leaf instanceof Date ? new Date(+leaf) : new Uint8Array(leaf)
 }

@@ -1,9 +1,13 @@
-import { cloneValue } from '../values.js'
+import { diff } from '../patch.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
 
 /** Whether a part of a state is a date or bytes. These are mutable, but do not work behind a proxy. */
 export function isLeaf(value: object): value is Date | Uint8Array {
   return value instanceof Date || value instanceof Uint8Array
+}
+
+export function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
+  return leaf instanceof Date ? new Date(+leaf) : new Uint8Array(leaf)
 }
 
 /**
@@ -13,6 +17,8 @@ export class ReadOnlyAccess implements StateAccess {
   operations = 0
   readonly #proxies = new Map<object, object>()
   #leafCopies: Map<object, object> | null = null
+  /** Every copy of a date or bytes that was handed out, with its value at that time. */
+  readonly #handedOut: { readonly copy: object; readonly original: object }[] = []
 
   wrap(value: unknown): unknown {
     if (!isObject(value)) return value
@@ -30,6 +36,14 @@ export class ReadOnlyAccess implements StateAccess {
     this.#leafCopies = null
   }
 
+  /** Throws if the code has changed its copy of a date or bytes, since that change would be dropped. Call it last. */
+  finish(): void {
+    if (this.#handedOut.every(({ copy, original }) => diff(original, copy).length === 0)) return
+    throw stateError(
+      'it tried to change a date or bytes in the state: only reducers may change it. Emit an event, or work on a copy',
+    )
+  }
+
   read(_node: StateNode, _key: unknown, value: object): object {
     return this.wrap(value) as object
   }
@@ -43,7 +57,12 @@ export class ReadOnlyAccess implements StateAccess {
 
   #copyOf(leaf: Date | Uint8Array): object {
     this.#leafCopies ??= new Map()
-    if (!this.#leafCopies.has(leaf)) this.#leafCopies.set(leaf, cloneValue(leaf))
-    return this.#leafCopies.get(leaf)!
+    let copy = this.#leafCopies.get(leaf)
+    if (copy === undefined) {
+      copy = copyOfLeaf(leaf)
+      this.#leafCopies.set(leaf, copy)
+      this.#handedOut.push({ copy, original: copyOfLeaf(leaf) })
+    }
+    return copy
   }
 }

@@ -1,0 +1,63 @@
+/**
+ * Keeps track of the hosts in this process, so that a new one can replace those that run older code, as after a
+ * development server's hot reload (decision 0079).
+ */
+
+/** A host that is starting or running. Other copies of this package use it too, so only add to this interface. */
+interface ProcessHost {
+  readonly app: string
+  /** The names of its entity types, workflows, consumers, tasks and schedules. */
+  readonly names: readonly string[]
+  /** Resolves with the id of its cluster, or with null if that cannot be reached. */
+  readonly cluster: Promise<string | null>
+  /** Resolves once it has started, or with null if that has failed. */
+  readonly started: Promise<Stoppable | null>
+}
+
+interface Stoppable {
+  stopHosting(): Promise<void>
+}
+
+/** A reload may evaluate this package again, which would start with an empty module-level set. */
+const SHARED = Symbol.for('holdfast.processHosts')
+if (!(SHARED in globalThis)) Object.defineProperty(globalThis, SHARED, { value: new Set() })
+const hosts = Reflect.get(globalThis, SHARED) as Set<ProcessHost>
+
+/**
+ * Stops the earlier hosts of the same app and cluster that run any of the same names, and then starts the new one. If
+ * calls overlap, the last one wins.
+ *
+ * @param start - Starts the host. It is told whether another has been stopped, and must call `onClosed` when it closes.
+ */
+export function replaceHosts<T extends Stoppable>(
+  identity: Omit<ProcessHost, 'started'>,
+  start: (context: { readonly hasReplaced: boolean; onClosed(): void }) => Promise<T>,
+): Promise<T> {
+  const earlier = [...hosts].filter(
+    ({ app, names }) => app === identity.app && names.some((name) => identity.names.includes(name)),
+  )
+  const onClosed = () => void hosts.delete(host)
+  const starting = stopInCluster(earlier, identity.cluster).then((hasReplaced) => start({ hasReplaced, onClosed }))
+  const started = starting.catch(() => {
+    onClosed()
+    return null
+  })
+  const host: ProcessHost = { ...identity, started }
+  hosts.add(host)
+  return starting
+}
+
+/** Returns whether any host was running. */
+async function stopInCluster(earlier: readonly ProcessHost[], cluster: ProcessHost['cluster']): Promise<boolean> {
+  let hasStopped = false
+  for (const host of earlier) {
+    const [theirs, ours] = await Promise.all([host.cluster, cluster])
+    // If a cluster is unknown, its host is about to fail or has started late, so assume the same one.
+    if (theirs !== ours && theirs !== null && ours !== null) continue
+    const running = await host.started
+    await running?.stopHosting()
+    hosts.delete(host)
+    hasStopped ||= running !== null
+  }
+  return hasStopped
+}
