@@ -131,7 +131,9 @@ export class SimNodeProcess<Node extends NodeMachine> {
     try {
       await this.#open()
     } catch (error) {
-      if (error instanceof HoldfastError && error.code === 'PERMISSION_DENIED') this.#onRejected(error)
+      const isRefusal =
+        error instanceof HoldfastError && ['PERMISSION_DENIED', 'FAILED_PRECONDITION'].includes(error.code)
+      if (isRefusal) this.#onRejected(error)
       else this.#onFailed(error instanceof ProcessExitError ? error.message : describeBug(error))
     }
   }
