@@ -47,7 +47,12 @@ export class Permissions {
   }
 
   static isValid(text: string): boolean {
-    return new Permissions([]).#add(text)
+    try {
+      new Permissions([text])
+      return true
+    } catch {
+      return false
+    }
   }
 
   /** Whether the verb is granted with any scope. */
