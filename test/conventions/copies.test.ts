@@ -12,14 +12,15 @@ const ONE_COPY = /\/(app\/(runner\/|console\/|watchdog-worker|subprocess\/main)|
 /** The module-level state that each copy may have for itself, by the reason. Other state needs `processWide`. */
 const STATE_PER_COPY = {
   'a cache or counter, which is correct however many there are': [
-    'builtIns',
     'cache',
     'lastSession',
     'pendingLookups',
     'processRegistry',
     'subscriptions',
   ],
-  "only the host's copy runs reducers": ['originalContents', 'restorable'],
+  "only the host's copy runs reducers": ['UNCHANGED'],
+  "only the host's copy runs batches of consumers": ['probed'],
+  'each copy guards the user code that it calls': ['lastRepair', 'openGuards', 'recorded', 'records'],
   "only the client's copy takes its locks": ['queuesByClient'],
   "only the listener's copy serves its calls": ['principals'],
   "a deployed bundle imports the runner's copy": ['onTaskDefined'],
@@ -43,6 +44,7 @@ const UNBRANDED_CLASSES = {
 /** The files that read a private field of another object, by the reason. Others need a `Symbol.for` method. */
 const PRIVATE_ACCESS = {
   'the object was created by the same class': ['src/app/entity/context.ts', 'src/app/host/caller/handle.ts'],
+  'an object of another copy simply has no tag': ['src/app/entity/isolation/object-tags.ts'],
 }
 
 const sources = readSources('src/app', 'src/client', 'src/common').filter(({ path }) => !ONE_COPY.test(path))
@@ -52,7 +54,7 @@ function matchesIn(files: readonly SourceFile[], pattern: RegExp): string[] {
 }
 
 function moduleState(files: readonly SourceFile[]): string[] {
-  const stateful = /^(new (Weak\w+|AsyncLocalStorage)\b|new (Map|Set)\b.*\(\)$|Symbol\(|\[\]$)/s
+  const stateful = /^(new (Weak\w+|AsyncLocalStorage)\b|new (Map|Set)\b.*\(\)$|Symbol\(|createObjectTags\b|\[\]$)/s
   const isMutable = ({ type, initializer }: ts.VariableDeclaration) =>
     stateful.test(initializer?.getText() ?? '') && !/^readonly/i.test(type?.getText() ?? '')
   const statements = files.flatMap(({ tree }) => tree.statements.filter(ts.isVariableStatement))

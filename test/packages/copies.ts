@@ -94,6 +94,11 @@ export function copiesSuite(): void {
     expect(await own.check(client, `app-${apps}`, { entities: [Counter] })).toMatchObject({ problems: [] })
   })
 
+  it("a transaction rejects a call of the other copy's client", async () => {
+    const client = await connectWith(other)
+    await expect(db.transaction(() => client.put('bypass', 1))).rejects.toThrow('inside the callback of a transaction')
+  })
+
   it("testEntity runs the other copy's entity", () => {
     expect(testing.testEntity(counterOf(other)).call.add(2)).toBe(2)
   })
