@@ -143,19 +143,19 @@ function stepBuilder(add: AddNode) {
           add({ type: 'command', target, command }, id, ...inputs)
       return Object.fromEntries([...commands.keys()].map((command) => [command, method(command)]))
     },
-    child: (workflow: unknown, input: unknown) => add({ type: 'child', target: workflowName(workflow) }, input),
+    child: (workflow: unknown, input: unknown) => add({ type: 'child', ...childWorkflow(workflow) }, input),
     map(workflow: unknown, items: unknown, options: MapOptions & { collect?: boolean } = {}) {
       expectOptions(options, { concurrency: 'a positive integer or undefined', collect: 'true or false or undefined' })
       const { concurrency = MAP_CONCURRENCY.default, collect = true } = options
       if (concurrency > MAP_CONCURRENCY.max)
         throw invalidArgument('concurrency', concurrency, `at most ${MAP_CONCURRENCY.max}`)
-      return add({ type: 'map', target: workflowName(workflow), concurrency, ...(!collect && { collect }) }, items)
+      return add({ type: 'map', ...childWorkflow(workflow), concurrency, ...(!collect && { collect }) }, items)
     },
     loop(workflow: unknown, first: unknown, options: LoopOptions = {}) {
       expectOptions(options, { delay: 'a duration or undefined', maxRounds: 'a positive integer or undefined' })
       const { delay = 0, maxRounds = ROUNDS_DEFAULT } = options
       if (maxRounds > CHILDREN_MAX) throw invalidArgument('maxRounds', maxRounds, `at most ${CHILDREN_MAX}`)
-      return add({ type: 'loop', target: workflowName(workflow), ms: durationMs('delay', delay), maxRounds }, first)
+      return add({ type: 'loop', ...childWorkflow(workflow), ms: durationMs('delay', delay), maxRounds }, first)
     },
     sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', ms: durationMs('the duration of w.sleep', time) }),
     waitForSignal(target: string, options: WaitForSignalOptions = {}) {
@@ -175,13 +175,14 @@ function compensationBuilder(add: AddNode, step: NodeSpec) {
   const each = (workflow: unknown) => {
     if (step.type !== 'map')
       throw invalid(`each() compensates a map, but ${step.target} is a ${step.type}; use run, call or child`)
-    add({ type: 'map', target: workflowName(workflow), concurrency: step.concurrency!, collect: false })
+    add({ type: 'map', ...childWorkflow(workflow), concurrency: step.concurrency!, collect: false })
   }
   return { run, call, child, each }
 }
 
-function workflowName(value: unknown): string {
-  if ((value as EntityDefinition | null)?.category === 'workflow') return (value as EntityDefinition).type
+function childWorkflow(value: unknown): Pick<NodeSpec, 'target' | 'version'> {
+  const definition = value as EntityDefinition | null
+  if (definition?.category === 'workflow') return { target: definition.type, version: definition.workflowVersion! }
   throw invalidArgument('the child workflow', value, 'the result of workflow() or fn()')
 }
 
