@@ -134,6 +134,8 @@ export function checkOptions(call: keyof typeof known, options: object): void {
   const names: Readonly<Record<string, 'strict' | 'any'>> = known[call]
   for (const name in options) {
     if (!Object.hasOwn(names, name)) {
+      // Code that has polluted Object.prototype must not make the calls of all other code fail.
+      if (name in Object.prototype && !Object.hasOwn(options, name)) continue
       throw invalid(`${call} has no option ${JSON.stringify(name)}; expected ${Object.keys(names).join(', ')}`)
     }
     if (names[name] === 'strict' && options[name as keyof object] === undefined) {

@@ -1,4 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
+import { expectUnshared } from '../entity/isolation/shared-objects.js'
 import { callHandler, logUnhandledRejection } from '../host/call-handler.js'
 import type { AppPorts, HandlerScope } from '../host/ports.js'
 import type { GatewayLimits } from './limits.js'
@@ -43,5 +44,9 @@ export function callWithoutTimeout<T>(deps: HookDeps, description: string, hook:
  * a transform that works in place would otherwise be applied twice.
  */
 export function validateCopy<T>(deps: HookDeps, body: T, validate: (copy: T) => unknown): Promise<unknown> {
-  return callHook(deps, 'a schema', () => validate(structuredClone(body)))
+  return callHook(deps, 'a schema', () => {
+    const parsed = validate(structuredClone(body))
+    expectUnshared('the result of a schema', parsed)
+    return parsed
+  })
 }
