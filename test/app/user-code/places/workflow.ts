@@ -1,0 +1,110 @@
+/** The code of workflows: the function that builds a graph, and the tasks in it. */
+import assert from 'node:assert/strict'
+import { fn, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
+import { andThen, type Input, inputOf, type Output } from '../misbehaviours.js'
+import { type Client, outcome, type Place, type Program, SEES } from '../place.js'
+import { ENTITY_CELLS } from './entity-handlers.js'
+
+const ONCE = { timeout: '2s', maxAttempts: 1 } as const
+const ONE_SHARD = { shards: 1 }
+
+export const TASK_CELLS: Place['cells'] = {
+  'throws a non-error': outcome('the attempt fails', SEES.nonError, 'nothing'),
+  'never returns': outcome(
+    'the run is stuck until the handler ends',
+    /ignores ctx\.signal after its timeout/,
+    'nothing',
+  ),
+  blocks: outcome('the host is killed, and the attempt fails', SEES.killed, 'nothing'),
+  'leaves a rejection unawaited': outcome('the result stands, and the host logs it', SEES.strayRejection, 'own data'),
+  'acts after its timeout': outcome(
+    'the run waits for it, and takes its result',
+    /had timed out; its result counts/,
+    'own data',
+  ),
+  'mutates its input': outcome('it changes only its own copy', SEES.ok, 'own data'),
+  'mutates a module constant': outcome('the attempt of the next user fails', SEES.sharedObject, 'nothing'),
+  'changes a built-in prototype': outcome('the change is undone, and the attempt fails', SEES.pollution, 'nothing'),
+  'returns something unstorable': outcome('the step fails', SEES.unstorable, 'nothing'),
+  'returns something huge': outcome('the step fails', /TOO_LARGE/, 'nothing'),
+  'is changed by a deploy': outcome('recorded results stay, and new attempts use the new code', SEES.ok, 'own data'),
+}
+
+/** Starts the workflow `job` by its name, so that the host builds the graph. */
+export async function runJob({ app }: Client, user: string): Promise<unknown> {
+  const run = await app.start('job', inputOf(user), { id: user })
+  return run.result()
+}
+
+/** A program whose workflow `job` returns the tags. */
+function returningTags(...modules: object[]): Program {
+  const read = async ({ app }: Client, user: string) => {
+    const run = app.getRun('job', user)
+    const graph = await run.graph().catch((error) => (error.code === 'NOT_FOUND' ? null : Promise.reject(error)))
+    return graph?.status === 'completed' ? ((await run.result()) as Output).tags : []
+  }
+  return { modules, run: runJob, read }
+}
+
+/** Passes on the output of an earlier step, and checks that the run's input is still the original one. */
+const confirm = task('confirm', ONCE, (_, output: Output, input: Input) => {
+  assert.deepEqual(input, inputOf(input.user))
+  return output
+})
+
+export const builder: Place = {
+  name: 'a workflow function',
+  isAsync: false,
+  define(code) {
+    const job = workflow('job', ONE_SHARD, (w, input: Input) => {
+      const output = code(input, () => w.sleep(1))
+      return andThen(output, (value) => w.run(confirm, value, inputOf(input.user)))
+    })
+    return returningTags(job, confirm)
+  },
+  cells: {
+    ...ENTITY_CELLS,
+    'acts after its timeout': outcome('its builder throws', /could not act late: .*builder was used after/, 'own data'),
+    'is changed by a deploy': outcome('each run keeps the graph that it started with', SEES.ok, 'own data'),
+  },
+}
+
+export const taskHandler: Place = {
+  name: 'a task',
+  isAsync: true,
+  define(code) {
+    const step = task('step', ONCE, (_, input: Input) => code(input))
+    const job = workflow('job', ONE_SHARD, (w, input: Input) => w.run(confirm, w.run(step, input), input))
+    return returningTags(job, step, confirm)
+  },
+  cells: TASK_CELLS,
+}
+
+export const durableFunction: Place = {
+  name: 'a function from fn()',
+  isAsync: true,
+  define: (code) => returningTags(fn('job', { ...ONCE, ...ONE_SHARD }, (_, input: Input) => code(input))),
+  cells: TASK_CELLS,
+}
+
+/** The user's tags count as stored once the compensation has succeeded, and the run has therefore ended. */
+export const compensation: Place = {
+  name: 'a compensation',
+  isAsync: true,
+  define(code) {
+    const reserve = task('reserve', () => {})
+    const decline = task('decline', () => Promise.reject(new NonRetryableError('declined')))
+    const release = task('release', ONCE, (_, input: Input) => code(input))
+    const job = workflow('job', { ...ONE_SHARD, onFailure: 'fail' }, (w, input: Input) => {
+      const reserved = w.run(reserve)
+      w.compensate(reserved).run(release, input)
+      return w.after(reserved).run(decline)
+    })
+    return {
+      modules: [job, reserve, decline, release],
+      run: (client, user) => runJob(client, user).catch((error) => error.code === 'FAILED' || Promise.reject(error)),
+      read: async ({ app }, user) => ((await app.getRun(job, user).graph()).status === 'failed' ? [user] : []),
+    }
+  },
+  cells: TASK_CELLS,
+}

@@ -1,0 +1,38 @@
+/**
+ * Every place where user code runs, against every way in which it misbehaves (`misbehaviours.ts`). The promise is that
+ * the user gets the right value or an error, and that other users are unharmed. CONTRIBUTING.md says how to add a row.
+ */
+import type { Place } from './place.js'
+import { consumerHandler } from './places/consumer.js'
+import { deployHook } from './places/deploy-hook.js'
+import { command, commandReply, message, onRejected, reducer, timer, view } from './places/entity-handlers.js'
+import { initialState, migration } from './places/entity-loading.js'
+import { authenticate, authorize, route } from './places/http.js'
+import { schema, schemaOverHttp } from './places/schema.js'
+import { tableMigration, transactionCallback } from './places/store.js'
+import { builder, compensation, durableFunction, taskHandler } from './places/workflow.js'
+
+export const TABLE: readonly Place[] = [
+  command,
+  commandReply,
+  message,
+  reducer,
+  view,
+  timer,
+  onRejected,
+  initialState,
+  migration,
+  schema,
+  schemaOverHttp,
+  builder,
+  taskHandler,
+  compensation,
+  durableFunction,
+  consumerHandler,
+  authenticate,
+  authorize,
+  route,
+  transactionCallback,
+  tableMigration,
+  deployHook,
+]
