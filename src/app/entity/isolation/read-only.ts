@@ -1,4 +1,5 @@
 import { diff } from '../patch.js'
+import { cloneValue } from '../values.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
 
 /** Whether a part of a state is a date or bytes. These are mutable, but do not work behind a proxy. */
@@ -7,7 +8,7 @@ export function isLeaf(value: object): value is Date | Uint8Array {
 }
 
 export function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
-  return leaf instanceof Date ? new Date(+leaf) : new Uint8Array(leaf)
+  return leaf instanceof Date ? cloneValue(leaf) : new Uint8Array(leaf)
 }
 
 /**
