@@ -1,5 +1,5 @@
 import type { ScalingSettings } from '../../../src/app/deploy/manifest.js'
-import { type App, consumer, type Entity, entity, task, workflow } from '../../../src/app/index.js'
+import { type App, consumer, type Entity, entity, fn, task, workflow } from '../../../src/app/index.js'
 import type { Program, Runtime } from './machine.js'
 import { MAX_HOSTS } from './platform.js'
 
@@ -99,6 +99,13 @@ export class Model {
       (input.delayMs > 0 ? w.after(w.sleep(input.delayMs)) : w).run(work, input.id, input.failures),
     )
     const approve = task('approve', { version }, () => version)
-    return [work, job, approve, workflow('approval', { shards: 1 }, (w) => w.after(w.waitForSignal('go')).run(approve))]
+    // A release exports the earlier versions of a child workflow too.
+    const votes = Array.from({ length: version }, (_, at) => fn('vote', { shards: 1, version: at + 1 }, () => at + 1))
+    const approval = workflow('approval', { shards: 1 }, (w) => {
+      const signaled = w.after(w.waitForSignal('go'))
+      signaled.child(votes.at(-1)!, undefined)
+      return signaled.run(approve)
+    })
+    return [work, job, approve, ...votes, approval]
   }
 }
