@@ -25,7 +25,8 @@ export interface ConsumerOptions<E> {
      */
     readonly maxSize?: number
     /**
-     * The maximum size of a batch in bytes, at most 4 MiB. A larger commit is delivered alone.
+     * The maximum size of a batch in bytes, at most 4 MiB. A larger commit is delivered alone. Commits count with
+     * their stored size, which includes their changes to the state.
      * @defaultValue 1 MiB
      */
     readonly maxBytes?: number

@@ -52,7 +52,7 @@ describe('a consumer', () => {
   )
 
   it('limits batches by count, bytes and linger time', () => {
-    const { notes, batches } = recordingConsumer({ batch: { maxSize: 4, maxBytes: 2_500, linger: 2_000 } })
+    const { notes, batches } = recordingConsumer({ batch: { maxSize: 4, maxBytes: 5_000, linger: 2_000 } })
     return scenario({ modules: [List, notes] }, async ({ app, cluster }) => {
       const sizesAfter = async (ms: number, items: unknown[]) => {
         await Promise.all([cluster.clock.sleep(ms), ...items.map((item) => app.entity(List, 'a').add(item))])
