@@ -20,24 +20,6 @@ interface ExportSummary {
   readonly sha256: string
 }
 
-/**
- * Pipes `holdfast export` of one cluster into `holdfast import` of another, and returns the row count and hash of the
- * export.
- */
-export async function exportInto(ranges: number, from: Cluster, to: Cluster): Promise<ExportSummary> {
-  const exporter = spawn(process.execPath, [CLI_PATH, 'export', ...endpoints(from)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  const importer = spawn(process.execPath, [CLI_PATH, 'import', '--presplit', String(ranges), ...endpoints(to)], {
-    stdio: ['pipe', 'inherit', 'inherit'],
-  })
-  const exits = [once(exporter, 'close'), once(importer, 'close')] as const
-  const { through, result } = createHashingStream()
-  await pipeline(exporter.stdout, through, importer.stdin)
-  for (const exit of exits) if ((await exit)[0] !== 0) throw new Error('export | import failed')
-  return result()
-}
-
 /** Runs `holdfast export`, and returns the row count and hash of its output. */
 export async function hashOfExport(from: Cluster): Promise<ExportSummary> {
   const exporter = spawn(process.execPath, [CLI_PATH, 'export', ...endpoints(from)], {

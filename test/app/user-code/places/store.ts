@@ -57,7 +57,8 @@ export const tableMigration: Place = {
     const job = fn('job', JOB, async ({ db }, input: Input) => {
       await tagsBefore(input.user).migrate(db)
       await tagsBefore(input.user).in(db).put({ id: 1, tag: input.user })
-      await tagsAfter(input.user).migrate(db, { onProgress: ({ phase }) => phase === 'waiting' && code(input) })
+      const onProgress = ({ phase }: { phase: string }): unknown => phase === 'waiting' && code(input)
+      await tagsAfter(input.user).migrate(db, { onProgress })
     })
     return {
       modules: [job],
