@@ -10,7 +10,7 @@ import type { Run, RunSummary } from '../host/run-types.js'
 import type { RunStatus } from '../workflow/types.js'
 import type { WorkflowDefinition } from '../workflow/workflow.js'
 import { toErrorResponse } from './errors.js'
-import { type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { currentNameOf, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
 import { validateCopy } from './hooks.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
@@ -45,7 +45,9 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
       }),
   })
   return [
-    ...operations.flatMap((name) => routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[name]))),
+    ...operations.flatMap((name) =>
+      routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[currentNameOf(name)])),
+    ),
     ...signals.map((name) => toRoute(signalRoute(workflow, name), 'call')),
   ]
 }
@@ -96,7 +98,7 @@ function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'list
       const { value, ...named } = input as { step: string; value?: unknown }
       expectOptions(named, { step: endsRun || operation === 'retry' ? 'a string or undefined' : 'a string' })
       const run = app.getRun(workflow.type, id)
-      const call = () => (endsRun ? run[operation]() : run[operation](named.step, value))
+      const call = () => (endsRun ? run[operation]() : run[currentNameOf(operation)](named.step, value))
       await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)
     },
   }

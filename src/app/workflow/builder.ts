@@ -73,8 +73,11 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) }))
     return new Ref(nodes, { node: nodes.length - 1 })
   }
+  const rerunInput = (target: string) => add({ type: RERUN_INPUT, target })
   const builder = Object.assign(stepBuilder(add), {
-    rerunInput: (target: string) => add({ type: RERUN_INPUT, target }),
+    rerunInput,
+    // A release that 0.2.0 has deployed runs with the runner's SDK, and uses this name. The public type lacks it.
+    replay: rerunInput,
     optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
     catch: (ref: unknown) => add({ type: 'catch', target: 'catch' }, new Ref(nodes, { node: edgeOf(ref).node })),
     after(...refs: unknown[]) {

@@ -16,7 +16,7 @@ import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
-import { type Edge, type Graph, RERUN_INPUT } from './graph.js'
+import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,
@@ -156,7 +156,7 @@ export const commands = {
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  rerun(ctx: RunContext, name: string, value: unknown): void {
+  [RERUN_COMMAND](ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, [RERUN_INPUT])
     // The parent of a completed child has already used its result.
     if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be rerun")

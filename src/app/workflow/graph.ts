@@ -17,6 +17,9 @@ const ACTIONS = 'a task, command, child, map or loop'
 /** The type under which a rerun input is stored. It is the name that 0.2.0 used, and users do not see it. */
 export const RERUN_INPUT = 'replay'
 
+/** The command that `run.rerun` sends. It also keeps its name, because callers and hosts are upgraded one by one. */
+export const RERUN_COMMAND = 'replay'
+
 /** A dependency on another node. */
 export interface Edge {
   /** The index of that node in the graph. */

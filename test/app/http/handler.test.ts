@@ -31,13 +31,15 @@ const signals = { verdict: z.object({ ok: z.boolean() }) }
 const review = workflow('review', { signals, shards: 1 }, (w) => w.waitForSignal('verdict'))
 const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('the password is hunter2')))
 const broken = workflow('broken', { shards: 1 }, (w) => w.run(fail))
+const echo = task('echo', (_, text: string | undefined) => text ?? 'first')
+const echoing = workflow('echoing', { shards: 1 }, (w) => w.run(echo, w.rerunInput<string>('again')))
 const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })
 
 let cluster: LocalCluster
 let app: RunningApp
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  app = await openApp(cluster, { modules: [Cart, double, review, fail, broken] })
+  app = await openApp(cluster, { modules: [Cart, double, review, fail, broken, echo, echoing] })
 })
 afterAll(async () => {
   await app.close()
@@ -158,6 +160,16 @@ it('refuses a number that the JSON parser of Express has rounded', async () => {
   const url = await withExpress(express.json())(app.httpHandler({ expose: [CART] }))
   const response = await fetch(`${url}/cart/ann/add`, { ...post(), body: '[{"quantity":1,"sku":9007199254740993}]' })
   expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('may have rounded')])
+})
+
+// Releases that 0.2.0 has deployed use the second name.
+it.each(['rerun', 'replay'])('serves and authorizes a rerun that is exposed as %s', async (name) => {
+  const exposed = expose(echoing, { operations: [name as 'rerun'], authorize: ({ operation }) => operation === name })
+  const run = await app.start(echoing)
+  await run.result()
+  const body = post({ step: 'again', value: 'second' })
+  const { status } = await clientOf({ expose: [exposed] })(`/-/runs/echoing/${run.id}/${name}`, body)
+  expect([status, await run.result()]).toEqual([200, 'second'])
 })
 
 function clientOf(options: HttpHandlerOptions) {

@@ -5,7 +5,7 @@ import { expectId } from '../../entity/definition.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
-import { checkGraph } from '../../workflow/graph.js'
+import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readGraph, readHistory } from '../inspect/runs.js'
@@ -132,7 +132,12 @@ export class RunHandle implements Run {
   }
 
   async rerun(name: string, data: unknown): Promise<void> {
-    await this.#call('rerun', name, data)
+    await this.#call(RERUN_COMMAND, name, data)
+  }
+
+  /** The name of `rerun` in 0.2.0, for the releases that it has deployed. The public type lacks it. */
+  replay(name: string, data: unknown): Promise<void> {
+    return this.rerun(name, data)
   }
 
   retry(task?: string): Promise<number> {
