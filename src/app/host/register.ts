@@ -13,7 +13,7 @@ import { registryChange } from './routing/registry.js'
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
  * `retentionHold` or one of its migrations is new.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if the type is stored with a different category, source or shard count.
+ * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count.
  */
 export async function registerEntityType(
   ports: Pick<AppPorts, 'db' | 'logger'>,

@@ -279,7 +279,7 @@ export interface App extends WorkflowClient {
    * Iterates over the ids of the existing entities of a type, in an arbitrary but stable order. It needs no running
    * host. Entities that are created or deleted meanwhile may or may not be included.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` if the type has never been hosted.
+   * @throws HoldfastError `NOT_FOUND` if the type has never been hosted.
    * @example
    * ```ts
    * for await (const id of app.listEntities(Counter)) console.log(id)
@@ -320,7 +320,7 @@ export interface App extends WorkflowClient {
    * Iterates over the dead-lettered messages that an entity type or a consumer has sent. Those of one sender come in
    * the order in which they were sent. It needs no running host.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` if the type has never been hosted.
+   * @throws HoldfastError `NOT_FOUND` if the type has never been hosted.
    * @example
    * ```ts
    * for await (const { id, reason } of app.listDeadLetters(Wallet)) console.log(id, reason)

@@ -1,3 +1,4 @@
+import { type ErrorCode, isErrorCode } from '../base/errors.js'
 import type { Version } from '../base/ids.js'
 import { limits } from '../base/limits.js'
 import * as proto from './generated/holdfast.js'
@@ -14,6 +15,15 @@ const SERVER_FRAME = proto.ServerFrameTags
 const REPLY = proto.ReplyTags
 
 const REPLY_BYTES_MAX = limits.messageBytesMax - 64 * 1024
+
+/**
+ * For each code that was added after 0.2.0, the one that earlier clients see instead. They take an unknown code for a
+ * malformed frame, and drop the stream with all its calls.
+ */
+const FALLBACK_CODES: Partial<Record<ErrorCode, ErrorCode>> = {
+  NOT_FOUND: 'INVALID_ARGUMENT',
+  FAILED_PRECONDITION: 'PERMISSION_DENIED',
+}
 
 const all = Object.values(operations) as unknown as readonly Operation<RequestBody, ReplyBody>[]
 const byTag = new Map(all.map((each) => [each.tags.reply, each]))
@@ -79,7 +89,14 @@ function openReply(writer: Writer, { id, version }: Reply, expected: number): vo
 
 function writeError(writer: Writer, error: ReplyError): void {
   const retryAfterMs = error.retryAfterMs === null ? null : Math.max(0, Math.ceil(error.retryAfterMs))
-  writer.message(REPLY.error, proto.Reply_Error, { ...error, retryAfterMs })
+  const fallback = FALLBACK_CODES[error.code]
+  const newerCode = fallback === undefined ? null : error.code
+  writer.message(REPLY.error, proto.Reply_Error, { ...error, code: fallback ?? error.code, newerCode, retryAfterMs })
+}
+
+function readError(reader: Reader): ReplyError {
+  const { newerCode, ...error } = proto.Reply_Error.read(reader)
+  return isErrorCode(newerCode) ? { ...error, code: newerCode } : error
 }
 
 export interface ServerFrame {
@@ -128,7 +145,7 @@ function readBody(reader: Reader, tag: number): ReplyBody | ErrorBody | null {
     return null
   }
   const outer = reader.enter()
-  const body = operation?.readReply(reader) ?? { kind: 'error' as const, error: proto.Reply_Error.read(reader) }
+  const body = operation?.readReply(reader) ?? { kind: 'error' as const, error: readError(reader) }
   reader.leave(outer)
   return body
 }

@@ -125,7 +125,7 @@ describe('an error says what to do', () => {
 
   it('if no host runs the entity type, or the command or view does not exist', () =>
     scenario({}, async ({ app, hosts }) => {
-      expect(await errorOf(app.entity('lost', 'a').add!())).toMatch(/^INVALID_ARGUMENT: .*"lost", only list; start a/)
+      expect(await errorOf(app.entity('lost', 'a').add!())).toMatch(/^NOT_FOUND: .*"lost", only list; start a/)
       expect(await errorOf(app.entity('list', 'a').sub!())).toMatch(
         /^INVALID_ARGUMENT: .*no command "sub"; expected add/,
       )

@@ -218,7 +218,7 @@ it('entities can be listed in pages, without a host', () =>
     await hosts[0]!.close()
     const first = await take(4, app.listEntities(List))
     expect([...first, ...(await all(app.listEntities('list', { after: first[3] })))].sort()).toEqual(ids)
-    expect(await errorOf(all(app.listEntities('lost')))).toMatch(/^INVALID_ARGUMENT: .*"lost".*list/)
+    expect(await errorOf(all(app.listEntities('lost')))).toMatch(/^NOT_FOUND: .*"lost".*list/)
   }))
 
 describe('retention', () => {

@@ -166,7 +166,7 @@ describe('a run', () => {
     return scenario({ modules: [...runs, Starter] }, async ({ app, cluster }) => {
       expect(await errorOf(app.getRun(chain, 'sent').result())).toMatch(/^NOT_FOUND.*never started/)
       expect(await errorOf(app.entity('chain', 'sent').as('ann').start!(2))).toMatch(/^NOT_AN_ENTITY/)
-      expect(await errorOf(app.getRun('starter', 'a').terminate())).toMatch(/^INVALID_ARGUMENT.*chain, texts, waits/)
+      expect(await errorOf(app.getRun('starter', 'a').terminate())).toMatch(/^NOT_FOUND.*chain, texts, waits/)
       await app.entity(Starter, 'a').go()
       await cluster.clock.sleep(500)
       expect(await app.getRun(chain, 'sent').result()).toBe(4)

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { findTypes, selectApps } from '../../../cli/admin/apps.js'
+import { type App, entity, fn } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { simulate } from '../../../src/testing/simulate.js'
@@ -47,5 +48,26 @@ describe.each(Object.entries(cases))('the code is %s', (code, calls) => {
     const cluster = simulate({ seed: 1, nodes: 3 })
     const failed = cluster.run(() => call(cluster.db))
     await expect(failed).rejects.toMatchObject({ code, mayHaveBeenApplied: false })
+  })
+})
+
+describe('the code is NOT_FOUND if no host has ever run', () => {
+  const Cart = entity('cart', { initialState: () => ({}), events: {} }, { commands: { touch() {} } })
+
+  it.each<[string, (app: App) => Promise<unknown>]>([
+    ['a called entity type', (app) => app.entity(Cart, 'a').touch()],
+    [
+      'an invoked function',
+      (app) =>
+        app.invoke(
+          fn('one', (_, n: number) => n),
+          1,
+        ),
+    ],
+    ['an inspected workflow', (app) => app.getRun('order', 'a').graph()],
+  ])('%s', async (_, call) => {
+    const cluster = simulate({ seed: 1, nodes: 1 })
+    const failed = cluster.run(async () => call(await cluster.app({ name: 'shop' })))
+    await expect(failed).rejects.toMatchObject({ code: 'NOT_FOUND', mayHaveBeenApplied: false })
   })
 })

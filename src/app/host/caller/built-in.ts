@@ -1,7 +1,7 @@
 /** Helpers shared by the handles of workflow runs and consumers, which are entities with built-in commands. */
 
 import type { Holdfast } from '../../../client/types.js'
-import { invalidArgument } from '../../../common/base/arguments.js'
+import { invalidArgument, notFound } from '../../../common/base/arguments.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { type EntityCategory, type EntityDefinition, expectName, INTERNAL_CALLER } from '../../entity/definition.js'
@@ -32,7 +32,7 @@ export function builtInTypeName(category: EntityCategory, definition: unknown): 
 /**
  * Looks up the registration of a type.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if no host has registered the type in this category.
+ * @throws HoldfastError `NOT_FOUND` if no host has registered the type in this category.
  */
 export async function requireEntityType(
   { directory }: AppContext,
@@ -45,7 +45,7 @@ export async function requireEntityType(
   if (stored?.category === category) return { app: directory.app, type, ...stored }
   const known = [...directory.entityTypes].filter(([, row]) => row.category === category).map(([name]) => name)
   const expected = `one that a host of the app ${directory.app} has passed to createApp()`
-  throw invalidArgument(`the ${category}`, type, `${expected}: ${known.join(', ') || 'there is none yet'}`)
+  throw notFound(`the ${category}`, type, `${expected}: ${known.join(', ') || 'there is none yet'}`)
 }
 
 /** Calls a built-in command of a workflow run or consumer partition. The arguments may be encoded already. */

@@ -88,7 +88,7 @@ const STUCK_MS = 20_000
  * - the run indexes and counts match the runs;
  * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if there is no such app.
+ * @throws HoldfastError `NOT_FOUND` if there is no such app.
  * @example
  * ```ts
  * const { problems } = await check(db, 'site', { entities: [Counter] })

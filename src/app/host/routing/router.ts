@@ -240,7 +240,7 @@ export class Router {
     if (!entityTypes.has(type)) {
       const known = entityTypes.size === 0 ? 'nor any other type' : `only ${[...entityTypes.keys()].join(', ')}`
       const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}, or deploy a file that exports it`
-      return failure({ code: 'INVALID_ARGUMENT', message })
+      return failure({ code: 'NOT_FOUND', message })
     }
     return this.#noHostReached(type, shard, advice)
   }

@@ -156,7 +156,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (node?.status === 'running' && !node.hasNoWorker)
       activation.step((ctx: RunContext) => markNoWorker(ctx, message.node!, reason.toWellFormed()))
     // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
-    else if (run.status === 'terminated' && code === 'INVALID_ARGUMENT')
+    else if (run.status === 'terminated' && code === 'NOT_FOUND')
       activation.settleMessage(message, { failed: code, message: reason })
   }
 
