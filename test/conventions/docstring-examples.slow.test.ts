@@ -8,7 +8,7 @@ import { filesUnder, root } from './project.js'
 const PRELUDE = `
 import express from 'express'
 import { expect } from 'vitest'
-import { connect, initCluster } from 'holdfast'
+import { connect, initCluster, outsideTransaction } from 'holdfast'
 import { check, cloneValue, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
 import { expose, fn, type Occurrence, schedule, defineApp, RetryAfter } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast-server'
@@ -27,7 +27,6 @@ const total = task('total', (_, ...prices: number[]) => prices.length)
 const quote = workflow('quote', (w, items: string[]) => w.run(total, items.length))
 declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
 declare const w: import('holdfast/app').WorkflowBuilder
-declare const operations: Parameters<typeof checkLinearizability>[0]
 declare const amount: number, seed: number, password: string
 declare const catalog: { priceOf(item: string): number }, bank: { charge(cents: number, key: string): void }
 `

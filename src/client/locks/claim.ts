@@ -94,7 +94,7 @@ export class Claim {
   }
 }
 
-/** @throws HoldfastError `INVALID_ARGUMENT` if the row is ordinary data, which a waiter would wait for forever. */
+/** @throws HoldfastError `FAILED_PRECONDITION` if the row is ordinary data, which a waiter would wait for forever. */
 export function decodeLock(row: Row): LockRecord {
   if (row.expiresAt === undefined) throw notALock(row.key)
   return decodeRecord(row)

@@ -81,7 +81,7 @@ export class BackupRepository {
   /**
    * Lists the backups.
    *
-   * @throws HoldfastError WRONG_CLUSTER if they belong to several clusters, or not to `cluster`; INVALID_ARGUMENT if
+   * @throws HoldfastError WRONG_CLUSTER if they belong to several clusters, or not to `cluster`; FAILED_PRECONDITION if
    * they have format 1.
    */
   async catalog(cluster?: string): Promise<BackupCatalog> {

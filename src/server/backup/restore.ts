@@ -41,7 +41,7 @@ export type RestorePoint = { readonly version: number } | { readonly ms: number 
 /**
  * Selects the backups needed to restore a point in time.
  *
- * @throws HoldfastError INVALID_ARGUMENT if no backup covers that point. The message names the nearest restorable ones.
+ * @throws HoldfastError NOT_FOUND if no backup covers that point. The message names the nearest restorable ones.
  */
 export async function planRestore(repository: BackupRepository, point: RestorePoint): Promise<RestorePlan> {
   const catalog = await repository.nonEmptyCatalog()
