@@ -1,5 +1,5 @@
 import { types } from 'node:util'
-import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectSchema, parsedValue, type Schema, type StandardResult } from '../../common/base/schema.js'
 import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
@@ -110,7 +110,7 @@ export class TableLayout {
     if (stored === undefined)
       throw new HoldfastError('FAILED_PRECONDITION', `table ${this.name} does not exist; call its migrate() first`)
     if (isSameTuple(stored.key, this.key)) return stored
-    throw invalidArgument(
+    throw differsFromStored(
       `the key of table ${this.name}`,
       this.key,
       `${JSON.stringify(stored.key)}, as when it was created; to change it, copy the rows to a new table`,
@@ -122,7 +122,7 @@ export class TableLayout {
     const index = stored.indexes.find((each) => each.name === name && each.state !== 'dropping')
     if (index === undefined || (index.unique === unique && isSameTuple(index.on, on))) return index
     const expected = `${JSON.stringify({ on: index.on, unique: index.unique })}, as when it was built; give the changed index a new name`
-    throw invalidArgument(`the index ${name} of table ${this.name}`, { on, unique }, expected)
+    throw differsFromStored(`the index ${name} of table ${this.name}`, { on, unique }, expected)
   }
 
   readyIndex(stored: TableDescriptor, defined: DefinedIndex): IndexDescriptor {
@@ -134,6 +134,11 @@ export class TableLayout {
       `the index ${defined.name} of table ${this.name} ${problem}; await the table's migrate() first`,
     )
   }
+}
+
+/** The error for a definition that is valid in itself, but conflicts with the stored table. */
+function differsFromStored(name: string, value: unknown, expected: string): HoldfastError {
+  return new HoldfastError('FAILED_PRECONDITION', `${name} is ${formatArgument(value)}; expected ${expected}`)
 }
 
 /** Converts the values of `fields`, or with `isPrefix` those of the leading fields, to elements of a key. */

@@ -80,7 +80,7 @@ export class Migration {
     const { entries } = await tx.scanPage({ prefix: layout.rowKey([]), keysOnly: true, limit: 1 })
     if (entries.length === 0) return
     const advice = 'finish its import, or stop its clients and call db.deleteRange(table.span) again'
-    throw new HoldfastError('INVALID_ARGUMENT', `table ${layout.name} has rows but no definition; ${advice}`)
+    throw new HoldfastError('FAILED_PRECONDITION', `table ${layout.name} has rows but no definition; ${advice}`)
   }
 
   async #buildMissing(): Promise<void> {

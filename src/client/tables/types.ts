@@ -171,8 +171,8 @@ export interface Table<Row, Key extends readonly unknown[], Indexes extends Inde
    * call this at startup: it costs one read if there is nothing to do. Indexes that are not in the definition are kept.
    *
    * @throws UniqueViolationError if existing rows violate a new unique index. The unfinished indexes are removed.
-   * @throws HoldfastError `INVALID_ARGUMENT` if the primary key or an existing index has other fields, or a row cannot
-   * be indexed.
+   * @throws HoldfastError `FAILED_PRECONDITION` if the primary key or an existing index has other fields;
+   * `INVALID_ARGUMENT` if a row cannot be indexed.
    */
   migrate(db: Holdfast, options?: MigrateOptions): Promise<void>
   /** Uses the table with one transaction per call. */

@@ -9,6 +9,13 @@ type Case = readonly [title: string, call: (db: Holdfast) => Promise<unknown>]
 
 const users = table<{ id: number }>()('users', { key: ['id'] })
 
+/** Migrates a table, and then a definition of it with these fields. */
+async function migrateChanged(db: Holdfast, key: 'a' | 'b', indexed: 'a' | 'b'): Promise<void> {
+  const pairs = table<{ a: number; b: number }>()
+  await pairs('pairs', { key: ['a'], indexes: { by: { on: ['b'] } } }).migrate(db)
+  await pairs('pairs', { key: [key], indexes: { by: { on: [indexed] } } }).migrate(db)
+}
+
 async function firstRange(db: Holdfast): Promise<number> {
   const { ranges } = await db.cluster.status()
   return ranges[0]!.id
@@ -38,6 +45,8 @@ const cases: Record<string, readonly Case[]> = {
     ],
     ['a recovery of a healthy cluster', (db) => db.cluster.recover({ lost: [3] })],
     ['a table that was not migrated', (db) => users.in(db).insert({ id: 1 })],
+    ['a table whose key has changed', (db) => migrateChanged(db, 'b', 'b')],
+    ['a table whose index has changed', (db) => migrateChanged(db, 'a', 'a')],
     ['a lock on a key with other data', lockOnOtherData],
     ['users on a cluster that has none', (db) => db.auth.list()],
   ],

@@ -40,5 +40,5 @@ it('a table is not created over the rows that a client has written after its del
     await guests.in(db).put(ANN)
     await db.deleteRange(guests.span)
     await guests.in(db).put(ANN)
-    await expect(guests.migrate(db)).rejects.toMatchObject(failure('INVALID_ARGUMENT', 'has rows but no definition'))
+    await expect(guests.migrate(db)).rejects.toMatchObject(failure('FAILED_PRECONDITION', 'has rows but no definition'))
   }))
