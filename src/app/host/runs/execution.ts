@@ -1,3 +1,4 @@
+import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger.js'
@@ -103,8 +104,9 @@ export class JobExecution {
   }
 
   heartbeat(value: unknown): void {
-    if (this.#phase === 'running' && this.#fault === null)
-      this.#startHeartbeats().beat(value, this.#host.client.nowMs())
+    if (this.#phase !== 'running' || this.#fault !== null) return
+    // A checkpoint's timer leads to a commit of the host, which must not inherit the scope of the task's transaction.
+    outsideTransaction(() => this.#startHeartbeats().beat(value, this.#host.client.nowMs()))
   }
 
   async run(): Promise<void> {
