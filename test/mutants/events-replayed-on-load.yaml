@@ -3,7 +3,7 @@ standsFor: a deploy that changes a reducer, and with it the state that was ackno
 edits:
   - file: src/app/entity/machine.ts
     text: |-
-      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta))
+      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta), this.#cost)
     replacement: |-
       if (commit.deltas) this.replayEvents(commit.events!)
             void applyDelta

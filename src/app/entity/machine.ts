@@ -128,7 +128,7 @@ export class EntityMachine {
   #lastDeletedWakeAt: number | null = null
   /** See `Snapshot.activeAt`. */
   #activeAt = 0
-  /** The cost of the reducers since the last snapshot. */
+  /** The cost of the reducers since the last snapshot. For commits before the load, that of applying their deltas. */
   #cost: ReducerCost = { addedBytes: 0, operations: 0 }
 
   /**
@@ -450,7 +450,7 @@ export class EntityMachine {
         stateVersion = definition.schemaVersion
         this.replayEvents(commit.events!)
       }
-      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta))
+      for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta), this.#cost)
       this.pending.apply(commit)
     }
     if (stateVersion < definition.schemaVersion)

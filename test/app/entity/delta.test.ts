@@ -30,7 +30,7 @@ function deltaOf(state: object, reducer: (s: State) => unknown): Uint8Array | nu
 
 /** Applies a delta, and checks the result by its encoding, which includes the order of keys. */
 function expectSameAfter(loaded: unknown, delta: Uint8Array | null, state: unknown): unknown {
-  const applied = delta === null ? loaded : applyDelta(loaded, decode(delta))
+  const applied = delta === null ? loaded : applyDelta(loaded, decode(delta), { operations: 0 })
   if (Buffer.compare(encode(applied), encode(state)) !== 0) expect(encode(applied)).toEqual(encode(state))
   return applied
 }
@@ -119,6 +119,20 @@ describe('the delta of a reducer', () => {
     expectSameAfter(stateOf(500), delta, state)
     expect(delta!.length).toBeLessThan(70)
   })
+
+  it.each([0, 1, 511, 512, 513, 1_024, 1_487, 1_488, 1_489, 2_000])(
+    'is small for an insertion at %i of 2,000',
+    (at) => {
+      const create = () => ({ text: 'ab'.repeat(1_000), bytes: Uint8Array.from(range(2_000)) })
+      const state = create()
+      const delta = deltaOf(state, (s) => {
+        s.text = `${s.text.slice(0, at)}x${s.text.slice(at)}`
+        s.bytes = Uint8Array.from([...s.bytes].toSpliced(at, 0, 7))
+      })
+      expectSameAfter(create(), delta, state)
+      expect(delta!.length).toBeLessThan(70)
+    },
+  )
 
   it('is null if the reducer only reads, or writes what is already there', () => {
     const reducer = (s: State) => [JSON.stringify(s), set(s, { count: 0, items: s.items, text: s.text })]

@@ -1,5 +1,5 @@
 import { bytesEqual } from '../../../common/base/bytes.js'
-import { DeltaTag, type Edits, REMOVAL, replacementBy } from './format.js'
+import { type DeltaCost, DeltaTag, type Edits, REMOVAL, replacementBy, spliceCost } from './format.js'
 import { piecesOf, spliceOf } from './sequences.js'
 import { hasKey, type UndoLog, valueAt } from './undo-log.js'
 
@@ -31,9 +31,12 @@ export interface ReducerTrace {
  */
 export class DeltaBuilder {
   readonly #trace: ReducerTrace
+  readonly #cost: DeltaCost
 
-  constructor(trace: ReducerTrace) {
+  /** Adds the cost of its splices to `cost`. The reducer's own operations already cover the items that it has moved. */
+  constructor(trace: ReducerTrace, cost: DeltaCost) {
     this.#trace = trace
+    this.#cost = cost
   }
 
   /**
@@ -44,9 +47,10 @@ export class DeltaBuilder {
     if (typeof before !== 'object' || typeof after !== 'object' || before === null || after === null) {
       if (Object.is(before, after)) return UNCHANGED
       const isLongText = typeof before === 'string' && typeof after === 'string' && after.length >= SPLICE_LENGTH_MIN
-      return isLongText ? spliceOf(before, after) : replacementBy(after)
+      return isLongText ? this.#spliced(before, after) : replacementBy(after)
     }
-    if (before instanceof Date || before instanceof Uint8Array) return leafDelta(this.#trace.originalOf(before), after)
+    if (before instanceof Date || before instanceof Uint8Array)
+      return this.#leafDelta(this.#trace.originalOf(before), after)
     const usage = this.#trace.usageOf(before)
     if (before === after) return usage === undefined ? UNCHANGED : this.#changedInPlace(after, usage)
     const undoLog = usage?.undoLog ?? null
@@ -128,6 +132,19 @@ export class DeltaBuilder {
     return editDelta(edits)
   }
 
+  #leafDelta(before: Date | Uint8Array, after: object): unknown {
+    if (before === after) return UNCHANGED
+    if (before instanceof Date && after instanceof Date) return Object.is(+before, +after) ? UNCHANGED : after
+    if (!(before instanceof Uint8Array && after instanceof Uint8Array)) return replacementBy(after)
+    if (bytesEqual(before, after)) return UNCHANGED
+    return after.length >= SPLICE_LENGTH_MIN ? this.#spliced(before, after) : after
+  }
+
+  #spliced<T extends string | Uint8Array>(before: T, after: T): unknown {
+    this.#cost.operations += spliceCost(before, after.length)
+    return spliceOf(before, after)
+  }
+
   #addEdit(edits: Edits, key: unknown, before: unknown, after: unknown): void {
     const delta = this.between(before, after)
     if (delta !== UNCHANGED) edits.push(key, delta)
@@ -141,14 +158,6 @@ export class DeltaBuilder {
 
 function editDelta(edits: Edits): unknown {
   return edits.length === 0 ? UNCHANGED : [DeltaTag.edit, ...edits]
-}
-
-function leafDelta(before: Date | Uint8Array, after: object): unknown {
-  if (before === after) return UNCHANGED
-  if (before instanceof Date && after instanceof Date) return Object.is(+before, +after) ? UNCHANGED : after
-  if (!(before instanceof Uint8Array && after instanceof Uint8Array)) return replacementBy(after)
-  if (bytesEqual(before, after)) return UNCHANGED
-  return after.length >= SPLICE_LENGTH_MIN ? spliceOf(before, after) : after
 }
 
 function originalItems(array: readonly unknown[], undoLog: UndoLog | null, span: { start: number; end: number }) {

@@ -25,40 +25,58 @@ export type TaggedDelta =
 
 export const REMOVAL: readonly never[] = []
 
+/** Copying this many characters or bytes takes about as long as one operation of a reducer. */
+const COPIED_PER_OPERATION = 256
+
+/** Counts the work of applying deltas. A delta of a few bytes can move a whole array, or copy a whole text. */
+export interface DeltaCost {
+  operations: number
+}
+
+/** Returns the number of operations that a splice from `before` to a value of the given length takes to apply. */
+export function spliceCost(before: string | Uint8Array, length: number): number {
+  const isInPlace = typeof before !== 'string' && before.length === length
+  return isInPlace ? 0 : Math.floor(length / COPIED_PER_OPERATION)
+}
+
 /** Returns the delta that replaces any value with this one. */
 export function replacementBy(value: unknown): unknown {
   return Array.isArray(value) ? [DeltaTag.array, value] : value
 }
 
-/** Returns the value after a delta. It changes containers in place, and keeps the objects of the delta. */
-export function applyDelta(value: unknown, delta: unknown): unknown {
+/** Returns the value after a delta. It changes containers and bytes in place, and keeps the objects of the delta. */
+export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unknown {
   if (!Array.isArray(delta)) return delta
   const tagged = delta as TaggedDelta
   switch (tagged[0]) {
     case DeltaTag.array:
       return tagged[1]
     case DeltaTag.edit:
-      applyEdits(value as object, tagged.slice(1))
+      applyEdits(value as object, tagged.slice(1), cost)
       return value
     case DeltaTag.rearrange: {
       const [, start, length, pieces, ...edits] = tagged
       const array = value as unknown[]
-      applyEdits(array, edits)
-      for (const [at, item] of itemsOf(pieces, array).entries()) array[start + at] = item
+      applyEdits(array, edits, cost)
+      const items = itemsOf(pieces, array)
+      for (let at = 0; at < items.length; at++) array[start + at] = items[at]
       array.length = length
+      cost.operations += items.length
       return array
     }
     case DeltaTag.splice: {
       const [, start, end, inserted] = tagged
-      if (typeof value === 'string') return value.slice(0, start) + inserted + value.slice(end)
-      return spliceBytes(value as Uint8Array, { start, end }, inserted as Uint8Array)
+      const old = value as string | Uint8Array
+      cost.operations += spliceCost(old, old.length - (end - start) + inserted.length)
+      if (typeof old === 'string') return old.slice(0, start) + inserted + old.slice(end)
+      return spliceBytes(old, { start, end }, inserted as Uint8Array)
     }
     default:
       throw new Error(`its log has a delta of the unknown kind ${delta[0]}`)
   }
 }
 
-function applyEdits(container: object, edits: Edits): void {
+function applyEdits(container: object, edits: Edits, cost: DeltaCost): void {
   for (let at = 0; at < edits.length; at += 2) {
     const key = edits[at]
     const delta = edits[at + 1]
@@ -68,28 +86,33 @@ function applyEdits(container: object, edits: Edits): void {
       else container.add(key)
     } else if (container instanceof Map) {
       if (isRemoval) container.delete(key)
-      else container.set(key, applyDelta(container.get(key), delta))
+      else container.set(key, applyDelta(container.get(key), delta, cost))
     } else {
       const properties = container as Record<string, unknown>
       if (isRemoval) delete properties[key as string]
-      else properties[key as string] = applyDelta(properties[key as string], delta)
+      else properties[key as string] = applyDelta(properties[key as string], delta, cost)
     }
   }
 }
 
 function itemsOf(pieces: Pieces, old: readonly unknown[]): unknown[] {
-  const parts: unknown[][] = []
+  const items: unknown[] = []
   for (let at = 0; at < pieces.length; at++) {
     const piece = pieces[at]!
     if (typeof piece === 'number') {
       at++
-      parts.push(old.slice(piece, piece + (pieces[at] as number)))
-    } else parts.push(piece)
+      const end = piece + (pieces[at] as number)
+      for (let from = piece; from < end; from++) items.push(old[from])
+    } else for (const item of piece) items.push(item)
   }
-  return parts.flat()
+  return items
 }
 
 function spliceBytes(old: Uint8Array, { start, end }: { start: number; end: number }, inserted: Uint8Array) {
+  if (inserted.length === end - start) {
+    old.set(inserted, start)
+    return old
+  }
   const bytes = new Uint8Array(start + inserted.length + old.length - end)
   bytes.set(old.subarray(0, start))
   bytes.set(inserted, start)

@@ -1,8 +1,11 @@
 /** Finds what two versions of an array, a string or bytes have in common, in linear time. */
+import { Buffer } from 'node:buffer'
 import { DeltaTag, type Pieces } from './format.js'
 
 /** An item that occurs more often than this is looked for only in its first places. */
 const OCCURRENCES_MAX = 8
+/** Texts and bytes are compared natively in blocks of this length, which is far faster than one unit at a time. */
+const BLOCK_LENGTH = 512
 
 /**
  * Describes `after` as runs of `before` and new items. Items match only if they are identical. This is greedy, as in
@@ -44,8 +47,15 @@ function occurrencesIn(items: readonly unknown[]): Map<unknown, number[]> {
 export function spliceOf<T extends string | Uint8Array>(before: T, after: T): unknown {
   const sharedMax = Math.min(before.length, after.length)
   let prefix = 0
+  while (prefix + BLOCK_LENGTH <= sharedMax && isSameBlock(before, after, { before: prefix, after: prefix }))
+    prefix += BLOCK_LENGTH
   while (prefix < sharedMax && before[prefix] === after[prefix]) prefix++
   let suffix = 0
+  while (prefix + suffix + BLOCK_LENGTH <= sharedMax) {
+    const fromEnd = suffix + BLOCK_LENGTH
+    if (!isSameBlock(before, after, { before: before.length - fromEnd, after: after.length - fromEnd })) break
+    suffix = fromEnd
+  }
   while (prefix + suffix < sharedMax && before[before.length - 1 - suffix] === after[after.length - 1 - suffix])
     suffix++
   // Half of a surrogate pair cannot be stored.
@@ -53,6 +63,14 @@ export function spliceOf<T extends string | Uint8Array>(before: T, after: T): un
   if (splitsPair(after, after.length - suffix)) suffix--
   if (prefix + suffix === 0) return after
   return [DeltaTag.splice, prefix, before.length - suffix, after.slice(prefix, after.length - suffix)]
+}
+
+function isSameBlock<T extends string | Uint8Array>(before: T, after: T, starts: { before: number; after: number }) {
+  const blockOf = (all: string | Uint8Array, start: number) =>
+    typeof all === 'string' ? all.slice(start, start + BLOCK_LENGTH) : all.subarray(start, start + BLOCK_LENGTH)
+  const old = blockOf(before, starts.before)
+  const current = blockOf(after, starts.after)
+  return typeof old === 'string' ? old === current : Buffer.compare(old, current as Uint8Array) === 0
 }
 
 function splitsPair(text: string | Uint8Array, at: number): boolean {

@@ -40,7 +40,7 @@ export function reduce(state: object, cost: ReducerCost, reducer: (draft: object
   } finally {
     draft.close()
   }
-  const delta = new DeltaBuilder(draft).between(state, state)
+  const delta = new DeltaBuilder(draft, cost).between(state, state)
   return delta === UNCHANGED ? null : encode(delta)
 }
 
