@@ -40,6 +40,7 @@ export async function registerEntityType(
     const advice = `set version: ${schemaVersion + 1}, and add new fields to stored states with migrations: { ${schemaVersion}: (old) => … }`
     ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; ${advice}`)
   }
+  if (entry !== undefined) warnOfMissingMigration(ports.logger, definition, stored.schemaVersion, added)
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
   const migrations = [...new Set([...(stored.migrations ?? []), ...[...definition.migrations.keys()].map(Number)])]
   const isNewer = stored.schemaVersion < schemaVersion || stored.retentionHoldMs !== current.retentionHoldMs
@@ -61,6 +62,20 @@ export async function registerEntityType(
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     await registerEntityType(ports, app, definition)
   }
+}
+
+/** This is no error, because the reducers may expect a field to be missing, as in `state.best ??= 0`. */
+function warnOfMissingMigration(
+  logger: AppPorts['logger'],
+  { type, schemaVersion, migrations }: EntityDefinition,
+  storedVersion: number,
+  addedMembers: readonly string[],
+): void {
+  const fields = addedMembers.filter((member) => member.startsWith('field '))
+  const hasMigration = [...migrations.keys()].some((version) => Number(version) >= storedVersion)
+  if (schemaVersion <= storedVersion || fields.length === 0 || hasMigration) return
+  const problem = `${type} has a new ${fields.join(', ')}, which is undefined in stored states`
+  logger.log('warn', `${problem}; add it with migrations: { ${schemaVersion - 1}: (old) => … }`)
 }
 
 /**

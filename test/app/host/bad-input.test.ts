@@ -151,6 +151,17 @@ describe('a host', () => {
       ])
     }))
 
+  it.each([
+    [{}, [expect.stringMatching(/^warn: list has a new field size, which is undefined.*migrations: \{ 1:/)]],
+    [{ 1: (old: object) => ({ ...old, size: 0 }) }, []],
+  ])('warns if a new version adds a state field, unless it has a migration (%#)', (migrations, expected) =>
+    scenario({}, async ({ cluster }) => {
+      const model = { shards: 4, version: 2, migrations, initialState: () => ({ items: [], size: 0 }), events: {} }
+      const { logs } = await cluster.host({ name: 'test', modules: [entity('list', model as never, { commands: {} })] })
+      expect(logs).toEqual(expected)
+    }),
+  )
+
   it.each([3_600_000, -3_600_000])('whose clock is off by %i ms follows cluster time and logs a warning', (skewMs) =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
