@@ -33,11 +33,13 @@ export function messageWithMembers({ message, errors = [], omittedErrors }: Task
 
 function failureOf({ error, cause, members, omitted }: ErrorTree, lengths: typeof LENGTH_MAX): TaskFailure {
   const [name, message, code, stack] = ['name', 'message', 'code', 'stack'].map((key) => propertyOf(error, key))
+  const status = ['status', 'statusCode'].map((key) => propertyOf(error, key)).find(Number.isInteger)
   return {
     name: typeof name === 'string' ? clip(name, lengths.name) : 'Error',
     message: clip(typeof message === 'string' ? message : ownTextOf(error), lengths.message),
     ...(typeof code === 'string' && { code: clip(code, lengths.name) }),
     ...(Number.isFinite(code) && { code: code as number }),
+    ...(status !== undefined && { status: status as number }),
     ...(typeof stack === 'string' && { stack: clip(framesOf(stack), lengths.stack) }),
     ...(cause !== undefined && { cause: failureOf(cause, lengths) }),
     ...(members.length > 0 && { errors: members.map((member) => failureOf(member, MEMBER_LENGTH_MAX)) }),

@@ -9,7 +9,7 @@ import { type ChildResult, childId } from './children.js'
 import { type RunContext, requireRun, sizeLimitError, sizeOf } from './commands.js'
 import { describeFailure } from './failure.js'
 import { checked, definiteFailure } from './outgoing.js'
-import { isRefused, isStopping, type NodeState, nameAndCode, type RunEntityState, type RunState } from './run.js'
+import { errorKindOf, isRefused, isStopping, type NodeState, type RunEntityState, type RunState } from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
@@ -47,7 +47,7 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
     const failed = {
       ...event,
       error: step ? `${step}: ${message}` : message,
-      failure: { ...nameAndCode(outcome.error), message },
+      failure: { ...errorKindOf(outcome.error), message },
     }
     if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
     const isExpected = outcome.status === 'cancelled' && isStopping(run, node)

@@ -204,7 +204,7 @@ export function recordError(run: RunState, node: NodeState, { error, failure, is
   const failures = [failure, ...run.nodes.flatMap((each) => each.failure ?? [])]
   if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = failure
   // The steps after a catch may branch on the name or the code.
-  else if (isCaught(run, node)) node.failure = { ...nameAndCode(failure), message: node.error }
+  else if (isCaught(run, node)) node.failure = { ...errorKindOf(failure), message: node.error }
 }
 
 /** Sidelines a compensation, because a guess would either refund what was never charged, or keep what was. */
@@ -223,11 +223,13 @@ export function awaitDecision(
 
 export function stepErrorOf({ name, error, failure }: NodeState): StepError {
   const message = failure === undefined ? (error ?? '') : messageWithMembers(failure)
-  return { step: name, ...nameAndCode(failure ?? { name: 'Error' }), message }
+  return { step: name, ...errorKindOf(failure ?? { name: 'Error' }), message }
 }
 
-export function nameAndCode({ name, code }: Pick<TaskFailure, 'name' | 'code'>): Pick<TaskFailure, 'name' | 'code'> {
-  return code === undefined ? { name } : { name, code }
+type ErrorKind = Pick<TaskFailure, 'name' | 'code' | 'status'>
+
+export function errorKindOf({ name, code, status }: ErrorKind): ErrorKind {
+  return { name, ...(code !== undefined && { code }), ...(status !== undefined && { status }) }
 }
 
 export function isCaught({ nodes }: RunState, node: NodeState): boolean {

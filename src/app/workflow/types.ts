@@ -89,6 +89,8 @@ export interface StepError {
   readonly message: string
   /** The error's `code` property, such as the code of a `RejectedError`. */
   readonly code?: string | number
+  /** The error's integer `status` or `statusCode`, which HTTP clients set. */
+  readonly status?: number
 }
 
 /**
@@ -156,6 +158,8 @@ export interface TaskFailure {
   readonly message: string
   /** The error's `code` property, such as `'ECONNREFUSED'`. */
   readonly code?: string | number
+  /** The error's integer `status` or `statusCode`, which HTTP clients set. */
+  readonly status?: number
   /** The frames of the stack trace, one per line, up to 2,000 characters. */
   readonly stack?: string
   /** The error's `cause`, up to three levels deep. */

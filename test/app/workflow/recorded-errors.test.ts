@@ -93,3 +93,13 @@ describe('the members of an AggregateError', () => {
     })
   })
 })
+
+it.each(['status', 'statusCode'])('w.catch gets the %s of an HTTP error, also from a child', (property) => {
+  const request = fn('request', { shards, maxAttempts: 1 }, () => {
+    throw Object.assign(new Error('Request failed'), { [property]: 429 })
+  })
+  const parent = workflow('parent', { shards }, (w) => w.catch(w.child(request, undefined)))
+  return scenario({ modules: [request, parent] }, async ({ app }) => {
+    expect(await app.invoke(parent)).toMatchObject({ message: 'Request failed', status: 429 })
+  })
+})
