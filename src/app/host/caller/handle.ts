@@ -122,7 +122,8 @@ export class EntityHandle {
       // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
       const id = key === null ? context.newCallId() : callIdOf(key, `${caller ?? ''}/${name}`)
       const call = { id, issuedAt: key?.issuedAt ?? nowMs, name, caller, args: this.#encode(values) }
-      return context.requests.call(this.#target, call, timeoutMs)
+      // A call with a key must not be cancelled, because its retry has the same id.
+      return context.requests.call(this.#target, call, timeoutMs, { cancelsIfUnknown: key === null })
     } catch (error) {
       return Promise.reject(error)
     }

@@ -3,7 +3,7 @@ import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
 import type { Call } from '../../entity/machine.js'
 import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
-import { decode } from '../../entity/values.js'
+import { decode, encode } from '../../entity/values.js'
 import {
   callBytes,
   type EntityAddress,
@@ -19,6 +19,10 @@ import { backoffMs } from '../timing.js'
 import { withTraceparent } from '../tracing.js'
 
 const BACKOFF = { initialMs: 4, maxMs: 250 }
+/** How long a cancellation is retried. A host closes a stalled connection much sooner, unless it is paused itself. */
+const CANCELLATION_TIMEOUT_MS = 600_000
+/** No entity has this command, so a host of any release commits a failure under the id of the call. */
+const CANCELLATION = { name: ':cancel', args: new Uint8Array(encode([])) }
 
 /** Tracks one call or query across all its attempts, until it completes or times out. */
 export class PendingRequest extends WheelTimer {
@@ -29,6 +33,8 @@ export class PendingRequest extends WheelTimer {
   mayHaveRun = false
   /** Why the last attempt failed. It is reported if the request times out. */
   lastFailure: Failure | null = null
+  /** Called if the request fails with `OUTCOME_UNKNOWN`. */
+  onUnknownOutcome: (() => void) | null = null
   readonly bytes: number
   readonly promise: Promise<unknown>
   readonly #onEnd: (pending: PendingRequest) => void
@@ -66,6 +72,7 @@ export class PendingRequest extends WheelTimer {
     if (!this.#end()) return
     if (this.isSent || this.mayHaveRun) {
       this.#reject(new HoldfastError('OUTCOME_UNKNOWN', `the call may have run, or may still run: ${message}`))
+      this.onUnknownOutcome?.()
     } else this.#reject(new HoldfastError(code, message, { mayHaveBeenApplied: false }))
   }
 
@@ -77,10 +84,18 @@ export class PendingRequest extends WheelTimer {
   }
 }
 
+/** A place in the order of an entity's calls. A call of unknown outcome leaves its place to its cancellation. */
+interface QueuedCall {
+  call: Call
+  pending: PendingRequest
+}
+
 /** The outstanding calls to one entity, oldest first. */
 interface CallQueue extends EntityAddress {
   readonly name: string
-  calls: { readonly call: Call; readonly pending: PendingRequest }[]
+  calls: QueuedCall[]
+  /** The cancellations among the calls. Null until there has been one. */
+  cancellations: Set<PendingRequest> | null
   attempt: number
 }
 
@@ -89,6 +104,10 @@ interface CallQueue extends EntityAddress {
  *
  * Calls to one entity stay in order because at most one request per entity is in flight, and each request starts with
  * the oldest outstanding call. Calls made in the meantime are batched into the next request.
+ *
+ * A call that has timed out may still be on its way, in a stalled connection or a paused host. So that it cannot run
+ * after later calls, it is replaced by a *cancellation*: a call with the same id that always fails. The host
+ * deduplicates whichever of the two comes second. Queries wait for it too, so what they return is final.
  */
 export class RequestTracker {
   readonly #ports: AppPorts
@@ -107,7 +126,12 @@ export class RequestTracker {
   }
 
   /** Queues a call, and resolves with the command's reply. */
-  call({ type, id }: EntityAddress, original: Call, timeoutMs: number): Promise<unknown> {
+  call(
+    { type, id }: EntityAddress,
+    original: Call,
+    timeoutMs: number,
+    { cancelsIfUnknown = false } = {},
+  ): Promise<unknown> {
     const { user, tracer } = this.#ports
     const scoped = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
     const call = withTraceparent(scoped, tracer?.activeTraceparent())
@@ -116,20 +140,26 @@ export class RequestTracker {
     const name = `${type}/${id}`
     let queue = this.#queues.get(name)
     if (queue === undefined) {
-      queue = { name, type, id, calls: [], attempt: 0 }
+      queue = { name, type, id, calls: [], cancellations: null, attempt: 0 }
       this.#queues.set(name, queue)
       this.#sendSoon(queue)
     }
     // Calls that have timed out behind a request that hangs must not pile up.
-    if (queue.calls.length > 2 * this.#count) queue.calls = queue.calls.filter((each) => !each.pending.isDone)
-    queue.calls.push({ call, pending })
+    if (queue.calls.length > 2 * (this.#count + (queue.cancellations?.size ?? 0)))
+      queue.calls = queue.calls.filter((each) => !each.pending.isDone)
+    const queued = { call, pending }
+    queue.calls.push(queued)
+    if (cancelsIfUnknown) pending.onUnknownOutcome = () => this.#cancel(queue, queued)
     return pending.promise
   }
 
   /** Sends an idempotent request. Its promise resolves with the value of the outcome, or with the reply to a poll. */
   query(request: HostRequest, timeoutMs: number | null): PendingRequest {
     const pending = this.#admit(requestBytes(request), timeoutMs)
-    this.#attempt(request, pending, 0)
+    const readsState = request.op === 'state' || (request.op === 'query' && !request.isStale)
+    const cancellations = readsState ? this.#queues.get(`${request.type}/${request.id}`)?.cancellations : null
+    if (cancellations) this.#attemptAfter([...cancellations], request, pending, 0)
+    else this.#attempt(request, pending, 0)
     return pending
   }
 
@@ -139,6 +169,9 @@ export class RequestTracker {
       this.#onDrained = resolve
       if (this.#count === 0) resolve()
     })
+    for (const { cancellations } of this.#queues.values()) {
+      for (const cancellation of cancellations ?? []) cancellation.resolve(undefined)
+    }
     this.#wheel.close()
   }
 
@@ -163,6 +196,35 @@ export class RequestTracker {
     this.#bytes -= pending.bytes
     this.#count--
     if (this.#count === 0) this.#onDrained?.()
+  }
+
+  /** Replaces a call of unknown outcome. If its request is still in flight, the reply to that may settle the matter. */
+  #cancel(queue: CallQueue, queued: QueuedCall): void {
+    const call = { ...queued.call, ...CANCELLATION }
+    const cancellation = new PendingRequest(callBytes(call), () => {
+      this.#wheel.disarm(cancellation)
+      queue.cancellations!.delete(cancellation)
+    })
+    cancellation.promise.catch(() => {})
+    cancellation.mayHaveRun = queued.pending.mayHaveRun
+    this.#wheel.arm(cancellation, this.#ports.clock.monotonicMs() + CANCELLATION_TIMEOUT_MS)
+    queue.cancellations ??= new Set()
+    queue.cancellations.add(cancellation)
+    queued.call = call
+    queued.pending = cancellation
+  }
+
+  /** Polls instead of subscribing to the cancellations, which would keep every query that times out in an outage. */
+  #attemptAfter(
+    cancellations: readonly PendingRequest[],
+    request: HostRequest,
+    pending: PendingRequest,
+    polls: number,
+  ): void {
+    const open = cancellations.find(({ isDone }) => !isDone)
+    if (open === undefined || pending.isDone) return this.#attempt(request, pending, 0)
+    pending.lastFailure = open.lastFailure
+    this.#retryLater(polls, () => this.#attemptAfter(cancellations, request, pending, polls + 1))
   }
 
   #attempt(request: HostRequest, pending: PendingRequest, attempt: number): void {
@@ -194,33 +256,37 @@ export class RequestTracker {
     queue.calls = queue.calls.filter(({ pending }) => !pending.isDone)
     if (queue.calls.length === 0) return void this.#queues.delete(queue.name)
     const calls: Call[] = []
-    const sent: PendingRequest[] = []
+    const sent: QueuedCall[] = []
     let bytes = 0
-    for (const { call, pending } of queue.calls) {
+    for (const queued of queue.calls) {
+      const { call, pending } = queued
       if (limits.exceeds('requestCallsMax', calls.length + 1) || limits.exceeds('messageBytesTarget', bytes)) break
       pending.isSent = true
       calls.push(call)
-      sent.push(pending)
+      sent.push(queued)
       bytes += pending.bytes
     }
     const request = { op: 'calls', type: queue.type, id: queue.id, calls } as const
     const wasSent = this.#router.send(request, (reply) => this.#onReply(queue, sent, reply))
-    if (!wasSent) for (const pending of sent) pending.isSent = false
+    if (!wasSent) for (const { pending } of sent) pending.isSent = false
   }
 
-  #onReply(queue: CallQueue, sent: readonly PendingRequest[], reply: HostReply): void {
-    for (const pending of sent) pending.isSent = false
-    if (reply.type === 'outcomes') for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.settle(outcome)
+  #onReply(queue: CallQueue, sent: readonly QueuedCall[], reply: HostReply): void {
+    for (const { pending } of sent) pending.isSent = false
+    if (reply.type === 'outcomes')
+      for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
     if (reply.type === 'failure') {
-      for (const pending of sent) {
+      for (const { pending } of sent) {
         pending.mayHaveRun ||= reply.mayHaveRun === true
         pending.lastFailure = reply
         if (!isRetryable(reply)) pending.fail(reply)
       }
-      if (isRetryable(reply)) {
-        const attempt = queue.attempt++
-        return this.#retryLater(attempt, () => this.#send(queue))
-      }
+    }
+    // A call needs no cancellation if it turns out that none of its attempts can have run.
+    for (const cancellation of queue.cancellations ?? []) if (!cancellation.mayHaveRun) cancellation.resolve(undefined)
+    if (reply.type === 'failure' && isRetryable(reply)) {
+      const attempt = queue.attempt++
+      return this.#retryLater(attempt, () => this.#send(queue))
     }
     queue.attempt = 0
     this.#sendSoon(queue)
