@@ -112,7 +112,10 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('[task]', 'only this task')
       .action((name: EntityName, task: string | undefined, options: ChangeOptions) =>
         showRun(context, name, options, async (run) => {
-          if ((await run.retry(task)) === 0) throw new RejectedError('INVALID_STATE', `no task of ${run.id} has failed`)
+          const retried = await run.retry(task)
+          if (retried > 0) return
+          const { status } = await run.graph()
+          throw new RejectedError('INVALID_STATE', `${run.id} is ${status}, and has no task to retry`)
         }),
       ),
     runCommand(
@@ -164,7 +167,9 @@ function showRun(
     await terminal.write(formatRun(graph))
     const missingWorkers = missingHostWarning(graph, await readHosts(db, [appName], Date.now()))
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
-    if (graph.status === 'stuck')
+    // A step without a worker needs a host and no repair, as its error says.
+    const lacksWorker = graph.nodes.some(({ hasNoWorker }) => hasNoWorker)
+    if (graph.status === 'stuck' && !lacksWorker)
       terminal.note('\nRepair it with retry, override or complete: see `holdfast workflow --help`.\n')
   })
 }

@@ -185,12 +185,17 @@ export function createApp(db: Holdfast, options: CreateAppOptions): Promise<Runn
       (hello) => hello.cluster,
       () => null,
     )
-    const started = await replaceHosts({ app: options.name, names, cluster }, async ({ hasReplaced, onClosed }) => {
+    const started = await replaceHosts({ app: options.name, names, cluster }, async ({ replaced, onClosed }) => {
       const what = `this host of ${options.name} replaces an earlier host in the same process`
-      if (hasReplaced) loggerOf(options).log('warn', `${what}; to run both, pass replaceHost: false to createApp`)
+      if (replaced.length > 0)
+        loggerOf(options).log('warn', `${what}; to run both, pass replaceHost: false to createApp`)
       const host = await startApp(db, options, appLimits)
       const { close } = host.app
-      host.app.close = () => close().finally(onClosed)
+      host.app.close = async () => {
+        await close().finally(onClosed)
+        // The program has usually lost its references to these, and they would keep the process alive.
+        await Promise.all(replaced.map(({ app }) => app.close()))
+      }
       return host
     })
     return started.app

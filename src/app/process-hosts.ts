@@ -15,6 +15,7 @@ interface ProcessHost {
 }
 
 interface Stoppable {
+  readonly app: { close(): Promise<void> }
   stopHosting(): Promise<void>
 }
 
@@ -27,17 +28,17 @@ const hosts = Reflect.get(globalThis, SHARED) as Set<ProcessHost>
  * Stops the earlier hosts of the same app and cluster that run any of the same names, and then starts the new one. If
  * calls overlap, the last one wins.
  *
- * @param start - Starts the host. It is told whether another has been stopped, and must call `onClosed` when it closes.
+ * @param start - Starts the host. It gets the hosts that were stopped, and must call `onClosed` when it closes.
  */
 export function replaceHosts<T extends Stoppable>(
   identity: Omit<ProcessHost, 'started'>,
-  start: (context: { readonly hasReplaced: boolean; onClosed(): void }) => Promise<T>,
+  start: (context: { readonly replaced: readonly Stoppable[]; onClosed(): void }) => Promise<T>,
 ): Promise<T> {
   const earlier = [...hosts].filter(
     ({ app, names }) => app === identity.app && names.some((name) => identity.names.includes(name)),
   )
   const onClosed = () => void hosts.delete(host)
-  const starting = stopInCluster(earlier, identity.cluster).then((hasReplaced) => start({ hasReplaced, onClosed }))
+  const starting = stopInCluster(earlier, identity.cluster).then((replaced) => start({ replaced, onClosed }))
   const started = starting.catch(() => {
     onClosed()
     return null
@@ -47,9 +48,9 @@ export function replaceHosts<T extends Stoppable>(
   return starting
 }
 
-/** Returns whether any host was running. */
-async function stopInCluster(earlier: readonly ProcessHost[], cluster: ProcessHost['cluster']): Promise<boolean> {
-  let hasStopped = false
+/** Returns the hosts that were running. */
+async function stopInCluster(earlier: readonly ProcessHost[], cluster: ProcessHost['cluster']): Promise<Stoppable[]> {
+  const stopped: Stoppable[] = []
   for (const host of earlier) {
     const [theirs, ours] = await Promise.all([host.cluster, cluster])
     // If a cluster is unknown, its host is about to fail or has started late, so assume the same one.
@@ -57,7 +58,7 @@ async function stopInCluster(earlier: readonly ProcessHost[], cluster: ProcessHo
     const running = await host.started
     await running?.stopHosting()
     hosts.delete(host)
-    hasStopped ||= running !== null
+    if (running !== null) stopped.push(running)
   }
-  return hasStopped
+  return stopped
 }

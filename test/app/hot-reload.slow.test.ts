@@ -50,6 +50,14 @@ describe('a second createApp in one process', () => {
     expect(JSON.stringify(apps[2]!.logger.warn.mock.calls)).toContain('replaces an earlier host')
   })
 
+  it('closes the apps that it has replaced when it is closed', async () => {
+    const first = await evaluate('closing', 1)
+    await evaluate('closing', 2)
+    const last = await evaluate('closing', 3)
+    await last.close()
+    await expect(first.entity('page', 'a').edition!()).rejects.toThrow('the app is closed')
+  })
+
   it('takes over from another copy of the package', async () => {
     const folder = await mkdtemp(fileURLToPath(new URL('../../src-copy-', import.meta.url)))
     onTestFinished(() => rm(folder, { recursive: true }))

@@ -25,7 +25,8 @@ export async function readSpec({ db, app }: Pick<DeployContext, 'db' | 'app'>): 
   expectName('the app', app)
   const spec = await db.get<AppSpec>(deployKeys.spec(app))
   if (spec !== undefined) return spec
-  const advice = `deploy it with \`holdfast deploy FILE --app ${app}\``
+  const advice =
+    'check the name with `holdfast app list`. An app that you host yourself has no releases, logs or variables'
   throw new HoldfastError('NOT_FOUND', `the app ${app} has never been deployed; ${advice}`)
 }
 

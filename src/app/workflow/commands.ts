@@ -175,15 +175,18 @@ export const commands = {
 
   /** Retries the named task, or all failed tasks. Returns how many were retried. */
   retry(ctx: RunContext, name?: string): number {
-    const { nodes } = requireRun(ctx)
+    const run = requireRun(ctx)
+    const { nodes } = run
     const failed = name === undefined ? nodes.filter(isSafeToRetry) : [findNode(ctx, name, ACTION_TYPES).node]
     for (const node of failed) {
       if (isRefused(node)) {
         ctx.emit('unpinned', { at: ctx.nowMs, node: nodes.indexOf(node) })
         continue
       }
-      if (!hasFailed(node) && node.overdueOn === undefined)
+      if (!hasFailed(node) && node.overdueOn === undefined) {
+        expectOpen(ctx, run, 'its steps cannot be retried')
         throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
+      }
       if (node.isResultLost)
         throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
       ctx.emit('retried', { at: ctx.nowMs, node: nodes.indexOf(node) })
@@ -194,6 +197,7 @@ export const commands = {
   complete(ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
     if (!hasFailed(node) && node.overdueOn === undefined && !(node.hasNoWorker && node.spec.type === 'task')) {
+      expectOpen(ctx, run, 'its steps cannot be completed')
       throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,

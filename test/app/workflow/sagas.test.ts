@@ -162,6 +162,16 @@ describe('a compensation', () => {
     })
   })
 
+  it.each(['retry', 'complete'] as const)('leaves a failed run, which rejects %s as finished', (repair) => {
+    const step = task('step', { maxAttempts: 1 }, () => Promise.reject(new Error('declined')))
+    const flow = workflow('flow', { shards: 1, onFailure: 'fail' }, (w) => w.run(step))
+    return scenario({ modules: [flow, step] }, async ({ app }) => {
+      const run = await app.start(flow)
+      expect(await errorOf(run.result())).toMatch(/^FAILED/)
+      expect(await errorOf(run[repair]('step'))).toMatch(/^FINISHED: .* is failed/)
+    })
+  })
+
   it('keeps its step from being rerun', () => {
     const step = task('step', (_, _input: unknown) => {})
     const flow = workflow('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.rerunInput('again'))).run(step))

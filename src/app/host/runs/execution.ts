@@ -262,8 +262,8 @@ export class JobExecution {
     }
     if (this.#isCancelled) return { type: 'aborted', late: lateResultOf(value, 'the task was aborted') }
     // The result may be partial, so it cannot be used. But it may also be complete, so a retry could repeat the effect.
-    const advice =
-      'complete the step with the result in the history, or retry it; to be retried, throw ctx.signal.reason'
+    const repair = 'if the run is stuck, complete the step with the result in the history, or retry it'
+    const advice = `${repair}; to be retried automatically, throw ctx.signal.reason`
     const message = `${messageOf(fault!.error)}, and then returned a result that may be partial; ${advice}`
     const failure = describeFailure(new HoldfastError('DEADLINE_EXCEEDED', message))
     return { type: 'failed', error: message, failure, maxAttempts: 1, late: lateResultOf(value, 'the timeout') }
