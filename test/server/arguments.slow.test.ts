@@ -57,6 +57,7 @@ const functions: Record<string, CallCase> = {
     call: client.connect,
     args: [{ endpoints: [UNREACHABLE], timeout: 20, codec: 'json', signal: callOptions.signal }],
   },
+  outsideTransaction: { call: client.outsideTransaction, args: [() => 1] },
   initCluster: {
     call: client.initCluster,
     args: [[UNREACHABLE], { replicas: 3, splitAt: ['m'], timeout: 100 }],
