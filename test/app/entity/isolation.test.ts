@@ -213,3 +213,19 @@ describe('a reducer', () => {
     expect(Array.from({ length: 5 }, writesSnapshot)).toEqual([true, false, false, true, false])
   })
 })
+
+describe('a copy of the state that is made from its property descriptors', () => {
+  const changeCopy: Change = (s) => {
+    const copy: State = Object.create(Object.prototype, Object.getOwnPropertyDescriptors(s))
+    copy.items.push(1)
+  }
+
+  it.each<[string, (box: ReturnType<typeof boxWith>) => unknown]>([
+    ['command', (box) => box.call.direct()],
+    ['view', (box) => box.query('direct')],
+  ])('does not let a %s change the state', (_, call) => {
+    const box = boxWith(changeCopy)
+    expect(() => call(box)).toThrow('only reducers may change it')
+    expect(box.state).toEqual(initialState())
+  })
+})

@@ -1,16 +1,9 @@
 import { UndoLog } from '../delta/undo-log.js'
-import { isObject, StateNode } from './state-proxy.js'
+import { StateNode } from './state-proxy.js'
 
 /** The proxy handler that a reducer gets. It keeps the undo log from which the reducer's delta is derived. */
 export class DraftNode extends StateNode {
   undoLog: UndoLog | null = null
-
-  /** Returns objects through a getter. A change to the bare object would be missing from the delta, and so be lost. */
-  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    const descriptor = Reflect.getOwnPropertyDescriptor(target, key)
-    if (!isObject(descriptor?.value)) return descriptor
-    return { get: () => this.get(target, key), enumerable: true, configurable: true }
-  }
 
   protected override beforeChange(kind: 'set' | 'add' | 'delete' | 'clear', key: unknown, value?: unknown): void {
     this.undoLog ??= new UndoLog(this.target)

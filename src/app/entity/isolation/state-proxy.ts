@@ -88,6 +88,13 @@ export class StateNode implements ProxyHandler<object> {
     return keys
   }
 
+  /** Returns objects through a getter. A change to the bare object would be in no commit, and so be lost in a crash. */
+  getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
+    const descriptor = Reflect.getOwnPropertyDescriptor(target, key)
+    if (!isObject(descriptor?.value)) return descriptor
+    return { get: () => this.get(target, key), enumerable: true, configurable: true }
+  }
+
   defineProperty(): never {
     throw stateError('Object.defineProperty cannot be used on the state; assign the property in a reducer')
   }
