@@ -164,8 +164,9 @@ const consoleLogger: Logger = {
  * `close()` there instead.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong, or a non-loopback address is used without TLS.
- * @throws HoldfastError `FAILED_PRECONDITION` if a type is stored with a different shard count, or a host is started for
- * an app that was restored from a backup and not yet resumed.
+ * @throws HoldfastError `FAILED_PRECONDITION` if a type is stored with a different shard count, if stored entities lack
+ * a state field that was added without a higher `version`, or if a host is started for an app that was restored from a
+ * backup and not yet resumed.
  * @throws HoldfastError `PERMISSION_DENIED` if the user lacks permissions.
  * @throws HoldfastError `UNAVAILABLE` if the cluster cannot be reached.
  * @example

@@ -6,14 +6,16 @@ import { recordInitialState } from '../entity/isolation/shared-objects.js'
 import { type EntityTypeRow, keys } from '../entity/rows.js'
 import { scheduler } from '../schedule/scheduler.js'
 import { writeOrigins } from './consumers/source.js'
+import { entityIds, type StoredEntityType } from './inspect/lists.js'
 import type { AppPorts } from './ports.js'
 import { registryChange } from './routing/registry.js'
 
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
- * `retentionHold` or one of its migrations is new.
+ * `retentionHold`, or one of its migrations or state fields is new.
  *
- * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count.
+ * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
+ * or if its entities lack a state field that was added without a new version.
  */
 export async function registerEntityType(
   ports: Pick<AppPorts, 'db' | 'logger'>,
@@ -35,15 +37,22 @@ export async function registerEntityType(
     const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
     throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
   }
+  const isSameVersion = stored.schemaVersion === schemaVersion
   const added = current.members.filter((member) => !stored.members.includes(member))
-  if (stored.schemaVersion === schemaVersion && added.length > 0) {
+  // A new event or timer leaves the stored states valid, and matters only while older hosts are running.
+  const hasNewField = isSameVersion && added.some((member) => member.startsWith('field '))
+  if (isSameVersion && added.length > 0) {
+    const problem = `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}`
     const advice = `set version: ${schemaVersion + 1}, and add new fields to stored states with migrations: { ${schemaVersion}: (old) => … }`
-    ports.logger.log('warn', `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; ${advice}`)
+    if (hasNewField && (await hasEntities(ports, { app, type, shards })))
+      throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+    ports.logger.log('warn', `${problem}; ${advice}`)
   }
   if (entry !== undefined) warnOfMissingMigration(ports.logger, definition, stored.schemaVersion, added)
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
   const migrations = [...new Set([...(stored.migrations ?? []), ...[...definition.migrations.keys()].map(Number)])]
-  const isNewer = stored.schemaVersion < schemaVersion || stored.retentionHoldMs !== current.retentionHoldMs
+  const isNewer =
+    stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
   if (!isNewer && migrations.length === (stored.migrations?.length ?? 0)) return
   const row: EntityTypeRow = {
     ...(isNewer ? current : stored),
@@ -123,6 +132,11 @@ export async function rejectIfRestored({ db }: Pick<AppPorts, 'db'>, app: string
   )
 }
 
+async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEntityType): Promise<boolean> {
+  for await (const _ of entityIds(db, type, 'all')) return true
+  return false
+}
+
 /** Also records the initial state, because no reducer of this host has run yet. */
 function membersOf({ initialState, events, timers }: EntityDefinition): string[] {
   const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
@@ -130,7 +144,9 @@ function membersOf({ initialState, events, timers }: EntityDefinition): string[]
   try {
     const state = initialState('0')
     recordInitialState(state)
-    return [...named('field', Object.keys(state as object)), ...parts]
+    // A field that starts as undefined reads the same in a state that lacks it.
+    const fields = Object.entries(state as object).flatMap(([name, value]) => (value === undefined ? [] : [name]))
+    return [...named('field', fields), ...parts]
   } catch {
     // `initialState` may accept only ids of a certain form. The state's fields are then not compared.
     return parts

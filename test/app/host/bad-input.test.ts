@@ -3,6 +3,7 @@ import { keys, shardNumber } from '../../../src/app/entity/rows.js'
 import { encode } from '../../../src/app/entity/values.js'
 import { fingerprintOf } from '../../../src/app/host/owner/quarantine.js'
 import { check, entity } from '../../../src/app/index.js'
+import type { SimulatedCluster } from '../../../src/testing/index.js'
 import { errorOf, List, listEntity, scenario, suspend, upTo } from './fixtures.js'
 
 describe('a command that has emitted an event', () => {
@@ -141,16 +142,42 @@ describe('an error says what to do', () => {
     }))
 })
 
-describe('a host', () => {
-  it('warns if a state field was added without a new version', () =>
-    scenario({}, async ({ cluster }) => {
-      const model = { shards: 4, initialState: () => ({ items: [], size: 0 }), events: {} }
-      const { logs } = await cluster.host({ name: 'test', modules: [entity('list', model, { commands: {} })] })
-      expect(logs).toEqual([
-        expect.stringMatching(/^warn: list has a new field size, but is still version 1; set version: 2/),
-      ])
+describe('a host whose entity type has changed', () => {
+  const listWith = (fields: object, changes: object = {}) => {
+    const model = { shards: 4, initialState: () => ({ items: [], ...fields }), events: { touched() {} }, ...changes }
+    return entity('list', model, { commands: { touch: (ctx) => ctx.emit('touched') } })
+  }
+  const start = (cluster: SimulatedCluster, type: object) => cluster.host({ name: 'test', modules: [type] })
+
+  it('is refused if stored entities lack a new field of the same version', () =>
+    scenario({}, async ({ app, cluster }) => {
+      await app.entity(List, 'a').add(1)
+      expect(await errorOf(start(cluster, listWith({ size: 0 })))).toMatch(
+        /^FAILED_PRECONDITION: list has a new field size.*, but is still version 1; set version: 2/,
+      )
     }))
 
+  it('starts with a new event or an undefined field, and after a canary that had a new field', () =>
+    scenario({}, async ({ app, cluster, hosts }) => {
+      await app.entity(List, 'a').add(1)
+      const host = await start(cluster, listWith({ note: undefined }))
+      expect(host.logs).toEqual([expect.stringMatching(/^warn: list has a new event touched, but/)])
+      await host.restart({ modules: [listWith({ size: 0 }, { version: 2 })] })
+      await host.restart({ modules: [List] })
+      await hosts[0]!.restart()
+      expect(await app.entity(List, 'a').add(2)).toBe(2)
+    }))
+
+  it('starts with a new field while no entity exists, and again once one does', () =>
+    scenario({}, async ({ app, hosts }) => {
+      const Sized = listWith({ size: 0 })
+      await hosts[0]!.restart({ modules: [Sized] })
+      await app.entity(Sized, 'a').touch()
+      expect(await errorOf(hosts[0]!.restart({ modules: [Sized] }))).toBe('no error')
+    }))
+})
+
+describe('a host', () => {
   it.each([
     [{}, [expect.stringMatching(/^warn: list has a new field size, which is undefined.*migrations: \{ 1:/)]],
     [{ 1: (old: object) => ({ ...old, size: 0 }) }, []],
