@@ -5,10 +5,12 @@ import { format, inspect } from 'node:util'
 import { connect } from '../../client/index.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { toLeveledLogger } from '../../common/base/logger.js'
+import type { Logger } from '../../common/base/ports.js'
 import { createApp } from '../create-app.js'
 import { setMaskedTexts } from '../entity/masking.js'
 import { messageOf } from '../entity/outcome.js'
 import { encode } from '../entity/values.js'
+import { logUnhandledRejection } from '../host/call-handler.js'
 import { UnstorableResultError } from '../host/isolation.js'
 import { callTask } from '../host/runs/call-task.js'
 import { encodeProgress } from '../host/runs/heartbeats.js'
@@ -33,7 +35,7 @@ const TEXT_LENGTH_MAX = 16_384
 const PROGRESS_INTERVAL_MS = 10
 
 const send = (message: FromSubprocess) => writeFileSync(MESSAGES_FD, `${encodeMessage(message)}\n`)
-const log = toLeveledLogger({
+const logger: Logger = {
   log(level, message, fields = {}) {
     const text = String(message).slice(0, TEXT_LENGTH_MAX)
     try {
@@ -43,9 +45,11 @@ const log = toLeveledLogger({
       send({ kind: 'log', level, text, fields: { fields: inspect(fields) } })
     }
   },
-})
+}
+const log = toLeveledLogger(logger)
 let loaded: Awaited<ReturnType<typeof load>>
 let controller = new AbortController()
+let isServing = false
 
 Reflect.set(globalThis, IS_SUBPROCESS, true)
 process.setSourceMapsEnabled(true)
@@ -53,7 +57,10 @@ for (const method of ['debug', 'log', 'info', 'warn', 'error'] as const)
   console[method] = (...args) => log[method === 'log' ? 'info' : method](format(...args))
 // A service manager may signal all processes at once, but the host decides how long its tasks get to finish.
 process.on('SIGTERM', () => {})
-process.on('uncaughtException', (error) => {
+process.on('uncaughtException', (error, origin) => {
+  // Between attempts there is none to fail, so the log is the only place where the error can show.
+  if (!isServing && origin === 'unhandledRejection') return logUnhandledRejection(logger, 'the task', error)
+  if (!isServing) log.error(`the task's process crashed after its attempt had ended: ${messageOf(error)}`)
   send({ kind: 'crashed', error: packError(error) })
   process.exit(1)
 })
@@ -63,9 +70,14 @@ process.on('message', (line: string) => {
 
 async function serve(request: ToSubprocess): Promise<void> {
   if (request.kind === 'abort') return controller.abort(new HoldfastError('CANCELLED', request.reason))
-  if (request.kind === 'run') return send({ kind: 'returned', value: encodeResult(await run(request)) })
-  loaded = await load(request)
-  send({ kind: 'returned' })
+  isServing = true
+  try {
+    if (request.kind === 'run') return send({ kind: 'returned', value: encodeResult(await run(request)) })
+    loaded = await load(request)
+    send({ kind: 'returned' })
+  } finally {
+    isServing = false
+  }
 }
 
 async function load(request: LoadRequest) {

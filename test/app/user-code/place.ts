@@ -10,6 +10,8 @@ export interface Place {
   readonly isAsync: boolean
   /** Set if the place cannot be simulated. Otherwise only blocking and unawaited rejections need a real process. */
   readonly needsProcess?: true
+  /** Set if the code runs in a subprocess of a real host: the URL of the module that the subprocess imports. */
+  readonly isolatedModule?: string
   /** Returns an app that runs `code` in this place. Without it, the row can have no `outcome` cells. */
   readonly define?: (code: Code) => Program
   readonly cells: Readonly<Record<Misbehaviour, Cell>>

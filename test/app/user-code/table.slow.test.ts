@@ -43,7 +43,7 @@ for (const place of TABLE.toReversed()) {
     for (const [column, cell] of cells) {
       it.sequential(`${column}: ${cell.text}`, async ({ expect }) => {
         await checkCell(world, column, cell)
-        expect(world.deaths > 0, 'whether the host was killed').toBe(column === 'blocks')
+        expect(world.deaths > 0, 'whether the host was killed').toBe(column === 'blocks' && !place.isolatedModule)
       })
     }
   })

@@ -9,8 +9,8 @@ import { command, commandReply, message, onRejected, reducer, timer, view } from
 import { initialState, migration } from './places/entity-loading.js'
 import { authenticate, authorize, route } from './places/http.js'
 import { schema, schemaOverHttp } from './places/schema.js'
-import { tableMigration, transactionCallback } from './places/store.js'
-import { builder, compensation, durableFunction, taskHandler } from './places/workflow.js'
+import { tableMigration, tableUpdate, transactionCallback } from './places/store.js'
+import { builder, compensation, durableFunction, isolatedTask, taskHandler } from './places/workflow.js'
 
 export const TABLE: readonly Place[] = [
   command,
@@ -26,6 +26,7 @@ export const TABLE: readonly Place[] = [
   schemaOverHttp,
   builder,
   taskHandler,
+  isolatedTask,
   compensation,
   durableFunction,
   consumerHandler,
@@ -33,6 +34,7 @@ export const TABLE: readonly Place[] = [
   authorize,
   route,
   transactionCallback,
+  tableUpdate,
   tableMigration,
   deployHook,
 ]

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { fn } from '../../../../src/app/index.js'
 import { table } from '../../../../src/client/tables/index.js'
-import { type Input, inputOf } from '../misbehaviours.js'
+import { andThen, type Input, inputOf } from '../misbehaviours.js'
 import { cannotOccur, outcome, type Place, SEES, undetectable } from '../place.js'
 import { runJob, TASK_CELLS } from './workflow.js'
 
@@ -40,6 +40,39 @@ export const transactionCallback: Place = {
     'returns something unstorable': outcome('`tx.put` throws', SEES.unstorable, 'nothing'),
     'returns something huge': outcome('the transaction fails', /expected at most|too large/i, 'nothing'),
     'is changed by a deploy': outcome('only new transactions use the new code', SEES.ok, 'own data'),
+  },
+}
+
+const profiles = table<Input>()('profiles', { key: ['user'] })
+
+export const tableUpdate: Place = {
+  name: "the callback of a table's update",
+  isAsync: false,
+  define(code) {
+    const job = fn('job', JOB, async ({ db }, input: Input) => {
+      await profiles.migrate(db)
+      const rows = profiles.in(db)
+      await rows.put({ user: input.user, tags: [] })
+      await rows.update([input.user], (row) => {
+        row.tags.push(input.user)
+        return andThen(code(row), ({ tags }) => ({ ...row, tags }))
+      })
+    })
+    return {
+      modules: [job],
+      run: runJob,
+      read: async ({ db }, user) => (await profiles.in(db).get([user]))?.tags ?? [],
+    }
+  },
+  cells: {
+    ...transactionCallback.cells,
+    'throws a non-error': outcome('the update throws it', SEES.nonError, 'nothing'),
+    'never returns': outcome('the update fails, because it must be synchronous', /must be synchronous/, 'nothing'),
+    'acts after its timeout': cannotOccur('it is synchronous, and gets only a copy of the row'),
+    'mutates its input': outcome('it changes a copy, and only what it returns is stored', SEES.ok, 'own data'),
+    'returns something unstorable': outcome('the update fails', SEES.unstorable, 'nothing'),
+    'returns something huge': outcome('the update fails', /expected at most|too large/i, 'nothing'),
+    'is changed by a deploy': outcome('only new updates use the new code', SEES.ok, 'own data'),
   },
 }
 

@@ -1,7 +1,7 @@
 /** The code of workflows: the function that builds a graph, and the tasks in it. */
 import assert from 'node:assert/strict'
 import { fn, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
-import { andThen, type Input, inputOf, type Output } from '../misbehaviours.js'
+import { andThen, type Code, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { type Client, outcome, type Place, type Program, SEES } from '../place.js'
 import { ENTITY_CELLS } from './entity-handlers.js'
 
@@ -78,6 +78,28 @@ export const taskHandler: Place = {
     return returningTags(job, step, confirm)
   },
   cells: TASK_CELLS,
+}
+
+export const defineIsolatedStep = (code: Code) =>
+  task('step', { ...ONCE, isolated: true }, (_, input: Input) => code(input))
+
+const KILLED_AT_TIMEOUT = outcome('its process is killed, and the attempt fails', /timed out/, 'nothing')
+
+export const isolatedTask: Place = {
+  name: 'an isolated task',
+  isAsync: true,
+  isolatedModule: new URL('../harness/isolated-module.js', import.meta.url).href,
+  define(code) {
+    const step = defineIsolatedStep(code)
+    const job = workflow('job', ONE_SHARD, (w, input: Input) => w.run(confirm, w.run(step, input), input))
+    return returningTags(job, step, confirm)
+  },
+  cells: {
+    ...TASK_CELLS,
+    'never returns': KILLED_AT_TIMEOUT,
+    blocks: KILLED_AT_TIMEOUT,
+    'acts after its timeout': KILLED_AT_TIMEOUT,
+  },
 }
 
 export const durableFunction: Place = {
