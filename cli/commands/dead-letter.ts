@@ -17,10 +17,10 @@ export function deadLetterCommand(context: Context): Command {
     summary: 'send dead-lettered messages again',
     details: `
 A message that fails again becomes a new dead letter. One whose reason is OUTCOME_UNKNOWN may have
-run already, so check its receiver first. Exits with 1 if a dead letter does not exist.`,
+run already, and is refused without --force. Exits with 1 if a dead letter does not exist.`,
     examples: ["holdfast dead-letter resend 'room/lobby#17.0' 'room/lobby#18.0'"],
     json: JSON_LINES,
-  })
+  }).option('--force', 'also resend messages that may have run already')
   const discard = clusterCommand('discard', {
     summary: 'permanently delete dead-lettered messages',
     details: 'Exits with 1 if a dead letter does not exist.',
@@ -71,13 +71,13 @@ function withRepair(context: Context, verb: 'resend' | 'discard', command: Comma
   return command
     .argument('<ids...>', 'dead letters of one type, as `holdfast dead-letter list` shows them')
     .addOption(appOption())
-    .action(async (ids: string[], options: AppCommandOptions) => {
+    .action(async (ids: string[], options: AppCommandOptions & { force?: true }) => {
       const { type } = parseMessageId(ids[0]!)
       const other = ids.find((id) => parseMessageId(id).type !== type)
       if (other !== undefined) throw invalidArgument('the message id', other, `one from ${type}, like the first`)
       await withAppOf(context, options, ['any', type], async (app) => {
         for (const id of ids) {
-          const existed = await app[`${verb}DeadLetter`](id)
+          const existed = await app[`${verb}DeadLetter`](id, { force: options.force })
           if (!existed) context.exitCode = EXIT_NOT_FOUND
           const text = printable(`${existed ? done : 'not found:'} ${id}`)
           await writeLine(context.terminal, options.json ? jsonOf({ id, [done]: existed }) : text)

@@ -110,9 +110,10 @@ export function changeRunCommands(context: Context): Command[] {
       .action(withValue((run, signal, value, { at }) => run.signal(signal, value, { at }))),
     runCommand('retry', 'retry the failed tasks of a run')
       .argument('[task]', 'only this task')
-      .action((name: EntityName, task: string | undefined, options: ChangeOptions) =>
+      .option('--force', 'retry the named step even if that repeats the effects of a child run')
+      .action((name: EntityName, task: string | undefined, options: ChangeOptions & { force?: true }) =>
         showRun(context, name, options, async (run) => {
-          const retried = await run.retry(task)
+          const retried = await run.retry(task, { force: options.force })
           if (retried > 0) return
           const { status } = await run.graph()
           throw new RejectedError('INVALID_STATE', `${run.id} is ${status}, and has no task to retry`)

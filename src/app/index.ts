@@ -35,6 +35,7 @@ export { cloneValue } from './entity/values.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
 export type {
   InvokeOptions,
+  RetryRunOptions,
   Run,
   RunCounts,
   RunFilter,
@@ -56,6 +57,7 @@ export type {
   ListEntitiesOptions,
   MemoryOptions,
   RebuildEntityOptions,
+  ResendDeadLetterOptions,
 } from './host/types.js'
 export {
   type ExposeEntityOptions,

@@ -18,16 +18,21 @@ export function field(label: string, name: string, initial: string | number | un
 
 /**
  * Renders a POST form with one button. `data` labels a JSON field, prefilled with `initial`. `isIrreversible` adds a
- * confirmation checkbox.
+ * confirmation checkbox, with `warning` as its label.
  */
 export function action(
   url: string,
   label: string,
-  { data, initial, isIrreversible }: { data?: string; initial?: unknown; isIrreversible?: true } = {},
+  {
+    data,
+    initial,
+    isIrreversible,
+    warning = "This can't be undone",
+  }: { data?: string; initial?: unknown; isIrreversible?: true; warning?: string } = {},
 ): Html {
   const input =
     data &&
     html`<textarea name="data" aria-label="${data}" placeholder="${data}, as JSON" required>${initial !== undefined && JSON.stringify(valueToJson(initial))}</textarea>`
-  const confirmation = isIrreversible && html`<label><input type="checkbox" required> This can't be undone</label>`
+  const confirmation = isIrreversible && html`<label><input type="checkbox" required> ${warning}</label>`
   return html`<form method="post" action="${url}">${input}<button class="${isIrreversible && 'bad'}">${label}</button>${confirmation}</form>`
 }

@@ -50,6 +50,7 @@ import type {
   ListDeadLettersOptions,
   ListEntitiesOptions,
   RebuildEntityOptions,
+  ResendDeadLetterOptions,
 } from './types.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000
@@ -268,8 +269,8 @@ class AppImpl implements App {
     return listDeadLetters(this.#context, typeNameOf(sender), options)
   }
 
-  resendDeadLetter(id: string): Promise<boolean> {
-    return repairDeadLetter(this.#context, 'resend', id)
+  resendDeadLetter(id: string, options?: ResendDeadLetterOptions): Promise<boolean> {
+    return repairDeadLetter(this.#context, 'resend', id, options)
   }
 
   discardDeadLetter(id: string): Promise<boolean> {

@@ -83,9 +83,11 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * Immediately retries the named task, or all failed tasks, with a fresh attempt count. Returns the number of tasks
    * retried.
    *
-   * @throws RejectedError `INVALID_STATE` if the named task is neither retrying nor sidelined.
+   * @throws RejectedError `INVALID_STATE` if the named task is neither retrying nor sidelined, or if the retry
+   * would repeat the effects of a failed child and `force` is not set. Without a name, such a step is left alone, and
+   * causes the rejection only if nothing else can be retried.
    */
-  retry(task?: string): Promise<number>
+  retry(task?: string, options?: RetryRunOptions): Promise<number>
   /**
    * Sets the result of a task without running it.
    *
@@ -106,6 +108,15 @@ export interface Run<Result = unknown, Signals = AnySignals> {
   graph(): Promise<RunGraph>
   /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
   history(): Promise<HistoryEvent[]>
+}
+
+/** The options of `run.retry`. */
+export interface RetryRunOptions {
+  /**
+   * Retries the named step even if its new child repeats effects of the failed one that were not undone.
+   * @defaultValue false
+   */
+  readonly force?: boolean | undefined
 }
 
 /** One run, as listed by `app.listRuns`. */

@@ -142,6 +142,15 @@ export interface ListDeadLettersOptions {
   readonly after?: string | undefined
 }
 
+/** The options of {@link App.resendDeadLetter}. */
+export interface ResendDeadLetterOptions {
+  /**
+   * Resends a dead letter whose code is `OUTCOME_UNKNOWN`, although it may have run already.
+   * @defaultValue false
+   */
+  readonly force?: boolean | undefined
+}
+
 /** The options of {@link HandleMethods.withOptions}. */
 export interface HandleOptions {
   /**
@@ -331,8 +340,8 @@ export interface App extends WorkflowClient {
    * Moves a dead letter to the end of its sender's outbox, even if the sender has been deleted. If the message fails
    * again, it becomes a dead letter with a new id. Resolves with false if there is no such dead letter.
    *
-   * A dead letter with the code `OUTCOME_UNKNOWN` may have run already, and would then run twice.
-   *
+   * @throws HoldfastError `FAILED_PRECONDITION` if the dead letter has the code `OUTCOME_UNKNOWN` and `force` is not set.
+   * It may have run already, and would then run twice.
    * @throws HoldfastError `SUSPENDED` if the sender is suspended, or `OUTCOME_UNKNOWN` if no host confirms the request.
    * Repeating the request is safe.
    * @example
@@ -340,7 +349,7 @@ export interface App extends WorkflowClient {
    * await app.resendDeadLetter('room/lobby#17.0')
    * ```
    */
-  resendDeadLetter(id: string): Promise<boolean>
+  resendDeadLetter(id: string, options?: ResendDeadLetterOptions): Promise<boolean>
   /**
    * Deletes a dead letter permanently. Resolves with false if there is no such dead letter.
    *

@@ -19,6 +19,9 @@ import { generatedRunId } from './run-ids.js'
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
 const STEP_BODY = { jsonSchema: { type: 'object', properties: { step: { type: 'string' }, value: {} } } }
+const RETRY_BODY = {
+  jsonSchema: { type: 'object', properties: { step: { type: 'string' }, force: { type: 'boolean' } } },
+}
 
 interface RunContext extends RouteContext {
   readonly workflow: WorkflowDefinition
@@ -89,16 +92,22 @@ function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'list
     path: `/:id/${operation}`,
     operationId: operation,
     summary: `Call run.${operation}()`,
-    ...(!endsRun && { body: STEP_BODY }),
+    ...(!endsRun && { body: operation === 'retry' ? RETRY_BODY : STEP_BODY }),
     statuses: [200],
     async serve({ app, exchange, access, workflow, id }) {
       const input = parseValue('the body', await access.admit()) ?? {}
       // Destructuring a long string or array would create a property for each element.
       if (Object.getPrototypeOf(input) !== Object.prototype) throw invalidArgument('the body', input, 'a JSON object')
-      const { value, ...named } = input as { step: string; value?: unknown }
-      expectOptions(named, { step: endsRun || operation === 'retry' ? 'a string or undefined' : 'a string' })
+      const { value, ...named } = input as { step: string; value?: unknown; force?: boolean }
+      if (operation === 'retry')
+        expectOptions(named, { step: 'a string or undefined', force: 'true or false or undefined' })
+      else expectOptions(named, { step: endsRun ? 'a string or undefined' : 'a string' })
       const run = app.getRun(workflow.type, id)
-      const call = () => (endsRun ? run[operation]() : run[currentNameOf(operation)](named.step, value))
+      const call = () => {
+        if (endsRun) return run[operation]()
+        const method = currentNameOf(operation)
+        return method === 'retry' ? run.retry(named.step, { force: named.force }) : run[method](named.step, value)
+      }
       await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)
     },
   }

@@ -68,6 +68,9 @@ const commands = {
   childEnded(ctx: SchedulerContext, outcome: ChildOutcome): void {
     endRun(ctx, ctx.caller!, outcome.status, outcome.status === 'completed' ? undefined : outcome.error.message)
   },
+
+  /** A schedule has nothing to undo, and the run itself shows its late result. */
+  childSucceededLate(): void {},
 }
 
 export const scheduler: EntityDefinition = {

@@ -4,7 +4,7 @@
  * A run that fails or is cancelled *stops* in two phases (decision 0063). It first waits until none of its steps is
  * running, so that a refund cannot overtake its charge. It then runs its compensations, one at a time.
  */
-import { advanceChildren, prepareChildren } from './children.js'
+import { advanceChildren, prepareChildren, reopenItems } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
 import { type Edge, hasChildren, isAction, isEdge, type NodeInput, RERUN_INPUT } from './graph.js'
 import {
@@ -116,12 +116,16 @@ function startCompensation(run: RunState, node: NodeState, at: number): void {
 
 /** Only an operator can find out whether the late effect came before or after this compensation. */
 function reopenCompensation(run: RunState, node: NodeState, at: number): void {
+  const items = node.lateItems
   delete node.missedLateResult
-  delete node.children
+  delete node.lateItems
+  if (items === undefined) delete node.children
+  else reopenItems(run, node, items)
   // With the old idempotency key, the other system would ignore a second run of the compensation.
   node.execution++
   node.count = 0
-  awaitDecision(run, node, at, { finding: 'succeeded after it had been given up, and possibly after its compensation' })
+  const finding = 'succeeded after it had been given up, and possibly after its compensation'
+  awaitDecision(run, node, at, { finding, ...(items && { items }) })
 }
 
 /** Ends a node, unless it has work in progress elsewhere. */

@@ -5,6 +5,9 @@
  * command `childEnded(outcome, tag)` to the parent. That message is repeated if its outcome is unknown, so the parent
  * must ignore it unless `ctx.caller` names a child that it is waiting for.
  *
+ * If a task succeeds too late in a child or below it, the child sends `childSucceededLate(notice, tag)`, whether or not
+ * it has ended.
+ *
  * A child is not deleted until its parent has received `childEnded`. So if `startChild` is answered with
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
  */
@@ -42,7 +45,19 @@ export type ChildOutcome =
       readonly needsUndo?: true
       /** Set along with `needsUndo`, unless release 0.2.0 started the child. */
       readonly startedAt?: number
+      /** Names the steps whose effects a new child would repeat, if there are any. */
+      readonly repeatedSteps?: string
     }
+
+/** Tells a parent that a task has succeeded, but that its result was not used. */
+export interface LateResultNotice {
+  /** The run that has the task, as `workflow/id`. */
+  readonly run: string
+  /** See `NodeState.resultIds`. */
+  readonly resultId: string
+  /** A compensation below the parent is responsible for the effect, so the parent must not undo it too. */
+  readonly isHandled: boolean
+}
 
 /** The run from whose id and start time the idempotency keys of another run are derived. */
 export interface KeyOrigin {

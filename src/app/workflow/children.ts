@@ -28,8 +28,9 @@ export function childId(parent: string, { startedAt }: RunState, node: number, [
 /** Prepares a node that has become ready, or is being retried. */
 export function prepareChildren(run: RunState, node: NodeState): void {
   const { type, maxRounds, compensates } = node.spec
-  node.children ??= { total: 1, next: 0, completed: 0, open: [], failed: [], toStop: [], results: [], bytes: 0 }
+  node.children ??= noChildren()
   const { children } = node
+  delete children.repeatedByRetry
   if (type === 'loop' && (children.next === 0 || children.completed === children.total))
     children.total = children.completed + maxRounds!
   if (type !== 'map') return
@@ -42,6 +43,14 @@ export function prepareChildren(run: RunState, node: NodeState): void {
   const problem = Array.isArray(items) ? `${items.length} items` : `a value of type ${typeof items}`
   const error = `w.map was given ${problem}; expected an array of at most ${CHILDREN_MAX} items (nest maps for more)`
   recordError(run, node, { error, isDefinite: true })
+}
+
+/** Makes a compensating map that has ended run again for the given items, and for no others. */
+export function reopenItems(run: RunState, node: NodeState, items: readonly number[]): void {
+  const total = run.nodes[node.spec.compensates!]!.children!.next
+  const completed = Math.max(0, (node.children?.completed ?? 0) - items.length)
+  const failed = items.map((item): Child => [item, node.jobNumber])
+  node.children = { ...noChildren(), total, next: total, completed, failed, deferred: [] }
 }
 
 /** Returns the item or round that a running node may start now, or null. */
@@ -128,6 +137,10 @@ export function finishChildren(node: NodeState, result: ChildResult, at: number)
   setStatus(node, result.ends ?? 'completed', at, result)
   node.children!.results = []
   node.children!.bytes = 0
+}
+
+function noChildren(): Children {
+  return { total: 1, next: 0, completed: 0, open: [], failed: [], toStop: [], results: [], bytes: 0 }
 }
 
 function collectsResults({ spec }: NodeState): boolean {

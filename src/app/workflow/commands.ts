@@ -28,6 +28,7 @@ import {
   type NodeState,
   type RunEntityState,
   type RunState,
+  retryWarningOf,
   type SizedValue,
   VALUES_BYTES_MAX,
 } from './run.js'
@@ -174,10 +175,12 @@ export const commands = {
   },
 
   /** Retries the named task, or all failed tasks. Returns how many were retried. */
-  retry(ctx: RunContext, name?: string): number {
+  retry(ctx: RunContext, name?: string, force?: boolean): number {
     const run = requireRun(ctx)
     const { nodes } = run
     const failed = name === undefined ? nodes.filter(isSafeToRetry) : [findNode(ctx, name, ACTION_TYPES).node]
+    // Tell the caller why nothing is retried.
+    if (failed.length === 0) for (const node of nodes) expectNoRepeatedEffect(node)
     for (const node of failed) {
       if (isRefused(node)) {
         ctx.emit('unpinned', { at: ctx.nowMs, node: nodes.indexOf(node) })
@@ -189,6 +192,7 @@ export const commands = {
       }
       if (node.isResultLost)
         throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
+      if (force !== true) expectNoRepeatedEffect(node)
       ctx.emit('retried', { at: ctx.nowMs, node: nodes.indexOf(node) })
     }
     return failed.length
@@ -219,6 +223,13 @@ export const commands = {
     expectOpen(ctx, run, 'it cannot be terminated')
     ctx.emit('terminated', { at: ctx.nowMs })
   },
+}
+
+function expectNoRepeatedEffect(node: NodeState): void {
+  const warning = retryWarningOf(node)
+  if (warning === undefined) return
+  const advice = `complete ${node.name} by hand, or retry it by name with { force: true } or --force`
+  throw rejection('INVALID_STATE', `${warning}; ${advice}`)
 }
 
 /** A rerun forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */

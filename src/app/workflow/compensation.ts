@@ -41,15 +41,22 @@ export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }:
 
 /**
  * Marks a step whose handler has succeeded too late, and the compensations that may have come before its effect.
- * Returns whether there are any.
+ * Returns whether there are any. If the handler ran in a child, `item` is the child's item or round.
  */
-export function noteLateResult(run: RunState, step: number): boolean {
-  run.nodes[step]!.hasLateResult = true
+export function noteLateResult(run: RunState, step: number, item?: number): boolean {
   run.nodes[step]!.isUncertain = true
   if (run.status === 'terminated') return false
   const overtaken = run.nodes.filter((node) => node.spec.compensates === step && isDecided(node))
   for (const node of overtaken) node.missedLateResult = true
+  for (const node of overtaken.filter(({ spec }) => spec.type === 'map'))
+    node.lateItems = [...new Set(node.lateItems).add(item!)]
   return overtaken.length > 0
+}
+
+/** Whether a run's parent need not undo a late success of this step, because the run does, or the step undoes another. */
+export function handlesLateResult({ stop, status, nodes }: RunState, step: number): boolean {
+  if (nodes[step]!.spec.compensates !== undefined) return true
+  return stop !== undefined && status !== 'terminated' && nodes.some(({ spec }) => spec.compensates === step)
 }
 
 /** Whether a compensation has been started or skipped. */
@@ -74,10 +81,15 @@ export function compensationChangedBy(run: RunState, source: number, value: unkn
 
 /** Whether each step of a finished run has had no effect, or has been compensated. */
 export function isUndone(run: RunState): boolean {
-  if (run.status === 'terminated') return false
+  return run.status !== 'terminated' && stepsNotUndone(run).length === 0
+}
+
+/** Returns the steps of a finished run that may have had an effect, and have not been compensated. */
+export function stepsNotUndone(run: RunState): NodeState[] {
   const compensated = new Set(run.nodes.map(({ status, spec }) => status === 'completed' && spec.compensates))
-  return run.nodes.every((node, at) => {
+  return run.nodes.filter((node, at) => {
     const hasRun = isAction(node.spec) && node.spec.compensates === undefined && node.startedAt !== undefined
-    return !hasRun || compensated.has(at) || outcomeOf(node).status === 'failed'
+    // A run that is terminated does not wait for the outcomes of its steps.
+    return hasRun && !compensated.has(at) && (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
   })
 }

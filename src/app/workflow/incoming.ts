@@ -4,11 +4,11 @@ import { HandlerContext } from '../entity/context.js'
 import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
 import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
 import type { PendingMessage } from '../entity/rows.js'
-import type { ChildOutcome } from './child-protocol.js'
+import type { ChildOutcome, LateResultNotice } from './child-protocol.js'
 import { type ChildResult, childId } from './children.js'
 import { type RunContext, requireRun, sizeLimitError, sizeOf } from './commands.js'
 import { describeFailure } from './failure.js'
-import { checked, definiteFailure } from './outgoing.js'
+import { checked, definiteFailure, reportLateResult } from './outgoing.js'
 import { errorKindOf, isRefused, isStopping, type NodeState, type RunEntityState, type RunState } from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
 
@@ -56,6 +56,7 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
       ...(outcome.isUndone && { isDefinite: true }),
       ...(outcome.needsUndo && { needsUndo: true }),
       ...(outcome.startedAt !== undefined && { childStartedAt: outcome.startedAt }),
+      ...(outcome.repeatedSteps && { repeatedSteps: outcome.repeatedSteps }),
       ...(isExpected && { isExpected }),
     })
   }
@@ -67,8 +68,25 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
     ctx.emit('childFailed', {
       ...event,
       needsUndo: true,
+      repeatedSteps: 'every step',
       error: `a round of ${node.name} must return either { next } or { done }`,
     })
+}
+
+/** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */
+export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, index: number): void {
+  const event = anyChildEvent(ctx, index, ctx.caller ?? '')
+  if (event === null) return
+  const run = requireRun(ctx)
+  const { execution, resultIds } = run.nodes[index]!
+  const { resultId } = notice
+  // The message is repeated if its outcome is unknown.
+  if (resultIds?.includes(resultId)) return
+  // The outcome of a child that is still open will account for the effect.
+  const isHandled = notice.isHandled || openChildEvent(ctx, index, ctx.caller!) !== null
+  const error = `its result was not used by the child run ${notice.run}`
+  ctx.emit('discarded', { ...event, execution, error, resultId, ...(isHandled && { isHandled }) })
+  reportLateResult(ctx, run, index, { ...notice, isHandled })
 }
 
 function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
@@ -120,11 +138,27 @@ function resultBytes(run: RunState, node: NodeState, value: unknown): number {
 function openChildEvent(ctx: RunContext, index: number, name: string) {
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
-  const item = Number(name.slice(name.lastIndexOf('.') + 1))
+  const item = itemOf(name)
   const open = node?.status === 'running' ? node.children?.open.find(([each]) => each === item) : undefined
   if (open === undefined) return null
   const child = childId(HandlerContext.senderOf(ctx).name, run!, index, open)
   return name === `${node!.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
+}
+
+/** Like `openChildEvent`, but accepts every child that the node has ever started. */
+function anyChildEvent(ctx: RunContext, index: number, name: string) {
+  const { run } = ctx.state as RunEntityState
+  const node = run?.nodes[index]
+  const item = itemOf(name)
+  for (let attempt = node?.jobNumber ?? 0; attempt > 0; attempt--) {
+    const child = childId(HandlerContext.senderOf(ctx).name, run!, index, [item, attempt])
+    if (name === `${node!.spec.target}/${child}`) return { at: ctx.nowMs, node: index, item, child }
+  }
+  return null
+}
+
+function itemOf(childName: string): number {
+  return Number(childName.slice(childName.lastIndexOf('.') + 1))
 }
 
 function failureOf(outcome: Outcome): ReturnType<typeof definiteFailure> | null {

@@ -4,9 +4,11 @@
  */
 
 import { assertNever } from '../../common/base/assert.js'
+import { HandlerContext } from '../entity/context.js'
 import { type RunContext, requireRun, sizeLimitError } from './commands.js'
 import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
+import { reportLateResult } from './outgoing.js'
 import {
   type AttemptFailure,
   inputValues,
@@ -122,7 +124,9 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
     const late = outcome.type === 'late' ? outcome : outcome.late
     if (late !== undefined) {
       const { value, error } = late
-      ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId: resultIdOf(report) })
+      const resultId = resultIdOf(report)
+      ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId })
+      reportLateResult(ctx, run, jobId.node, { run: HandlerContext.senderOf(ctx).name, resultId, isHandled: false })
     }
     recordOutcome(ctx, node, report)
   })

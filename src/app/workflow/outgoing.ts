@@ -5,16 +5,24 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext, type Sender } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
-import { type ChildOutcome, type KeyOrigin, type ParentLink, startChildMessage } from './child-protocol.js'
+import {
+  type ChildOutcome,
+  type KeyOrigin,
+  type LateResultNotice,
+  type ParentLink,
+  startChildMessage,
+} from './child-protocol.js'
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
-import { compensationsOf, isUndone } from './compensation.js'
+import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
 import { inputValue, inputValues, missingResultOf, type NodeState, type RunState } from './run.js'
 import type { TaskFailure } from './types.js'
 import { type VersionPins, versionsIn, workflowKey } from './versions.js'
 
 /** The limit on a run's outbox, and so on a command's arguments and a child's input and result. */
 const OUTBOX_BYTES_MAX = 256 * 1024
+/** A parent stores the names of the steps that a retry would repeat, so their length is limited. */
+const STEP_NAMES_LENGTH_MAX = 100
 
 export function sendDueMessages(ctx: RunContext, run: RunState): void {
   let sender: Sender | undefined
@@ -31,6 +39,15 @@ export function sendDueMessages(ctx: RunContext, run: RunState): void {
 export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }: ParentLink): void {
   const sender = HandlerContext.senderOf(ctx)
   sender.send({ type, to: id, name: 'childEnded', args: [childOutcomeOf(sender.name, run), tag] })
+}
+
+/** Passes a late success in one of a run's steps on to its parent, if it has one. */
+export function reportLateResult(ctx: RunContext, run: RunState, step: number, notice: LateResultNotice): void {
+  if (run.parent === undefined) return
+  const { type, id, tag } = run.parent
+  const isHandled = notice.isHandled || handlesLateResult(run, step)
+  const args = [{ ...notice, isHandled }, tag]
+  HandlerContext.senderOf(ctx).send({ type, to: id, name: 'childSucceededLate', args })
 }
 
 /** The fields of an event for a failure that is known to have had no effect. */
@@ -136,12 +153,16 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
     if (isUndone(run)) return { status, error, isUndone: true }
     const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
+    const keepsKeys = needsUndo && run.hashesKeys
+    // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
+    const repeated = stepsNotUndone(run).filter(({ spec }) => !keepsKeys || spec.type !== 'task')
     return {
       status,
       error,
       isUndone: false,
       ...(needsUndo && { needsUndo }),
-      ...(needsUndo && run.hashesKeys && { startedAt: run.startedAt }),
+      ...(keepsKeys && { startedAt: run.startedAt }),
+      ...(repeated.length > 0 && { repeatedSteps: namesOf(repeated) }),
     }
   }
   if (missingResultOf(run) !== null) return { status: 'completed', value: undefined, isSkipped: true }
@@ -151,6 +172,11 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
   const ownVersion = { [workflowKey(name.slice(0, name.indexOf('/')))]: run.version }
   return { status: 'completed', value, versions: { ...versionsIn(run.nodes.map(({ spec }) => spec)), ...ownVersion } }
+}
+
+function namesOf(steps: readonly NodeState[]): string {
+  const text = steps.map(({ name }) => name).join(', ')
+  return text.length > STEP_NAMES_LENGTH_MAX ? `${text.slice(0, STEP_NAMES_LENGTH_MAX).toWellFormed()}…` : text
 }
 
 function hasRoom({ outboxBytes }: Sender, bytes: number): boolean {

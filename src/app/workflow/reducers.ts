@@ -45,6 +45,16 @@ interface ChildFailure extends AttemptFailure {
   readonly isExpected?: true
   readonly needsUndo?: true
   readonly childStartedAt?: number
+  /** See `ChildOutcome.repeatedSteps`. */
+  readonly repeatedSteps?: string
+}
+
+interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEvent, 'item' | 'child'>> {
+  readonly execution: number
+  readonly value?: unknown
+  readonly error: string
+  /** The handler ran in a child, whose compensation or later outcome accounts for its effect. */
+  readonly isHandled?: true
 }
 
 interface StartEvent
@@ -159,6 +169,7 @@ export const reducers = {
     children.failed.push(child)
     if (e.childStartedAt !== undefined) keepKeyOrigin(children, child, e.childStartedAt)
     if (e.needsUndo) children.uncertain = [...new Set(children.uncertain).add(e.item)]
+    if (e.repeatedSteps) children.repeatedByRetry ??= `${e.repeatedSteps} of ${node.spec.target}/${e.child}`
     if (!e.isDefinite) node.isUncertain = true
     if (node.error === null && !e.isExpected) recordError(run, node, e)
   }),
@@ -205,13 +216,13 @@ export const reducers = {
     delete node.overdueOn
   }),
   /** A handler has succeeded, but the step cannot use its result. Events of release 0.2.0 have no `resultId`. */
-  discarded(
-    { run }: RunEntityState,
-    e: NodeEvent & AttemptInfo & { execution: number; value: unknown; error: string },
-  ): void {
+  discarded({ run }: RunEntityState, e: LateResultEvent): void {
     if (e.resultId === undefined) return
-    rememberResult(run!.nodes[e.node]!, e)
-    const reopensRun = noteLateResult(run!, e.node)
+    const node = run!.nodes[e.node]!
+    rememberResult(node, e)
+    node.hasLateResult = true
+    if (e.isHandled) return
+    const reopensRun = noteLateResult(run!, e.node, e.item)
     if (reopensRun) advance(run!, e.at)
   },
   retried: reducer((node, { at }: NodeEvent) => reset(node, at)),

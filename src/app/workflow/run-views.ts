@@ -15,6 +15,7 @@ import {
   type NodeState,
   type RunEntityState,
   type RunState,
+  retryWarningOf,
 } from './run.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from './types.js'
 
@@ -99,6 +100,7 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     hasNoWorker: node.hasNoWorker || isRefused(node) || undefined,
     isOverdue: node.overdueOn !== undefined || undefined,
     hasLateResult: node.hasLateResult,
+    retryWarning: retryWarningOf(node),
     dueAt: node.dueAt ?? undefined,
   })
   if (type === RERUN_INPUT)

@@ -66,10 +66,15 @@ export interface NodeState {
   awaitsDecision?: true
   /** The host on which the handler is still running, long after its attempt has failed. The run waits for it. */
   overdueOn?: string
-  /** A handler of this task has succeeded, but its result was not used. Its effect may be unwanted, or a second one. */
+  /**
+   * A handler of this task, or of a task in one of the step's children, has succeeded, but its result was not used. Its
+   * effect may be unwanted, or a second one.
+   */
   hasLateResult?: true
   /** The step that this compensation undoes had a late result when the compensation had already been decided. */
   missedLateResult?: true
+  /** For a map that compensates another, the items that had those late results. */
+  lateItems?: number[]
   /** Identifies the last few results that were reported, once the task may have had more than one. */
   resultIds?: string[]
   /** The message of a command is in the outbox. */
@@ -100,6 +105,8 @@ export interface Children {
   uncertain?: number[]
   /** For those items, the child whose idempotency keys a retry takes over. */
   keyOrigins?: (readonly [...Child, startedAt: number])[]
+  /** Describes the effects of a failed child that a retry would repeat. Such a retry must be forced. */
+  repeatedByRetry?: string
   /** For a map that compensates another, that map's uncertain items. They are handled after all others. */
   deferred?: number[]
   /** The open children that have yet to be sent a cancel or terminate message. */
@@ -267,7 +274,13 @@ export function isRefused({ status, children }: NodeState): boolean {
 
 /** Whether a node is restarted by a repair that does not name it. */
 export function isSafeToRetry(node: NodeState): boolean {
-  return hasFailed(node) && !node.isResultLost && !node.awaitsDecision
+  return hasFailed(node) && !node.isResultLost && !node.awaitsDecision && retryWarningOf(node) === undefined
+}
+
+/** Says what a retry of a failed node would do for the second time, if anything. */
+export function retryWarningOf(node: NodeState): string | undefined {
+  const repeated = hasFailed(node) ? node.children?.repeatedByRetry : undefined
+  return repeated && `retrying ${node.name} would repeat ${repeated}, which may have taken effect and was not undone`
 }
 
 export function isFinished(status: string): boolean {

@@ -217,8 +217,11 @@ export interface GraphNode {
   /**
    * Set if a handler of the task succeeded, but its result was not used, for example because its host was presumed
    * dead. Its effect may be unwanted, or a second one. The history has the result in a `discarded` event.
+   * It is also set on the steps that started the task's run and its ancestors, whose `discarded` events name that run.
    */
   readonly hasLateResult?: true
+  /** Says which effects of a failed child a retry would repeat. If it is set, `run.retry` needs `force`. */
+  readonly retryWarning?: string
   /** Set if the signal has been sent, and is pending until `dueAt` or until its inputs are ready. */
   readonly isScheduled?: true
   /** When the task is retried, the timer or scheduled signal fires, or the wait for a signal times out. */

@@ -181,7 +181,7 @@ describe('a dead letter', () => {
     return (await all(app.listDeadLetters(Room))).map(({ id }) => id)
   }
 
-  it("is logged and listed if its sender was away for longer than the receiver's retention", () =>
+  it("is resent only by force if its sender was away for longer than the receiver's retention", () =>
     scenario({ modules: [Room], limits }, async ({ app, cluster, hosts }) => {
       await app.entity(Room, 'a').post(1, '', ['1', 'quiet'])
       await hosts[0]!.restart({ modules: [Inbox] })
@@ -192,7 +192,8 @@ describe('a dead letter', () => {
         { id: 'room/a#1.0', from: 'a', type: 'inbox', to: '1', args: [1, ''], code: 'OUTCOME_UNKNOWN' },
       ])
       expect(host.logs.join()).toMatch(/warn: the message room\/a#1.0 .* was dead-lettered: OUTCOME_UNKNOWN/)
-      await Promise.all([app.resendDeadLetter('room/a#1.0'), cluster.clock.sleep(500)])
+      expect(await errorOf(app.resendDeadLetter('room/a#1.0'))).toMatch(/^FAILED_PRECONDITION: .*run receive twice/)
+      await Promise.all([app.resendDeadLetter('room/a#1.0', { force: true }), cluster.clock.sleep(500)])
       expect([await postsIn(app), await postsIn(app, 'quiet')]).toEqual([[2, 3, 1], [1]])
     }))
 

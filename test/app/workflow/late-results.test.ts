@@ -41,6 +41,7 @@ interface Script {
 }
 
 const decline = task('decline', () => Promise.reject(new NonRetryableError('declined')))
+const finish = task('finish', (_, done: string) => ({ done }))
 
 /** Hosts `checkout`, which charges and can refund, and `order`, which has it as a child. */
 function withBank(script: Script, body: (bank: Bank) => Promise<void>) {
@@ -70,7 +71,22 @@ function withBank(script: Script, body: (bank: Bank) => Promise<void>) {
     w.compensate(reserved).call(Account, 'stock').add(-1)
     return w.after(reserved).child(checkout, undefined)
   })
-  return scenario({ modules: [checkout, order, refund, decline, Account] }, ({ app, cluster, hosts }) => {
+  // In these workflows, the refund is up to a run above the one that charges.
+  const pay = workflow('pay', { shards }, (w) => w.run(charge))
+  const nested = workflow('nested', { shards }, (w) => w.child(pay, undefined))
+  const round = workflow('round', { shards }, (w) => w.run(finish, w.run(charge)))
+  const item = workflow('item', { shards }, (w, id: string) => void (id === 'late' && w.run(charge)))
+  const undo = workflow('undo', { shards }, (w, id: string) => w.call(Account, id).add(1))
+  const parents = [
+    workflow('of-child', { shards }, (w) => w.compensate(w.child(pay, undefined)).run(refund)),
+    workflow('of-grandchild', { shards }, (w) => w.compensate(w.child(nested, undefined)).run(refund)),
+    workflow('of-loop', { shards }, (w) => w.compensate(w.loop(round, undefined)).run(refund)),
+    workflow('of-map', { shards }, (w) =>
+      w.compensate(w.map(item, ['early', 'late']), { onUnknown: 'run' }).each(undo),
+    ),
+  ]
+  const modules = [checkout, order, refund, decline, finish, Account, pay, nested, round, item, undo, ...parents]
+  return scenario({ modules }, ({ app, cluster, hosts }) => {
     sleep = (ms) => cluster.clock.sleep(ms)
     const addWorker = async () => {
       const worker = await cluster.host({ name: 'test', tasks: [charge], taskLivenessTimeout: '3s' })
@@ -263,6 +279,36 @@ describe('a success on a host that was presumed dead', () => {
       expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED/)
       await resume()
       expect(await bank.app.listRuns({ workflow: 'checkout' }).counts()).toMatchObject({ stuck: 1 })
+      expect((await run.graph()).nodes.at(-1)).toMatchObject({ name: 'checkout', hasLateResult: true })
+    }))
+
+  /** Cancels a run during its charge, which then succeeds after the run has ended. */
+  async function succeedAfterCancel(bank: Bank, name: string) {
+    const { run, resume } = await startAndPause(bank, name)
+    await run.cancel()
+    expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED/)
+    await resume()
+    return run
+  }
+
+  it.each(['child', 'grandchild', 'loop'])('in a %s reopens the compensation of the top-level run', (kind) =>
+    withBank({}, async (bank) => {
+      const run = await succeedAfterCancel(bank, `of-${kind}`)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*succeeded after it had been given up/)
+      expect(bank.owner.logs.join()).toContain(`a task of of-${kind}/${run.id} succeeded, but`)
+      await run.retry('refund')
+      expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
+      expect(bank.ledger).toEqual(['refund unknown', 'charge', 'refund unknown'])
+    }),
+  )
+
+  it('in a map reopens the compensation of only its own item', () =>
+    withBank({}, async (bank) => {
+      const run = await succeedAfterCancel(bank, 'of-map')
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*item indexes: 1\)/)
+      await run.retry('undo')
+      expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
+      expect([await balanceOf(bank.app, 'early'), await balanceOf(bank.app, 'late')]).toEqual([1, 2])
     }))
 
   it('is flagged and logged if another host has repeated the task', () =>

@@ -1,5 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { type CompensationOptions, fn, task, workflow } from '../../../src/app/index.js'
+import {
+  type App,
+  type CompensationOptions,
+  fn,
+  NonRetryableError,
+  type Ref,
+  type Run,
+  task,
+  type WorkflowBuilder,
+  workflow,
+} from '../../../src/app/index.js'
 import { errorOf, scenario } from '../host/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
 
@@ -106,4 +116,45 @@ describe('unfinished work of children that have no compensations', () => {
       expect(await balances()).toEqual([0, onUnknown === 'skip' ? 1 : 0, 0])
     })
   })
+})
+
+describe('a retry of a failed child', () => {
+  const refuse = task('refuse', () => Promise.reject(new NonRetryableError('refused')))
+  const deposit = workflow('deposit', { shards }, (w) => w.call(Account, 'a').add(1))
+  const depositByTask = task('deposit-by-task', ({ app }) => app.entity(Account, 'a').add(1))
+  const undone = (w: WorkflowBuilder) => {
+    const added = w.call(Account, 'b').add(1)
+    w.compensate(added).call(Account, 'b').add(-1)
+    return added
+  }
+
+  /** Starts a run whose child fails after the given step, and waits until it is stuck. */
+  function afterFailure(step: (w: WorkflowBuilder) => Ref<unknown>, body: (run: Run, app: App) => Promise<void>) {
+    const child = workflow('child', { shards, onFailure: 'fail' }, (w) => w.after(step(w)).run(refuse))
+    const parent = workflow('parent', { shards }, (w) => w.child(child, undefined))
+    return scenario({ modules: [parent, child, deposit, depositByTask, refuse, Account] }, async ({ app }) => {
+      const run = await app.start(parent)
+      expect(await errorOf(run.result())).toMatch(/^STUCK/)
+      await body(run, app)
+    })
+  }
+
+  it.each<[string, string, (w: WorkflowBuilder) => Ref<unknown>]>([
+    ['a command', 'account.add', (w) => w.call(Account, 'a').add(1)],
+    ['a grandchild', 'deposit', (w) => w.child(deposit, undefined)],
+    ['a task under a new key', 'deposit-by-task', (w) => w.after(undone(w)).run(depositByTask)],
+  ])('must be forced if it repeats %s', (_, name, step) =>
+    afterFailure(step, async (run, app) => {
+      const rejection = new RegExp(`^INVALID_STATE.*would repeat ${name} of child/.*force`)
+      expect(await errorOf(run.retry())).toMatch(rejection)
+      expect(await errorOf(run.retry('child'))).toMatch(rejection)
+      expect(await app.listRuns({ workflow: 'parent' }).retry()).toBe(0)
+      await run.retry('child', { force: true })
+      await errorOf(run.result())
+      expect(await balanceOf(app, 'a')).toBe(2)
+    }),
+  )
+
+  it('need not be forced if the child has undone its steps', () =>
+    afterFailure(undone, async (run) => expect(await run.retry()).toBe(1)))
 })

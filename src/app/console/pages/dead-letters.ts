@@ -10,14 +10,20 @@ export async function deadLettersPage(request: ConsoleRequest): Promise<Page> {
   const stored = await request.storedType('entity', 'consumer')
   const params = { app: stored.app, type: stored.type, after: request.optional('after') }
   const page = await firstPage(readDeadLetters(request.db, stored, params))
-  const rows = page.rows.map(({ id, sentAt, name, type, to, args, reason }) => [
+  const resend = (id: string, code: string) => {
+    const fields = { ...params, id, action: 'resend' }
+    if (code !== 'OUTCOME_UNKNOWN') return action(urlOf(PATHS.deadLetters, fields), 'Resend')
+    const warning = 'It may have run already, and would then run twice'
+    return action(urlOf(PATHS.deadLetters, { ...fields, force: 'true' }), 'Resend', { isIrreversible: true, warning })
+  }
+  const rows = page.rows.map(({ id, sentAt, name, type, to, args, code, reason }) => [
     id,
     time(sentAt),
     `${name} to ${type}/${to}`,
     value(args),
     reason,
     [
-      action(urlOf(PATHS.deadLetters, { ...params, id, action: 'resend' }), 'Resend'),
+      resend(id, code),
       action(urlOf(PATHS.deadLetters, { ...params, id, action: 'discard' }), 'Discard', { isIrreversible: true }),
     ],
   ])
@@ -30,7 +36,8 @@ export async function deadLettersPage(request: ConsoleRequest): Promise<Page> {
 export async function repairDeadLetter(request: ConsoleRequest): Promise<string> {
   const verb = request.text('action')
   if (verb !== 'resend' && verb !== 'discard') throw invalidArgument('action', verb, 'resend or discard')
-  const existed = await request.withApp((app) => app[`${verb}DeadLetter`](request.text('id')))
+  const force = request.optional('force') === 'true'
+  const existed = await request.withApp((app) => app[`${verb}DeadLetter`](request.text('id'), { force }))
   if (!existed) return 'The dead letter no longer exists.'
   return verb === 'resend' ? 'Message resent.' : 'Message discarded.'
 }

@@ -38,6 +38,7 @@ const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) =
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),
   rerun: (run, name, data) => run.rerun(name, data).then(() => `Started a rerun with ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
+  forceRetry: (run, name) => run.retry(name, { force: true }).then(() => `Retrying ${name}.`),
   complete: (run, name, data) => run.complete(name, data).then(() => `Completed ${name}.`),
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
   terminate: (run) => run.terminate().then(() => 'Run terminated.'),
@@ -157,7 +158,10 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   if (isFinished(graph.status)) return
   if (type === 'signal' && status === 'pending' && !node.isScheduled)
     yield button('signal', `Send signal ${name}`, 'Data')
-  if (hasFailed(node) || node.isOverdue) yield button('retry', `Retry ${name}`)
+  if (node.retryWarning !== undefined) {
+    const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })
+    yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${node.retryWarning}` })
+  } else if (hasFailed(node) || node.isOverdue) yield button('retry', `Retry ${name}`)
   if (hasFailed(node) || node.isOverdue || node.hasNoWorker)
     yield button('complete', `Complete ${name} manually`, 'Result')
   if (type !== 'rerunInput' && 'value' in node && failed.length > 0) {

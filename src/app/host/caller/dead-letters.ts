@@ -1,11 +1,11 @@
 import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { deadLetterKey, parseMessageId } from '../../entity/message.js'
-import { shardNumber } from '../../entity/rows.js'
+import { type DeadLetterMessage, shardNumber } from '../../entity/rows.js'
 import { readDeadLetters } from '../inspect/dead-letters.js'
 import type { StoredEntityType } from '../inspect/lists.js'
 import type { DeadLetterRequest } from '../messages.js'
-import type { DeadLetter, ListDeadLettersOptions } from '../types.js'
+import type { DeadLetter, ListDeadLettersOptions, ResendDeadLetterOptions } from '../types.js'
 import { type AppContext, requestRepair, requireEntityType } from './built-in.js'
 
 /** Implements `App.listDeadLetters`. */
@@ -23,15 +23,26 @@ export async function repairDeadLetter(
   context: AppContext,
   op: DeadLetterRequest['op'],
   messageId: string,
+  options: ResendDeadLetterOptions = {},
 ): Promise<boolean> {
+  expectOptions(options, { force: 'true or false or undefined' })
   const request = { op, ...parseMessageId(messageId) }
   const { type, id } = request
   const { app, shards } = await requireSenderType(context, type)
   const key = deadLetterKey({ shard: [app, type, shardNumber(id, shards)], id }, request)
-  if ((await context.db.get(key)) === undefined) return false
+  const stored = await context.db.get<DeadLetterMessage>(key)
+  if (stored === undefined) return false
+  if (op === 'resend' && stored.code === 'OUTCOME_UNKNOWN' && !options.force) throw mayRunTwice(stored)
   const doubt = `the dead letter ${messageId} may have been ${op === 'resend' ? 'resent' : 'discarded'}`
   if (await requestRepair(context, request, doubt)) return true
   throw new HoldfastError('OUTCOME_UNKNOWN', `${doubt}: an earlier attempt or a concurrent request has removed it`)
+}
+
+/** The receiver has trimmed the log that would show whether the message ran, so only an operator can find out. */
+function mayRunTwice({ message: { id, name, type, to } }: DeadLetterMessage): HoldfastError {
+  const problem = `the dead letter ${id} may already have run, so resending it could run ${name} twice`
+  const advice = `check the state of ${type}/${to}, and then discard it, or resend it with { force: true } or --force`
+  return new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }
 
 async function requireSenderType(context: AppContext, type: string): Promise<StoredEntityType> {

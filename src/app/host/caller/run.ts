@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions } from '../../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
@@ -9,7 +9,7 @@ import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readGraph, readHistory } from '../inspect/runs.js'
-import type { InvokeOptions, Run, StartOptions } from '../run-types.js'
+import type { InvokeOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
 import { START_WAIT_MS } from '../runs/early-calls.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 
@@ -140,8 +140,10 @@ export class RunHandle implements Run {
     return this.rerun(name, data)
   }
 
-  retry(task?: string): Promise<number> {
-    return this.#call('retry', task) as Promise<number>
+  async retry(task?: string, options: RetryRunOptions = {}): Promise<number> {
+    expectOptions(options, { force: 'true or false or undefined' })
+    if (options.force && task === undefined) throw invalidArgument('the step', task, 'a name, because force is set')
+    return (await this.#call('retry', task, options.force)) as number
   }
 
   async complete(task: string, result?: unknown): Promise<void> {

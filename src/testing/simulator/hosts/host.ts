@@ -76,7 +76,7 @@ export class SimHost implements SimulatedHost {
   readonly rebuildEntity: App['rebuildEntity'] = (of, id, options) => this.#app.rebuildEntity(of, id, options)
   readonly deleteEntity: App['deleteEntity'] = (of, id) => this.#app.deleteEntity(of, id)
   readonly listDeadLetters: App['listDeadLetters'] = (of, options) => this.#app.listDeadLetters(of, options)
-  readonly resendDeadLetter: App['resendDeadLetter'] = (id) => this.#app.resendDeadLetter(id)
+  readonly resendDeadLetter: App['resendDeadLetter'] = (id, options) => this.#app.resendDeadLetter(id, options)
   readonly discardDeadLetter: App['discardDeadLetter'] = (id) => this.#app.discardDeadLetter(id)
 
   resumeEntity(of: Entity | string, id: string): Promise<void> {
