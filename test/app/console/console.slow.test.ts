@@ -9,6 +9,7 @@ import { totals } from '../../../examples/workflows/totals.js'
 import { type RunningConsole, startConsole } from '../../../src/app/console/console.js'
 import { bundleApp } from '../../../src/app/deploy/bundle.js'
 import { deploy, updateEnv } from '../../../src/app/deploy/operations.js'
+import { type DeadLetterMessage, keys, shardNumber } from '../../../src/app/entity/rows.js'
 import { type App, consumer, createApp } from '../../../src/app/index.js'
 import { startRunnerService } from '../../../src/app/runner/node/service.js'
 import { connect } from '../../../src/client/index.js'
@@ -471,6 +472,29 @@ describe('dead-lettered messages', () => {
 
   it('return if they were resent and fail again', async () => {
     await expect.poll(reasons, LONG_WAIT).toEqual(['NO: x', 'NO: w'])
+  })
+
+  describe('whose outcome is unknown', () => {
+    let ids: string[]
+    beforeAll(async () => {
+      const prefix = keys.index(['shop', 'list', shardNumber('a', 4)], 'deadLetters')
+      const rows = await take(2, cluster.db.scan<DeadLetterMessage>({ prefix }))
+      for (const { key, value } of rows)
+        await cluster.db.put(key, { ...value, code: 'OUTCOME_UNKNOWN' }, { codec: 'msgpack' })
+      ids = rows.map(({ value }) => value.message.id)
+    })
+
+    it('are resent by the console only after a confirmation', async () => {
+      expect(await post('resend', ids[0]!)).toContain('may already have run')
+      const form = /action="([^"]*force=true[^"]*)".*?required> It may have run already/s
+      const target = form.exec(await (await fetch(url())).text())![1]!.replaceAll('&#38;', '&')
+      expect(await (await fetch(new URL(target, url()), { method: 'POST' })).text()).toContain('Message resent.')
+    })
+
+    it('are resent by the command line only with --force', async () => {
+      expect((await holdfast(`dead-letter resend ${ids[1]}`)).exit).toBe(5)
+      expect((await holdfast(`dead-letter resend ${ids[1]} --force`)).out).toBe(`resent ${ids[1]}\n`)
+    })
   })
 })
 
