@@ -1,4 +1,5 @@
 import type { EntityTypeRow } from '../entity/rows.js'
+import { missingMigration } from '../host/register.js'
 import { SCHEDULER } from '../schedule/scheduler.js'
 import type { Manifest, ManifestType } from './manifest.js'
 import type { AppSpec, RunnerRow } from './rows.js'
@@ -62,16 +63,20 @@ function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null
 }
 
 function versionProblem(
-  { type, category, schemaVersion, members }: ManifestType,
+  next: ManifestType,
   known: readonly EntityTypeRow[],
   activatedVersion: number,
   { raiseVersion }: ActivateOptions,
 ): string | null {
+  const { type, category, schemaVersion, members } = next
   const highest = Math.max(activatedVersion, ...known.map((row) => row.schemaVersion))
   // The stored format of workflows and consumers depends on the runner's library, not on the release.
   if (category !== 'entity' || highest === 0) return null
   if (schemaVersion < highest)
     return `it has version ${schemaVersion} of ${type}, which cannot read what version ${highest} has written; deploy code with version ${highest} or higher`
+  const previous = known.find((row) => row.schemaVersion === highest)
+  const unmigrated = previous && missingMigration(type, next, previous)
+  if (unmigrated) return unmigrated
   if (schemaVersion > highest && !raiseVersion)
     return `it raises ${type} from version ${highest} to ${schemaVersion}, which cannot be rolled back; pass --raise-version to confirm`
   const sameVersion = known.find((row) => row.schemaVersion === schemaVersion)

@@ -15,7 +15,7 @@ import { registryChange } from './routing/registry.js'
  * `retentionHold`, or one of its migrations or state fields is new.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
- * or if its entities lack a state field that was added without a new version.
+ * or if its entities lack a state field that was added without a new version and a migration.
  */
 export async function registerEntityType(
   ports: Pick<AppPorts, 'db' | 'logger'>,
@@ -48,9 +48,11 @@ export async function registerEntityType(
       throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
     ports.logger.log('warn', `${problem}; ${advice}`)
   }
-  if (entry !== undefined) warnOfMissingMigration(ports.logger, definition, stored.schemaVersion, added)
+  const unmigrated = entry === undefined ? null : missingMigration(type, current, stored)
+  if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
+    throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
-  const migrations = [...new Set([...(stored.migrations ?? []), ...[...definition.migrations.keys()].map(Number)])]
+  const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const isNewer =
     stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
   if (!isNewer && migrations.length === (stored.migrations?.length ?? 0)) return
@@ -73,18 +75,13 @@ export async function registerEntityType(
   }
 }
 
-/** This is no error, because the reducers may expect a field to be missing, as in `state.best ??= 0`. */
-function warnOfMissingMigration(
-  logger: AppPorts['logger'],
-  { type, schemaVersion, migrations }: EntityDefinition,
-  storedVersion: number,
-  addedMembers: readonly string[],
-): void {
-  const fields = addedMembers.filter((member) => member.startsWith('field '))
-  const hasMigration = [...migrations.keys()].some((version) => Number(version) >= storedVersion)
-  if (schemaVersion <= storedVersion || fields.length === 0 || hasMigration) return
+/** Describes the state fields that a higher version adds without a migration. Returns null if there are none. */
+export function missingMigration(type: string, next: EntityTypeRow, stored: EntityTypeRow): string | null {
+  const fields = next.members.filter((member) => member.startsWith('field ') && !stored.members.includes(member))
+  const hasMigration = next.migrations?.some((version) => version >= stored.schemaVersion)
+  if (next.schemaVersion <= stored.schemaVersion || fields.length === 0 || hasMigration) return null
   const problem = `${type} has a new ${fields.join(', ')}, which is undefined in stored states`
-  logger.log('warn', `${problem}; add it with migrations: { ${schemaVersion - 1}: (old) => … }`)
+  return `${problem}; add it with migrations: { ${next.schemaVersion - 1}: (old) => … }`
 }
 
 /**
@@ -107,6 +104,7 @@ export async function withScheduler(
 /** Returns the row that registers a definition. */
 export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
   const { category, shards, schemaVersion } = definition
+  const migrations = [...definition.migrations.keys()].map(Number)
   const source = isConsumer(definition) && {
     source: definition.source.type,
     retentionHoldMs: definition.retentionHoldMs,
@@ -117,6 +115,7 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
     shards,
     schemaVersion,
     members: category === 'entity' ? membersOf(definition) : [],
+    ...(migrations.length > 0 && { migrations }),
   }
 }
 

@@ -23,6 +23,7 @@ describe('a deploy', () => {
         [exporting(cart({ version: 2, shards: 2 })), 'set shards: 1'],
         [exporting(cart({ version: 2, events: { added() {} } })), 'new event added, but is still version 2'],
         [exporting(cart({ version: 3 })), 'pass --raise-version'],
+        [exporting(cart({ version: 3, initialState: () => ({ size: 0 }) })), 'add it with migrations: { 2:'],
         [exporting(cart()), 'deploy code with version 2 or higher'],
       ] as const
       for (const [program, advice] of refused) await expect(platform.deploy(program)).rejects.toThrow(advice)

@@ -149,6 +149,8 @@ describe('a host whose entity type has changed', () => {
   }
   const start = (cluster: SimulatedCluster, type: object) => cluster.host({ name: 'test', modules: [type] })
 
+  const addSize = (old: object) => ({ ...old, size: 0 })
+
   it('is refused if stored entities lack a new field of the same version', () =>
     scenario({}, async ({ app, cluster }) => {
       await app.entity(List, 'a').add(1)
@@ -157,12 +159,20 @@ describe('a host whose entity type has changed', () => {
       )
     }))
 
+  it('is refused if a higher version adds a field without a migration', () =>
+    scenario({}, async ({ app, cluster }) => {
+      await app.entity(List, 'a').add(1)
+      expect(await errorOf(start(cluster, listWith({ size: 0 }, { version: 2 })))).toMatch(
+        /^FAILED_PRECONDITION: list has a new field size, which is undefined.*migrations: \{ 1:/,
+      )
+    }))
+
   it('starts with a new event or an undefined field, and after a canary that had a new field', () =>
     scenario({}, async ({ app, cluster, hosts }) => {
       await app.entity(List, 'a').add(1)
       const host = await start(cluster, listWith({ note: undefined }))
       expect(host.logs).toEqual([expect.stringMatching(/^warn: list has a new event touched, but/)])
-      await host.restart({ modules: [listWith({ size: 0 }, { version: 2 })] })
+      await host.restart({ modules: [listWith({ size: 0 }, { version: 2, migrations: { 1: addSize } })] })
       await host.restart({ modules: [List] })
       await hosts[0]!.restart()
       expect(await app.entity(List, 'a').add(2)).toBe(2)
@@ -178,17 +188,6 @@ describe('a host whose entity type has changed', () => {
 })
 
 describe('a host', () => {
-  it.each([
-    [{}, [expect.stringMatching(/^warn: list has a new field size, which is undefined.*migrations: \{ 1:/)]],
-    [{ 1: (old: object) => ({ ...old, size: 0 }) }, []],
-  ])('warns if a new version adds a state field, unless it has a migration (%#)', (migrations, expected) =>
-    scenario({}, async ({ cluster }) => {
-      const model = { shards: 4, version: 2, migrations, initialState: () => ({ items: [], size: 0 }), events: {} }
-      const { logs } = await cluster.host({ name: 'test', modules: [entity('list', model as never, { commands: {} })] })
-      expect(logs).toEqual(expected)
-    }),
-  )
-
   it.each([3_600_000, -3_600_000])('whose clock is off by %i ms follows cluster time and logs a warning', (skewMs) =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
