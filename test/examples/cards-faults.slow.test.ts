@@ -82,11 +82,14 @@ it('audit, ledger and referee notice a log that was tampered with', async () => 
       ['bet', { player: 'bob', amount: 5 }],
       ['left', { player: 'ann' }],
     ]
-    for await (const { key, value } of db.scan<{ call?: { name: string } } | null>({
+    for await (const { key, value } of db.scan<{ call?: { name: string }; deltas?: unknown } | null>({
       keyType: 'all',
       includeInternal: true,
     })) {
-      if (value?.call?.name === 'bet') await db.put(key, { ...value, events })
+      if (value?.call?.name !== 'bet') continue
+      // Without its deltas, the commit's effect on the state follows from the forged events.
+      const { deltas: _, ...commit } = value
+      await db.put(key, { ...commit, events })
     }
     expect((await referee.violations(db)).join()).toMatch(/out of turn.*not stored.*never acknowledged/)
     expect((await ledgerOf(db)).violation).toContain("the chips don't add up")

@@ -301,7 +301,7 @@ describe('RangeStateMachine', () => {
         }
         expectSameValues(harness)
       }),
-      times(100, 41),
+      times(400, 41),
     )
     // The scripts must reach all interesting cases.
     expect([...seen.kinds].sort()).toEqual([

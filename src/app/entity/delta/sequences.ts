@@ -1,10 +1,9 @@
 /** Finds what two versions of an array, a string or bytes have in common, in linear time. */
-import { Buffer } from 'node:buffer'
 import { DeltaTag, type Pieces } from './format.js'
 
 /** An item that occurs more often than this is looked for only in its first places. */
 const OCCURRENCES_MAX = 8
-/** Texts and bytes are compared natively in blocks of this length, which is far faster than one unit at a time. */
+/** Texts and bytes are compared in blocks of this length. For texts, that is far faster than one unit at a time. */
 const BLOCK_LENGTH = 512
 
 /**
@@ -70,7 +69,9 @@ function isSameBlock<T extends string | Uint8Array>(before: T, after: T, starts:
     typeof all === 'string' ? all.slice(start, start + BLOCK_LENGTH) : all.subarray(start, start + BLOCK_LENGTH)
   const old = blockOf(before, starts.before)
   const current = blockOf(after, starts.after)
-  return typeof old === 'string' ? old === current : Buffer.compare(old, current as Uint8Array) === 0
+  if (typeof old === 'string') return old === current
+  for (let at = 0; at < old.length; at++) if (old[at] !== current[at]) return false
+  return true
 }
 
 function splitsPair(text: string | Uint8Array, at: number): boolean {
