@@ -111,13 +111,13 @@ groups:
         annotations:
           summary: Timers are over 250 ms late, so elections become likely.
       - alert: HoldfastLongGcPauses
-        expr: histogram_quantile(0.99, rate(nodejs_gc_duration_seconds_bucket{kind="major"}[5m])) > 0.1
+        expr: histogram_quantile(0.99, rate(nodejs_gc_duration_seconds_bucket{job=~"holdfast.*",kind="major"}[5m])) > 0.1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: Full garbage collections take over 100 ms.
       - alert: HoldfastHighCpu
-        expr: rate(process_cpu_seconds_total[5m]) > 0.9
+        expr: rate(process_cpu_seconds_total{job=~"holdfast.*"}[5m]) > 0.9
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -152,19 +152,23 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'nodejs_gc_duration_seconds_bucket{instance="bad",kind="major",le="0.0512"}', values: 0+50x30 }
-      - { series: 'nodejs_gc_duration_seconds_bucket{instance="bad",kind="major",le="0.2048"}', values: 0+99x30 }
-      - { series: 'nodejs_gc_duration_seconds_bucket{instance="bad",kind="major",le="+Inf"}', values: 0+99x30 }
-      - { series: 'nodejs_gc_duration_seconds_bucket{instance="good",kind="major",le="0.0512"}', values: 0+99x30 }
-      - { series: 'nodejs_gc_duration_seconds_bucket{instance="good",kind="major",le="+Inf"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="holdfast",instance="bad",kind="major",le="0.0512"}', values: 0+50x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="holdfast",instance="bad",kind="major",le="0.2048"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="holdfast",instance="bad",kind="major",le="+Inf"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="billing",instance="foreign",kind="major",le="0.0512"}', values: 0+50x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="billing",instance="foreign",kind="major",le="0.2048"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="billing",instance="foreign",kind="major",le="+Inf"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="holdfast",instance="good",kind="major",le="0.0512"}', values: 0+99x30 }
+      - { series: 'nodejs_gc_duration_seconds_bucket{job="holdfast",instance="good",kind="major",le="+Inf"}', values: 0+99x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastLongGcPauses",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
-      - { series: 'process_cpu_seconds_total{instance="bad"}', values: 0+58x30 }
-      - { series: 'process_cpu_seconds_total{instance="good"}', values: 0+40x30 }
+      - { series: 'process_cpu_seconds_total{job="holdfast",instance="bad"}', values: 0+58x30 }
+      - { series: 'process_cpu_seconds_total{job="billing",instance="foreign"}', values: 0+58x30 }
+      - { series: 'process_cpu_seconds_total{job="holdfast",instance="good"}', values: 0+40x30 }
     promql_expr_test:
       - expr: count by (instance) (ALERTS{alertname="HoldfastHighCpu",alertstate="firing"})
         eval_time: 20m

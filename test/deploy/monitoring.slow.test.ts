@@ -36,6 +36,14 @@ it('nodes or hosts have every metric that the alerts and the dashboards name, an
   }
 })
 
+it('alerts and dashboards select a job whenever they use a metric that other programs have too', () => {
+  const selectors = [...alerts.map(({ expr }) => expr), ...queries].flatMap(
+    (expr) => expr.match(/\b(?:up|(?:process|nodejs)_\w+)\b(?:\{[^}]*\})?/g) ?? [],
+  )
+  expect(selectors.length).toBeGreaterThan(5)
+  expect(selectors.filter((selector) => !/\bjob=/.test(selector))).toEqual([])
+})
+
 it('every alert has a test case', () => {
   const cases = [...readDeployFile('../test/deploy/alerts.yaml').matchAll(/alertname="(\w+)"/g)].map(([, name]) => name)
   expect(cases).toEqual(alerts.map(({ alert }) => alert))
