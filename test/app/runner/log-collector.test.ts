@@ -52,6 +52,25 @@ it('masks a secret that was escaped for printing', () => {
   )
 })
 
+const PRIVATE_KEY = '-----BEGIN KEY-----\nMIIEvQ/hidden+1\nAoIBAQ/hidden+2\n-----END KEY-----\n'
+const KEY_FILE = JSON.stringify({ id: 7, private_key: PRIVATE_KEY })
+
+it.each([
+  ['JSON', KEY_FILE, PRIVATE_KEY],
+  ['indented JSON', JSON.stringify(JSON.parse(KEY_FILE), null, 2), PRIVATE_KEY],
+  ['nested JSON', JSON.stringify({ accounts: [{ file: KEY_FILE }] }), PRIVATE_KEY],
+  ['JSON in base64', Buffer.from(KEY_FILE).toString('base64'), PRIVATE_KEY],
+  ['JSON with a lone surrogate', '{"a":"\\ud800 and more","b":"hidden"}', 'hidden'],
+  ['a connection string', 'postgres://shop:hidden%40word@db-0,db-1:5432/shop', 'hidden@word'],
+  ['a connection string in JSON', '{"url":"redis://:hidden@cache"}', 'hidden'],
+])('masks what an app gets by parsing a secret that is %s', (_, secret, part) => {
+  const { logs } = setUp()
+  logs.setSecrets([secret])
+  const masked = logs.mask(format('shop 5432 %s %j %s', part, part, encodeURIComponent(part), { part }))
+  expect(masked).toMatch(/^shop 5432 \[secret\]/)
+  expect(masked).not.toContain('hidden')
+})
+
 it('keeps 64 KiB per second of a flood, counts the rest, and still keeps a crash report', async () => {
   const { logs, lines, flood, keptKiB, accounted } = setUp()
   await flood(4)

@@ -4,6 +4,7 @@ import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
 import { maskSecrets } from '../../entity/masking.js'
 import { coalesced } from '../../host/timing.js'
 import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
+import { partsOfSecret } from './secret-parts.js'
 
 const FLUSH_INTERVAL_MS = 250
 const BYTES_PER_SECOND = 64 * 1024
@@ -44,10 +45,10 @@ export class LogCollector {
     this.#refilledMs = deps.clock.monotonicMs()
   }
 
-  /** Sets the values that `mask` hides. Each line of a value counts separately, as it may be printed that way. */
+  /** Sets the values that `mask` hides. Each part and line of a value counts separately, as it may be printed that way. */
   setSecrets(values: readonly string[]): void {
-    const lines = values.flatMap((value) => value.split(/\r?\n/))
-    this.#secrets = lines
+    const lines = values.flatMap(partsOfSecret).flatMap((part) => part.split(/\r?\n/))
+    this.#secrets = [...new Set(lines)]
       .filter(({ length }) => length >= MASKED_LENGTH_MIN)
       .flatMap(spellingsOf)
       .sort((a, b) => b.length - a.length)
