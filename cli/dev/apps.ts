@@ -51,6 +51,7 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, log }: DevApp
     http: new Map([...(file === undefined ? [] : [[app, httpPort] as const]), ...(options.http ?? [])]),
     memoryMb: defaultMemoryMb(),
     spares: 1,
+    nodeEnv: 'development',
     maxGraceMs: GRACE_MS,
     modules,
     secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),

@@ -110,6 +110,17 @@ it('lets a migration outlast the load timeout, and ends it with its deploy', asy
   expect(result).toEqual({ error: 'its migrate hook was interrupted, because the deploy has ended' })
 })
 
+it.each([
+  ['production', 'by default', {}, {}],
+  ['development', 'on a runner for development', { nodeEnv: 'development' }, {}],
+  ['staging', 'if the app sets it', { nodeEnv: 'development', spares: 1 }, { NODE_ENV: { value: 'staging' } }],
+])('NODE_ENV is %s %s, in a release and in its subprocesses', async (expected, _, options, env) => {
+  const source = await sourceOf(`import { execSync } from 'node:child_process'
+    throw process.env.NODE_ENV + ' ' + execSync('printf %s "$NODE_ENV"')`)
+  const result = await setUp({}, 192, options).processes.inspect({ ...source, env })
+  expect(result).toEqual({ error: `the app failed: '${expected} ${expected}'` })
+})
+
 it("does not pass on the runner's environment", async () => {
   const result = await setUp().processes.inspect(await sourceOf('throw process.env.VITEST ?? "not inherited"'))
   expect([process.env.VITEST, result]).toEqual(['true', { error: "the app failed: 'not inherited'" }])

@@ -11,6 +11,8 @@ export interface EnvironmentDeps {
   /** Has a certificate folder for each app. Required with TLS, because hosts never get the runner's credentials. */
   readonly appCerts?: string | undefined
   readonly secretsKey?: SecretsKey | undefined
+  /** The `NODE_ENV` of apps that have no variable of that name. The default is `production`. */
+  readonly nodeEnv?: string | undefined
 }
 
 /**
@@ -18,9 +20,10 @@ export interface EnvironmentDeps {
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if this runner lacks the app's certificate, or the key to a secret.
  */
-export async function environmentOf({ db, appCerts, secretsKey }: EnvironmentDeps, source: ReleaseSource) {
+export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource) {
+  const { db, appCerts, secretsKey, nodeEnv = 'production' } = deps
   const { app } = source
-  const env: Record<string, string> = {}
+  const env: Record<string, string> = { NODE_ENV: nodeEnv }
   const secrets: string[] = []
   for (const [name, stored] of Object.entries(source.env)) {
     if ('value' in stored) env[name] = stored.value
