@@ -84,6 +84,8 @@ export interface Job extends EntityAddress {
   readonly task: string
   readonly jobId: JobId
   readonly attempt: number
+  /** See `NodeState.deferrals`. */
+  readonly deferrals?: number
   /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
   readonly isSuspect: boolean
   /** See `RunState.hashesKeys`. */

@@ -124,6 +124,7 @@ function reopenCompensation(run: RunState, node: NodeState, at: number): void {
   // With the old idempotency key, the other system would ignore a second run of the compensation.
   node.execution++
   node.count = 0
+  delete node.deferrals
   const finding = 'succeeded after it had been given up, and possibly after its compensation'
   awaitDecision(run, node, at, { finding, ...(items && { items }) })
 }

@@ -150,12 +150,13 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
     case 'failed': {
       const { delayMs = retryDelayMs(BACKOFF_DEFAULT, node.count + 1, 0) } = outcome
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
-      const { error, failure, killedHost, isDefinite } = outcome
+      const { error, failure, killedHost, isDeferral, isDefinite } = outcome
       return ctx.emit('failed', {
         ...baseEvent,
         error,
         ...(failure && { failure }),
         ...(killedHost && { killedHost }),
+        ...(isDeferral && { isDeferral }),
         ...(isDefinite && { isDefinite }),
         dueAt,
       })

@@ -116,6 +116,7 @@ export const reducers = {
   failed: reducer((node, e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null }, run) => {
     setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
     node.count++
+    if (e.isDeferral) node.deferrals = (node.deferrals ?? 0) + 1
     // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
     node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     node.dueAt = e.dueAt
@@ -309,5 +310,6 @@ function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
 function reset(node: NodeState, at: number): void {
   setStatus(node, 'pending', at, NO_VALUE)
   node.count = 0
+  delete node.deferrals
   node.losses = 0
 }

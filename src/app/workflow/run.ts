@@ -45,6 +45,8 @@ export interface NodeState {
   jobNumber: number
   /** For a task, the number of failed attempts. For a rerun input, the number of reruns. */
   count: number
+  /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
+  deferrals?: number
   /** How often the current job was lost with a host. `crashes` counts only the times that it was running as a suspect. */
   losses: number
   crashes: number
@@ -169,6 +171,8 @@ export interface AttemptFailure {
   readonly failure?: TaskFailure
   /** The watchdog killed the host because of this attempt. */
   readonly killedHost?: true
+  /** See `NodeState.deferrals`. */
+  readonly isDeferral?: true
   /** The attempt is known to have had no effect. */
   readonly isDefinite?: boolean
 }

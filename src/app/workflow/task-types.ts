@@ -54,7 +54,7 @@ export interface TaskOptions {
    */
   readonly timeout?: Duration
   /**
-   * The step fails after this many failed attempts.
+   * The step fails after this many failed attempts. Up to 100 that throw `RetryAfter` are not counted.
    * @defaultValue 5
    */
   readonly maxAttempts?: number

@@ -29,7 +29,9 @@ export class SkipBranch extends Error {
 brandClass(SkipBranch, 'SkipBranch')
 
 /**
- * Throw this from a task to choose the delay before its next attempt. It counts as a failed attempt.
+ * Throw this from a task to run it again after a delay, for example when it is rate limited. Meanwhile its step is
+ * `retrying`, and shows the message. The first 100 of a step do not count toward `maxAttempts`. Later ones do, so that a
+ * step cannot wait for ever unnoticed.
  *
  * @example
  * ```ts
@@ -50,6 +52,9 @@ export class RetryAfter extends Error {
   }
 }
 brandClass(RetryAfter, 'RetryAfter')
+
+/** How many attempts of a step may end with `RetryAfter` without counting toward `maxAttempts`. */
+export const DEFERRALS_MAX = 100
 
 interface Backoff {
   readonly initialMs: number

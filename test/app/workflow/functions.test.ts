@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fn, RetryAfter } from '../../../src/app/index.js'
+import { fn, NonRetryableError, RetryAfter } from '../../../src/app/index.js'
 import { errorOf, scenario } from '../host/fixtures.js'
 
 const invert = fn('invert', { shards: 1 }, (_, n: number) => {
@@ -36,13 +36,55 @@ describe('the attempts of a task', () => {
     const times: number[] = []
     const flaky = fn('flaky', { shards: 1, maxAttempts: 5, backoff: { initial: 500, factor: 3, max: '2s' } }, (ctx) => {
       times.push(ctx.app.nowMs())
-      throw ctx.attempt < 4 ? new Error('down') : new RetryAfter('3s')
+      throw ctx.attempt === 4 ? new RetryAfter('3s') : new Error('down')
     })
     return scenario({ modules: [flaky] }, async ({ app }) => {
       expect(await errorOf(app.invoke(flaky))).toMatch(/^FAILED/)
       const shares = [500, 1_500, 2_000, 3_000].map((ms, at) => (times[at + 1]! - times[at]!) / ms)
       expect(shares.filter((share) => share >= 0.8 && share < 1.1)).toHaveLength(4)
       expect(Math.min(...shares)).toBeLessThan(1)
+    })
+  })
+
+  it.each([
+    ['another error', new Error('down'), 8],
+    ['NonRetryableError', new NonRetryableError('declined'), 7],
+  ])('are not used up by RetryAfter, and then end as usual with %s', (_, error, expected) => {
+    let attempts = 0
+    const limited = fn('limited', { shards: 1, maxAttempts: 2, backoff: { initial: 100, factor: 10 } }, (ctx) => {
+      attempts = ctx.attempt
+      throw ctx.attempt <= 6 ? new RetryAfter(10) : error
+    })
+    return scenario({ modules: [limited] }, async ({ app }) => {
+      // The timeout is too short for a backoff that has grown with each RetryAfter.
+      expect(await errorOf(app.invoke(limited, undefined, { timeout: '10s' }))).toMatch(error.message)
+      expect(attempts).toBe(expected)
+    })
+  })
+
+  it('show why and until when they wait after RetryAfter', () => {
+    const limited = fn('limited', { shards: 1 }, () => Promise.reject(new RetryAfter('1h', 'rate limited')))
+    return scenario({ modules: [limited] }, async ({ app, cluster }) => {
+      const run = await app.start(limited)
+      await cluster.clock.sleep(2_000)
+      const [step] = (await run.graph()).nodes
+      expect(step).toMatchObject({ status: 'retrying', error: 'RetryAfter: rate limited', dueAt: expect.any(Number) })
+    })
+  })
+
+  it('count RetryAfter from the 101st on, and start afresh when the stuck run is retried', () => {
+    let calls = 0
+    const limited = fn('limited', { shards: 1, maxAttempts: 2, onFailure: 'wait' }, () => {
+      calls += 1
+      throw new RetryAfter(1)
+    })
+    return scenario({ modules: [limited] }, async ({ app, cluster }) => {
+      const run = await app.start(limited)
+      await cluster.clock.sleep(15_000)
+      expect([calls, (await run.graph()).nodes[0]!.status]).toEqual([102, 'sidelined'])
+      await run.retry()
+      await cluster.clock.sleep(15_000)
+      expect(calls).toBe(204)
     })
   })
 

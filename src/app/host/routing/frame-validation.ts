@@ -74,6 +74,7 @@ const isRequest: Validator = (value) =>
 
 const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
+  deferrals: anyOf(exactly(undefined), isCount),
   isSuspect: isFlag,
   hashesKeys: anyOf(exactly(undefined), exactly(true)),
   keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),

@@ -339,6 +339,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
       task,
       jobId,
       attempt: node.count + 1,
+      ...(node.deferrals !== undefined && { deferrals: node.deferrals }),
       isSuspect: isSuspect(node),
       args,
       ...(run.hashesKeys && { hashesKeys: true }),

@@ -9,7 +9,14 @@ import { sizeOfResult } from '../../workflow/commands.js'
 import { describeFailure } from '../../workflow/failure.js'
 import type { JobOutcome, LateResult } from '../../workflow/jobs.js'
 import type { Progress } from '../../workflow/run.js'
-import { NonRetryableError, RetryAfter, retryDelayMs, SkipBranch, type TaskDefinition } from '../../workflow/task.js'
+import {
+  DEFERRALS_MAX,
+  NonRetryableError,
+  RetryAfter,
+  retryDelayMs,
+  SkipBranch,
+  type TaskDefinition,
+} from '../../workflow/task.js'
 import type { TaskContext } from '../../workflow/task-types.js'
 import { callHandler, logUnhandledRejection } from '../call-handler.js'
 import { type TaskIsolation, UnstorableResultError } from '../isolation.js'
@@ -82,7 +89,7 @@ export class JobExecution {
       description: `task ${job.task} of ${job.type}/${job.id}`,
       logFields: { run: `${job.type}/${job.id}`, task: job.task },
       timeoutMs: task.timeoutMs,
-      job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts },
+      job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts + (job.deferrals ?? 0) },
       onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
     }
   }
@@ -311,22 +318,26 @@ export class JobExecution {
 
   #outcomeOfError(error: unknown): JobOutcome {
     if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
-    const { type, id, task, attempt } = this.job
+    const { type, id, task, attempt, deferrals = 0 } = this.job
     const isDefinite = error instanceof NonRetryableError
     if (this.#isCancelled && !isDefinite) return { type: 'aborted' }
-    const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : this.#task.maxAttempts
+    const isDeferral = error instanceof RetryAfter && deferrals < DEFERRALS_MAX
+    // Attempt numbers include deferrals, so each deferral raises the limit by one.
+    const attemptsAllowed = this.#task.maxAttempts + deferrals + (isDeferral ? 1 : 0)
+    const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : attemptsAllowed
     const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}: ${messageOf(error)}`
     this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
     const delayMs =
       error instanceof RetryAfter
         ? error.delayMs
-        : retryDelayMs(this.#task.backoff, attempt, this.#host.ports.random.next())
+        : retryDelayMs(this.#task.backoff, attempt - deferrals, this.#host.ports.random.next())
     return {
       type: 'failed',
       error: messageOf(error),
       failure: describeFailure(error),
       maxAttempts,
       delayMs,
+      ...(isDeferral && { isDeferral }),
       ...(isDefinite && { isDefinite }),
     }
   }
