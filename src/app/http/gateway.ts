@@ -9,7 +9,8 @@ import { notFound } from './errors.js'
 import { nodeRequestLine } from './handler.js'
 import { callWithoutTimeout } from './hooks.js'
 import { HTTP_OPTION_TYPES, type HttpOptions } from './options.js'
-import { rejectCrossOrigin, rejectUnknownHost } from './request.js'
+import { OriginPolicy } from './origins.js'
+import { rejectUnknownHost } from './request.js'
 import { createLimitedServer, listenOn } from './server.js'
 import { type HttpDeps, HttpService } from './service.js'
 import { NodeTransport } from './transport.js'
@@ -33,6 +34,7 @@ export class HttpGateway {
   readonly #options: HttpOptions
   readonly #logger: Logger
   readonly #service: HttpService
+  readonly #origins: OriginPolicy
   readonly #server: Server
   readonly #tlsAcceptor: TlsAcceptor | null
 
@@ -40,6 +42,7 @@ export class HttpGateway {
     this.#options = options
     this.#logger = deps.logger
     this.#service = new HttpService(deps, options)
+    this.#origins = new OriginPolicy(options)
     this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps.limits)
     this.#tlsAcceptor = withTls(this.#server, deps.guard?.tls)
   }
@@ -64,13 +67,18 @@ export class HttpGateway {
   }
 
   #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { publicOrigins = [], fallback = notFound } = this.#options
+    const { publicOrigins = [], cors, fallback = notFound } = this.#options
     return this.#service.serve(new NodeTransport(request, response), async (exchange) => {
       rejectUnknownHost(request, publicOrigins)
       const respond = this.#service.match(nodeRequestLine(request))
       if (respond !== null) return respond(exchange)
-      rejectCrossOrigin(request, publicOrigins)
+      // A cache must not give another site a response that was made without CORS headers.
+      if (cors !== undefined) exchange.headers.Vary = 'Origin'
+      if (request.headers.origin !== undefined) this.#origins.admitToFallback(exchange.request, exchange.headers)
+      const isPreflight = request.method === 'OPTIONS' && 'access-control-request-method' in request.headers
+      if (isPreflight) return exchange.sendNoContent()
       exchange.admit()
+      for (const [name, value] of Object.entries(exchange.headers)) response.setHeader(name, value)
       response.setHeader('Holdfast-Time', exchange.shared.nowMs())
       const handled = callWithoutTimeout(exchange.shared, 'the fallback', () => fallback(request, response))
       // A fallback that never returns must not keep its request in the memory budget after the client has left.

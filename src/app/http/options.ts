@@ -47,7 +47,7 @@ export interface HttpHandlerOptions {
    */
   readonly publicOrigins?: readonly string[] | undefined
   /**
-   * The other sites whose pages may use the API.
+   * The other sites whose pages may use the API, and a gateway's `fallback`.
    * @defaultValue requests from other sites get 403
    */
   readonly cors?: CorsOptions | undefined

@@ -3,6 +3,8 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { CorsOptions, HttpHandlerOptions } from './options.js'
 
 const PREFLIGHT_CACHE_SECONDS = 600
+/** The content types that a page can POST without a preflight. An invalid one counts too, as browsers parse leniently. */
+const FORM_TYPE = /^[^/]*$|application\/x-www-form-urlencoded|multipart\/form-data|text\/plain/i
 
 /** Decides which websites may make requests. It prevents cross-site request forgery, and implements CORS. */
 export class OriginPolicy {
@@ -26,7 +28,23 @@ export class OriginPolicy {
    *
    * @throws HoldfastError `PERMISSION_DENIED`.
    */
-  admit({ method, url, headers }: Request, response: Record<string, string>): void {
+  admit(request: Request, response: Record<string, string>): void {
+    const isJson = request.headers.get('content-type')?.startsWith('application/json') === true
+    this.#admit(request, response, { methods: 'GET, HEAD, POST, PUT', mayBeForm: !isJson })
+  }
+
+  /** Like `admit`, for the app's own routes, which may use any method and content type. */
+  admitToFallback(request: Request, response: Record<string, string>): void {
+    const { headers } = request
+    const methods = headers.get('access-control-request-method') ?? ''
+    this.#admit(request, response, { methods, mayBeForm: FORM_TYPE.test(headers.get('content-type') ?? '') })
+  }
+
+  #admit(
+    { method, url, headers }: Request,
+    response: Record<string, string>,
+    { methods, mayBeForm }: { methods: string; mayBeForm: boolean },
+  ): void {
     const origin = headers.get('origin')
     const { origins, credentials } = this.#cors
     // Pages cannot forge Sec-Fetch-Site, and it stays correct when a proxy rewrites the Host.
@@ -43,12 +61,14 @@ export class OriginPolicy {
     response.Vary = 'Origin'
     if (credentials) response['Access-Control-Allow-Credentials'] = 'true'
     if (method === 'OPTIONS') {
-      response['Access-Control-Allow-Methods'] = 'GET, HEAD, POST, PUT'
+      response['Access-Control-Allow-Methods'] = methods
       response['Access-Control-Allow-Headers'] = headers.get('access-control-request-headers') ?? ''
       response['Access-Control-Max-Age'] = String(PREFLIGHT_CACHE_SECONDS)
     }
-    // A form sends cookies without a preflight, but it cannot have this content type.
-    if (method === 'POST' && !isOwn && !credentials && !headers.get('content-type')?.startsWith('application/json'))
-      throw new HoldfastError('PERMISSION_DENIED', 'a POST from another site needs Content-Type: application/json')
+    // A form sends cookies without a preflight.
+    if (method === 'POST' && !isOwn && !credentials && mayBeForm) {
+      const advice = 'needs Content-Type: application/json, unless cors.credentials is true'
+      throw new HoldfastError('PERMISSION_DENIED', `a POST from another site ${advice}`)
+    }
   }
 }

@@ -27,11 +27,11 @@ export function rejectUnknownHost(
 }
 
 /** Rejects all requests made by other websites, for pages that have no CORS. */
-export function rejectCrossOrigin(request: IncomingMessage, publicOrigins: readonly string[] = []): void {
-  rejectUnknownHost(request, publicOrigins)
+export function rejectCrossOrigin(request: IncomingMessage): void {
+  rejectUnknownHost(request, [])
   const { host, origin } = request.headers
   const own = `${'encrypted' in request.socket ? 'https' : 'http'}://${host}`
-  if (origin === undefined || origin === own || publicOrigins.includes(origin)) return
+  if (origin === undefined || origin === own) return
   const problem = `the Origin ${formatArgument(origin)} is not allowed`
   throw new HoldfastError('PERMISSION_DENIED', `${problem}; serve the page from ${host}`)
 }

@@ -354,6 +354,48 @@ describe('gateway limits', () => {
     await vi.waitUntil(async () => (await query()) === 0, LONG)
   })
 
+  describe('with cors, a route of the fallback', () => {
+    const origin = 'https://friend.example'
+    const cors = { origins: [origin] }
+    const fallback: HttpOptions['fallback'] = ({ url }, response) =>
+      url === '/bug' ? Promise.reject(new Error('a bug')) : response.end()
+    async function fetchOwn(line: string, headers: Record<string, string>, options: HttpOptions = { cors }) {
+      const { url } = await fakeGateway({}, {}, { ...options, fallback })
+      const [method, path] = line.split(' ') as [string, string]
+      return fetch(url + path, { method, headers })
+    }
+
+    it.each<[number, string, Record<string, string>, HttpOptions?]>([
+      [200, 'GET /page', {}],
+      [200, 'GET /page', {}, { cors: { origins: ['*'] } }],
+      [200, 'DELETE /page', {}],
+      [200, 'OPTIONS /page', {}],
+      [500, 'GET /bug', {}],
+      [200, 'POST /page', { 'content-type': 'image/png' }],
+      [403, 'POST /page', {}],
+      [403, 'POST /page', { 'content-type': 'Text/Plain; a=application/json' }],
+      [403, 'POST /page', { 'content-type': 'multipart/form-data' }],
+      [200, 'POST /page', { 'content-type': 'multipart/form-data' }, { cors: { ...cors, credentials: true } }],
+    ])('gives a listed site a readable %i for %s %j %j', async (status, line, headers, options = { cors }) => {
+      const response = await fetchOwn(line, { origin, ...headers }, options)
+      expect([response.status, response.headers.get('access-control-allow-origin')]).toEqual([status, origin])
+    })
+
+    it('has its preflight answered, for any method', async () => {
+      const { status, headers } = await fetchOwn('OPTIONS /bug', { origin, 'access-control-request-method': 'PATCH' })
+      expect([status, headers.get('access-control-allow-methods')]).toEqual([204, 'PATCH'])
+    })
+
+    it('refuses a site that is not listed', async () => {
+      const { status, headers } = await fetchOwn('GET /page', { origin: 'https://evil.example' })
+      expect([status, headers.get('access-control-allow-origin')]).toEqual([403, null])
+    })
+
+    it('tells caches that it varies by origin, even if the request has none', async () => {
+      expect((await fetchOwn('GET /page', {})).headers.get('vary')).toBe('Origin')
+    })
+  })
+
   it('frees the memory of a request whose fallback never returns, once its client has left', async () => {
     const fallback: HttpOptions['fallback'] = (_, response) => new Promise(() => response.flushHeaders())
     const { url } = await fakeGateway({}, { heldBytesMax: gatewayLimits.requestBytes * 1.5 }, { fallback })
