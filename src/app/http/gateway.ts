@@ -43,7 +43,7 @@ export class HttpGateway {
     this.#logger = deps.logger
     this.#service = new HttpService(deps, options)
     this.#origins = new OriginPolicy(options)
-    this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps.limits)
+    this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps)
     this.#tlsAcceptor = withTls(this.#server, deps.guard?.tls)
   }
 

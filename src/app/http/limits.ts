@@ -12,8 +12,12 @@ export const gatewayLimits = {
    */
   heldBytesMax: 256 * MiB,
   requestBytes: 8 * KiB,
-  /** A connection is closed if the client takes this long to send a request, or to read a response or event. */
+  /** A connection is closed if the client takes this long to send headers or more of a body, or to read a response or event. */
   stallMs: 10_000,
+  /** A body that falls `stallMs` behind this rate has stalled too. Otherwise a byte now and then would hold a connection. */
+  uploadBytesPerSecondMin: KiB,
+  /** The time to send a whole request, at any rate. */
+  uploadMsMax: 3_600_000,
   /** A request fails if `authenticate` or `authorize` takes this long. */
   hookMs: 10_000,
   /** The interval of keepalive comments, without which proxies would close idle streams. */

@@ -3,12 +3,22 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo, Server as NetServer } from 'node:net'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
+import { realClock } from '../../client/real-ports.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { Clock } from '../../common/base/ports.js'
 import { formatAddress, type HostPort } from '../../common/process/addresses.js'
 import { messageOf } from '../entity/outcome.js'
+import { every } from '../host/timing.js'
 import type { GatewayLimits } from './limits.js'
 
-type ServerLimits = Pick<GatewayLimits, 'stallMs' | 'connectionsMax'>
+type ServerLimits = Pick<GatewayLimits, 'stallMs' | 'uploadBytesPerSecondMin' | 'uploadMsMax' | 'connectionsMax'>
+
+interface ServerDeps {
+  readonly clock: Clock
+  readonly limits: ServerLimits
+}
+
+const CHECKS_PER_STALL = 10
 
 /** Creates a Node server for a Hono handler. */
 export function createHonoServer(
@@ -21,18 +31,52 @@ export function createHonoServer(
     // Node discards unread bodies. The adapter would close the connection, which can lose the error response.
     autoCleanupIncoming: false,
   })
-  return createLimitedServer(listener, limits)
+  return createLimitedServer(listener, { clock: realClock, limits })
 }
 
 /** Creates a Node server with limits on connections and on the time to receive a request. */
 export function createLimitedServer(
   listener: (request: IncomingMessage, response: ServerResponse) => Promise<void>,
-  { stallMs, connectionsMax }: ServerLimits,
+  { clock, limits }: ServerDeps,
 ): Server {
-  const timeouts = { requestTimeout: stallMs, connectionsCheckingInterval: stallMs / 10 }
-  const server = createServer(timeouts, (request, response) => void listener(request, response))
-  server.maxConnections = connectionsMax
+  const timeouts = {
+    headersTimeout: limits.stallMs,
+    requestTimeout: limits.uploadMsMax,
+    connectionsCheckingInterval: limits.stallMs / CHECKS_PER_STALL,
+  }
+  const server = createServer(timeouts, (request, response) => {
+    const hasBody = 'content-length' in request.headers || 'transfer-encoding' in request.headers
+    if (hasBody) closeIfBodyStalls(request, response, { clock, limits })
+    void listener(request, response)
+  })
+  server.maxConnections = limits.connectionsMax
   return server
+}
+
+/**
+ * Gives the client `stallMs` of credit, which time uses up and bytes restore. It watches the socket's counter, because a
+ * listener for data would take the body away from the handler.
+ */
+function closeIfBodyStalls(request: IncomingMessage, response: ServerResponse, { clock, limits }: ServerDeps): void {
+  const { stallMs, uploadBytesPerSecondMin } = limits
+  const { socket } = request
+  const intervalMs = stallMs / CHECKS_PER_STALL
+  let creditMs = stallMs
+  let bytesRead = socket.bytesRead
+  const stop = every(clock, intervalMs, () => {
+    if (request.complete || socket.destroyed) return stop()
+    // The client cannot send more while the handler leaves a full buffer unread.
+    if (request.readableLength >= request.readableHighWaterMark) return
+    const earnedMs = ((socket.bytesRead - bytesRead) * 1_000) / uploadBytesPerSecondMin
+    bytesRead = socket.bytesRead
+    creditMs = Math.min(stallMs, creditMs - intervalMs + earnedMs)
+    if (creditMs > 0) return
+    // The response object belongs to the handler. It has no socket while an earlier response is being sent.
+    if (response.socket !== null && !response.headersSent)
+      socket.write('HTTP/1.1 408 Request Timeout\r\nConnection: close\r\n\r\n')
+    socket.destroy()
+  })
+  request.once('close', stop)
 }
 
 /** Starts listening, and returns the bound address as host:port. `name` identifies the server in the error. */

@@ -13,7 +13,7 @@ import { createHonoServer, listenOn } from '../http/server.js'
 
 export { PrometheusHostMetrics } from './prometheus.js'
 
-const LIMITS = { stallMs: 5_000, connectionsMax: 128 }
+const LIMITS = { stallMs: 5_000, uploadMsMax: 5_000, uploadBytesPerSecondMin: 1_024, connectionsMax: 128 }
 
 interface MetricsServerDeps {
   readonly logger: Logger
