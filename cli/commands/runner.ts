@@ -33,7 +33,7 @@ export function runnerCommand(context: Context): Command {
 Apps on one runner trust each other: they run as the same user, and can read the runner's files. To
 separate apps, give each its own runner with --apps, under another user or in another container.
 
-Hosts listen on free ports of --listen, which callers and other runners must be able to reach. On
+Hosts listen on free ports of --listen, which callers and other runners dial at --advertise. On
 SIGTERM the runner hands its apps over to other runners. If it is killed, its hosts end with it.`,
     examples: [
       'holdfast runner --http shop=7800',
@@ -44,7 +44,8 @@ SIGTERM the runner hands its apps over to other runners. If it is killed, its ho
     .option('--apps <name,…>', 'run only these apps (default: all)', (text, previous?: string[]) =>
       commaList(text, previous).map(appName),
     )
-    .option('--listen <host>', 'the IP address or DNS name of this machine', hostName, '127.0.0.1')
+    .option('--listen <host>', 'the IP address or DNS name to listen on', hostName, '127.0.0.1')
+    .option('--advertise <host>', 'the IP address or DNS name that others dial (default: --listen)', hostName)
     .addOption(httpOption())
     .option(
       '--memory-mb <n>',

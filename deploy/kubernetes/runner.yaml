@@ -61,7 +61,9 @@ spec:
           image: holdfast
           args:
             - runner
-            - --listen=$(POD).holdfast-runner.$(NAMESPACE).svc.cluster.local
+            # The name of a restarted pod resolves to its old address for a while, so the pod cannot listen on it.
+            - --listen=0.0.0.0
+            - --advertise=$(POD).holdfast-runner.$(NAMESPACE).svc.cluster.local
             - --certs=/etc/holdfast/runner
             - --secrets-key=/etc/holdfast/runner/secrets.key
             - --app-certs=/etc/holdfast/apps

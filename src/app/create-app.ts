@@ -226,7 +226,12 @@ export async function startApp(
   db: Holdfast,
   options: CreateAppOptions,
   limits: AppLimits,
-  deployment?: { readonly generation: number; readonly memoryMb: number; readonly metrics: HostMetrics | undefined },
+  deployment?: {
+    readonly generation: number
+    readonly memoryMb: number
+    readonly metrics: HostMetrics | undefined
+    readonly advertisedHost: string
+  },
 ): Promise<StartedApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
   expectOptions(options, OPTION_TYPES)
@@ -234,7 +239,7 @@ export async function startApp(
   if (modules.length > 0 && deployment === undefined) refuseHostInRelease()
   const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
   const logger = loggerOf(options)
-  const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls)
+  const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls, deployment?.advertisedHost)
   const httpAddress = gatewayAddress(options, hasTls)
   const metricsAddress = resolveMetricsAddress(options, hasTls)
   const tracer = options.tracing ? await openTracer(options.name, logger) : undefined
@@ -350,7 +355,9 @@ function resolveMetricsAddress(options: CreateAppOptions, hasTls: boolean) {
   throw new HoldfastError('INVALID_ARGUMENT', `metrics ${metrics} is outside loopback; ${advice}`)
 }
 
-function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: CreateAppOptions, hasTls: boolean) {
+/** Without the option `advertise`, the bound port is advertised on `defaultHost`, or else on the host of `listen`. */
+function resolveListenAddress(options: CreateAppOptions, hasTls: boolean, defaultHost?: string) {
+  const { listen = '127.0.0.1:0', advertise, insecure } = options
   const { host, port } = parseAddress('listen', listen)
   if (!isLoopback(host) && !hasTls && insecure !== true) {
     const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
@@ -359,11 +366,11 @@ function resolveListenAddress({ listen = '127.0.0.1:0', advertise, insecure }: C
       `${problem}; connect with certs, or set insecure: true if you trust the network`,
     )
   }
-  const advertisedHost = advertise === undefined ? host : parseDialAddress('advertise', advertise).host
+  const advertisedHost = advertise === undefined ? (defaultHost ?? host) : parseDialAddress('advertise', advertise).host
   if (isWildcard(advertisedHost)) {
     throw invalidArgument('advertise', advertise, `the host:port at which other processes can reach ${listen}`)
   }
-  const addressOf = (bound: number) => advertise ?? formatAddress({ host, port: bound })
+  const addressOf = (bound: number) => advertise ?? formatAddress({ host: advertisedHost, port: bound })
   return { host, port, addressOf, advertisedHost }
 }
 

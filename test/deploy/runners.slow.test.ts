@@ -22,6 +22,12 @@ it.each([
   expect(Number.parseInt(graceSeconds, 10) * 1_000).toBeGreaterThan(command.opts().shutdownTimeout + 10_000)
 })
 
+it('a pod advertises its name but does not listen on it, because the name may resolve to its old address', () => {
+  expect(pod.containers[0].args).toEqual(
+    expect.arrayContaining(['--listen=0.0.0.0', expect.stringMatching(/^--advertise=\$\(POD\)\./)]),
+  )
+})
+
 it('a runner without apps reports the metric of the autoscaler, and the guide lists every metric', async () => {
   const page = await renderRunnerMetrics({ reservedMemoryMb: 0, demand: () => [] } as unknown as Runner, 1, [])
   const [{ pods }] = parse(readDeployFile('kubernetes/runner-autoscaler.yaml')).spec.metrics

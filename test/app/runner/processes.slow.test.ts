@@ -154,6 +154,18 @@ it('runs only the named tasks of an old release; after a crash, keeps its last l
   await eventually(() => haveEnded([pid, subprocess]))
 })
 
+it('a host advertises a name without listening on it', async () => {
+  const { processes } = setUp({}, 512, { advertise: 'runner.invalid' })
+  const source = { ...(await sourceOf(APP)), app: 'moved' }
+  const httpAddress = await new Promise((onReady, onExit) => {
+    const launch = { ...source, id: 1, generation: 1, memoryMb: 512, tasks: null, graceMs: 0 }
+    processes.start(launch, { onReady, onExit, onLoad() {} })
+  })
+  const [host] = await readHosts(db, ['moved'], Date.now())
+  const advertised = expect.stringMatching(/^runner\.invalid:[1-9]\d+$/)
+  expect([httpAddress, host!.address]).toEqual([advertised, advertised])
+})
+
 it('masks secrets in errors, and reports the metrics of a host and the memory of its subprocesses', async () => {
   const secretsKey = new SecretsKey(generateSecretsKey(), 'key')
   const { processes } = setUp({}, 512, { secretsKey, hasMetrics: true })

@@ -125,6 +125,16 @@ describe('with TLS and only their own permissions', () => {
     await expect(startRunnerService(db, { ...options, appCerts: undefined })).rejects.toThrow('--app-certs')
   })
 
+  it.each([
+    ['0.0.0.0', undefined, 'unless --advertise names one'],
+    ['10.0.0.5', '::', 'an address at which callers reach this machine'],
+    ['0.0.0.0', 'localhost', 'an address outside loopback'],
+    ['127.0.0.1', 'runner.example', 'an address on loopback'],
+  ])('a runner cannot listen on %s and advertise %s', async (listen, advertise, message) => {
+    const { db, options } = started
+    await expect(startRunnerService(db, { ...options, listen, advertise })).rejects.toThrow(message)
+  })
+
   it('an app cannot deploy itself', async () => {
     expect((await deployAs('host-app')).err).toContain('lacks the permission "deploy:app"')
   })

@@ -19,8 +19,10 @@ const TIMEOUTS = { loadMs: 10_000, heartbeatMs: 30_000 }
 const FLUSH_TIMEOUT_MS = 3_000
 
 export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
-  /** The host name or IP address on which hosts listen, and at which callers reach them. */
+  /** The host name or IP address on which hosts listen. */
   readonly listen: string
+  /** The host name or IP address at which callers reach them. The default is `listen`. */
+  readonly advertise?: string | undefined
   readonly insecure: boolean
   readonly spares: number
   /** The memory of all hosts together. It also limits a release that is being checked, whose own limit is unknown. */
@@ -105,9 +107,10 @@ export class NodeProcesses implements Processes {
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
     const { app, generation, tasks, graceMs, memoryMb } = launch
-    const { listen, insecure, logger, hasMetrics } = this.#deps
+    const { listen, advertise = listen, insecure, logger, hasMetrics } = this.#deps
     const name = `host-${launch.id}`
     const metricsLabel = hasMetrics ? name : null
+    const network = { listen, advertise, insecure }
     let readyChild: Child | undefined
     let isStopping = false
     const job: Job = {
@@ -115,7 +118,7 @@ export class NodeProcesses implements Processes {
       controller: new AbortController(),
       logs: this.#collectorFor(launch, name),
       memoryMb,
-      request: (load) => ({ kind: 'host', ...load, app, generation, tasks, graceMs, listen, insecure, metricsLabel }),
+      request: (load) => ({ kind: 'host', ...load, ...network, app, generation, tasks, graceMs, metricsLabel }),
       onMessage: (message, child) => {
         if (message.kind === 'load') events.onLoad(message.load)
         else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })

@@ -18,6 +18,8 @@ export interface HostRequest extends LoadRequest {
   readonly graceMs: number
   /** The host name or IP address to listen on. */
   readonly listen: string
+  /** The host name or IP address that others dial. */
+  readonly advertise: string
   readonly insecure: boolean
   /** The `host` label of its metrics, or null if the runner serves none. */
   readonly metricsLabel: string | null

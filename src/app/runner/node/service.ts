@@ -96,10 +96,19 @@ async function metricsServer(db: Holdfast, options: RunnerServiceOptions, render
 }
 
 function checkOptions(
-  { listen, insecure, appCerts, apps, http, metrics }: RunnerServiceOptions,
+  { listen, advertise = listen, insecure, appCerts, apps, http, metrics }: RunnerServiceOptions,
   hasTls: boolean,
 ): void {
-  if (isWildcard(listen)) throw invalidArgument('--listen', listen, 'an address at which callers reach this machine')
+  const reachable = 'an address at which callers reach this machine'
+  if (isWildcard(advertise)) {
+    if (advertise === listen) throw invalidArgument('--listen', listen, `${reachable}, unless --advertise names one`)
+    throw invalidArgument('--advertise', advertise, reachable)
+  }
+  // Proxies tell by a host's advertised address whether it listens on loopback, where it accepts plain HTTP.
+  if (isLoopback(advertise) !== isLoopback(listen)) {
+    const where = isLoopback(listen) ? 'on' : 'outside'
+    throw invalidArgument('--advertise', advertise, `an address ${where} loopback, like --listen ${listen}`)
+  }
   checkLoopbackOnly('--listen', { host: listen, port: 0 }, hasTls || insecure)
   if (metrics !== undefined) checkLoopbackOnly('--metrics', metrics, hasTls || insecure)
   if (hasTls !== (appCerts !== undefined)) {

@@ -31,7 +31,7 @@ export async function runHost(
   stopped: Promise<void>,
   metrics?: HostMetrics,
 ): Promise<void> {
-  const { tasks, listen, insecure, env } = request
+  const { tasks, listen, advertise, insecure, env } = request
   const [db, { module, settings, http, tracing }] = await Promise.all([connect(), loadRelease(request.file)])
   const address = formatAddress({ host: listen, port: 0 })
   const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
@@ -49,10 +49,11 @@ export async function runHost(
       logger: toLeveledLogger(hostLogger(send)),
     },
     limitsFor(settings.memoryMb),
-    { generation: request.generation, memoryMb: settings.memoryMb, metrics },
+    { generation: request.generation, memoryMb: settings.memoryMb, metrics, advertisedHost: advertise },
   )
   const traffic = httpServer && new HttpTraffic(httpServer)
-  send({ kind: 'ready', httpAddress: app.url && new URL(app.url).host })
+  const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })
+  send({ kind: 'ready', httpAddress })
 
   let previous = performance.eventLoopUtilization()
   const report = () => {
