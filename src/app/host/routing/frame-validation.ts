@@ -7,7 +7,7 @@ import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } fr
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
-import { type Envelope, type HostRequest, requestBytes, type WorkerRequest } from '../messages.js'
+import { type Envelope, type HostRequest, type Job, requestBytes, type WorkerRequest } from '../messages.js'
 
 export const TEXT_LENGTH_MAX = 1_024
 /** Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. */
@@ -82,7 +82,7 @@ const isJob = objectOf({
   progress: anyOf(exactly(undefined), isBytes),
   compensates: anyOf(exactly(undefined), objectOf({ node: isCount, execution: isCount })),
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
-})
+} satisfies Record<keyof Job, Validator>)
 
 const isWorkerRequest = byOp({
   slots: { task: isText, count: isCount },
