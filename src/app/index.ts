@@ -106,6 +106,7 @@ export type {
   StepError,
   StepOutcome,
   StepType,
+  StuckCause,
   TaskFailure,
   TaskStatus,
   Workflow,

@@ -43,8 +43,8 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
    * `timeout` is at most `'10m'`, or `Infinity`, and defaults to the app's timeout.
    *
-   * @throws RejectedError `STUCK` if a task is sidelined (call again after repairing it), `FAILED` with a `StepError`
-   * as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
+   * @throws RejectedError `STUCK` if a task of the run or of a descendant is sidelined (call again after repairing
+   * it), `FAILED` with a `StepError` as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
    * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout. The run continues.
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
@@ -80,12 +80,13 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   rerun(name: string, data: unknown): Promise<void>
   /**
-   * Immediately retries the named task, or all failed tasks, with a fresh attempt count. Returns the number of tasks
-   * retried.
+   * Immediately retries the named task, or all failed tasks, with a fresh attempt count. The retry is passed on to
+   * stuck children and their descendants. Returns the number of tasks and children retried.
    *
    * @throws RejectedError `INVALID_STATE` if the named task is neither retrying nor sidelined, or if the retry
    * would repeat the effects of a failed child and `force` is not set. Without a name, such a step is left alone, and
-   * causes the rejection only if nothing else can be retried.
+   * causes the rejection only if nothing else can be retried. The same holds for a descendant that needs a decision;
+   * the error names it.
    */
   retry(task?: string, options?: RetryRunOptions): Promise<number>
   /**

@@ -65,6 +65,9 @@ const commands = {
     ctx.cancelTimer(`due:${name}`)
   },
 
+  /** A stuck run counts as running, and is repaired like any other run. */
+  childStuck(): void {},
+
   childEnded(ctx: SchedulerContext, outcome: ChildOutcome): void {
     endRun(ctx, ctx.caller!, outcome.status, outcome.status === 'completed' ? undefined : outcome.error.message)
   },

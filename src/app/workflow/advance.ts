@@ -2,7 +2,8 @@
  * Derives all consequences of an event: which nodes start or are skipped, and the status of the run.
  *
  * A run that fails or is cancelled *stops* in two phases (decision 0063). It first waits until none of its steps is
- * running, so that a refund cannot overtake its charge. It then runs its compensations, one at a time.
+ * running, so that a refund cannot overtake its charge. It then runs its compensations, one at a time. A child
+ * that is stuck in its own compensations holds back only those of its step (decision 0088).
  */
 import { advanceChildren, prepareChildren, reopenItems } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
@@ -11,7 +12,6 @@ import {
   awaitDecision,
   hasValue,
   isCaught,
-  isRefused,
   isRunningTask,
   isSettled,
   type NodeState,
@@ -21,6 +21,7 @@ import {
   setStatus,
   stepErrorOf,
 } from './run.js'
+import { forwardSteps, isStuckUndoing, needsRepair } from './stuck.js'
 
 export const NO_VALUE = { value: undefined, bytes: 0 }
 
@@ -37,7 +38,7 @@ export function advance(run: RunState, at: number): void {
     if (node.status === 'sidelined' && isCaught(run, node)) setStatus(node, 'failed', at)
     if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
     isOpen ||= (type !== 'signal' || node.spec.onTimeout === 'fail') && !isSettled(node)
-    isStuck ||= needsRepair(node)
+    isStuck ||= needsRepair(run, node)
   }
   isOpen ||= readiness(run, [run.result]) === 'missing'
   setRunStatus(run, isStuck ? 'stuck' : isOpen ? 'running' : 'completed', at)
@@ -90,21 +91,36 @@ function failsRun(run: RunState, node: NodeState): boolean {
 }
 
 function advanceStop(run: RunState, reason: Stop, at: number): void {
-  const steps = run.nodes.filter(({ spec }) => spec.compensates === undefined && spec.type !== RERUN_INPUT)
+  const steps = forwardSteps(run)
   for (const node of steps) stopNode(run, node, at)
-  if (!steps.every(isSettled)) return setRunStatus(run, steps.some(needsRepair) ? 'stuck' : 'running', at)
+  const isStepStuck = steps.some((node) => needsRepair(run, node))
+  const hasStopped = steps.every((node) => isSettled(node) || isStuckUndoing(node))
   const compensations = compensationsOf(run)
   for (const node of compensations) {
+    const isReady = hasStopped && isSettled(run.nodes[node.spec.compensates!]!)
+    // A compensation that was held back must not start beside one that has overtaken it.
+    if (isUntouched(node) && (!isReady || compensations.some(isUnderWay))) continue
     if (node.status === 'pending') startCompensation(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
     if (node.missedLateResult && isSettled(node)) reopenCompensation(run, node, at)
-    if (!isSettled(node)) return setRunStatus(run, needsRepair(node) ? 'stuck' : 'running', at)
+    if (!isSettled(node)) return setRunStatus(run, isStepStuck || needsRepair(run, node) ? 'stuck' : 'running', at)
   }
+  if (!steps.every(isSettled)) return setRunStatus(run, isStepStuck ? 'stuck' : 'running', at)
+  // The compensation that had overtaken another has just ended.
+  if (!compensations.every(isSettled)) return advanceStop(run, reason, at)
   // A child that has done all its work and undone none must say so, or its parent would not compensate it.
   const hasDoneAll = compensations.length === 0 && steps.every((node) => hasValue(node) || node.status === 'skipped')
   if (run.parent === undefined || !hasDoneAll) return setRunStatus(run, reason.status, at)
   delete run.stop
   setRunStatus(run, 'completed', at)
+}
+
+function isUntouched({ status, startedAt, awaitsDecision }: NodeState): boolean {
+  return status === 'pending' && startedAt === undefined && !awaitsDecision
+}
+
+function isUnderWay(compensation: NodeState): boolean {
+  return !isUntouched(compensation) && !isSettled(compensation)
 }
 
 function startCompensation(run: RunState, node: NodeState, at: number): void {
@@ -134,10 +150,6 @@ function stopNode(run: RunState, node: NodeState, at: number): void {
   if (node.status === 'running' && node.children) advanceChildren(run, node, at)
   const isInProgress = node.status === 'running' && (node.spec.type !== 'command' || node.isSent)
   if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'sidelined' ? 'failed' : 'cancelled', at)
-}
-
-function needsRepair(node: NodeState): boolean {
-  return node.status === 'sidelined' || node.hasNoWorker || node.overdueOn !== undefined || isRefused(node)
 }
 
 /**

@@ -8,12 +8,16 @@
  * If a task succeeds too late in a child or below it, the child sends `childSucceededLate(notice, tag)`, whether or not
  * it has ended.
  *
+ * Whenever a child becomes stuck, stops being so, or is stuck for another reason, it sends `childStuck(report, tag)`
+ * with a `StuckReport` or null. Messages arrive in order, and one whose outcome is unknown is replaced by a new report,
+ * so the last to arrive is true. The parent may send `retryForParent`, which the child always answers with a report.
+ *
  * A child is not deleted until its parent has received `childEnded`. So if `startChild` is answered with
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
  */
 import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
-import type { StepError } from './types.js'
+import type { StepError, StuckCause } from './types.js'
 import type { VersionPins, Versions } from './versions.js'
 
 /** Only `startChild` accepts an id with this prefix, so no caller can take the place of a child. */
@@ -48,6 +52,15 @@ export type ChildOutcome =
       /** Names the steps whose effects a new child would repeat, if there are any. */
       readonly repeatedSteps?: string
     }
+
+/** Tells a parent that its child is stuck. */
+export interface StuckReport {
+  /** What would help: a `retry` without a name, an operator's decision about the step itself, or a host. */
+  readonly repair: 'retry' | 'decision' | 'host'
+  /** Whether the child is stopping, and if so, whether only compensations remain in it and below it. */
+  readonly phase: 'working' | 'stopping' | 'undoing'
+  readonly cause: StuckCause
+}
 
 /** Tells a parent that a task has succeeded, but that its result was not used. */
 export interface LateResultNotice {

@@ -78,10 +78,19 @@ export function openChild(run: RunState, node: NodeState, item: number): void {
 /** Removes an item from the open children, and returns its child. */
 export function closeChild(children: Children, item: number): Child {
   children.toStop = children.toStop.filter(([each]) => each !== item)
+  if (children.toRetry) children.toRetry = children.toRetry.filter(([each]) => each !== item)
+  forgetStuck(children, (each) => each === item)
   return children.open.splice(
     children.open.findIndex(([each]) => each === item),
     1,
   )[0]!
+}
+
+/** Drops the reports of the stuck children whose items match. */
+export function forgetStuck(children: Children, matches: (item: number) => boolean): void {
+  if (children.stuck === undefined) return
+  children.stuck = children.stuck.filter(([item]) => !matches(item))
+  if (children.stuck.length === 0) delete children.stuck
 }
 
 /** Remembers the first child of an item that has left effects behind. */

@@ -32,6 +32,7 @@ import {
   type SizedValue,
   VALUES_BYTES_MAX,
 } from './run.js'
+import { descendantCauseOf, retryableItems, stuckChildren } from './stuck.js'
 
 export type RunContext = Context<RunEntityState, typeof reducers>
 
@@ -174,32 +175,38 @@ export const commands = {
     ctx.emit('replayed', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  /** Retries the named task, or all failed tasks. Returns how many were retried. */
+  /** Retries the named step, or all failed steps. Returns how many were retried, counting each stuck child as one. */
   retry(ctx: RunContext, name?: string, force?: boolean): number {
     const run = requireRun(ctx)
-    const { nodes } = run
-    const failed = name === undefined ? nodes.filter(isSafeToRetry) : [findNode(ctx, name, ACTION_TYPES).node]
-    // Tell the caller why nothing is retried.
-    if (failed.length === 0) for (const node of nodes) expectNoRepeatedEffect(node)
-    for (const node of failed) {
-      if (isRefused(node)) {
-        ctx.emit('unpinned', { at: ctx.nowMs, node: nodes.indexOf(node) })
-        continue
-      }
-      if (!hasFailed(node) && node.overdueOn === undefined) {
-        expectOpen(ctx, run, 'its steps cannot be retried')
-        throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
-      }
-      if (node.isResultLost)
-        throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
-      if (force !== true) expectNoRepeatedEffect(node)
-      ctx.emit('retried', { at: ctx.nowMs, node: nodes.indexOf(node) })
+    if (name === undefined) {
+      const count = retrySafeSteps(ctx, run)
+      // Tell the caller why nothing is retried.
+      if (count === 0) for (const node of run.nodes) expectNoRepeatedEffect(node)
+      if (count === 0) for (const node of run.nodes) expectNoDecisionBelow(ctx, run, node)
+      return count
     }
-    return failed.length
+    const { node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+    if (isRefused(node)) {
+      ctx.emit('unpinned', baseEvent)
+      return 1
+    }
+    const children = retryStuckChildren(ctx, run, node)
+    if (children > 0) return children
+    expectNoStuckDescendant(ctx, run, node)
+    if (!hasFailed(node) && node.overdueOn === undefined) {
+      expectOpen(ctx, run, 'its steps cannot be retried')
+      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
+    }
+    if (node.isResultLost)
+      throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
+    if (force !== true) expectNoRepeatedEffect(node)
+    ctx.emit('retried', baseEvent)
+    return 1
   },
 
   complete(ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+    expectNoStuckDescendant(ctx, run, node)
     if (!hasFailed(node) && node.overdueOn === undefined && !(node.hasNoWorker && node.spec.type === 'task')) {
       expectOpen(ctx, run, 'its steps cannot be completed')
       throw rejection(
@@ -223,6 +230,34 @@ export const commands = {
     expectOpen(ctx, run, 'it cannot be terminated')
     ctx.emit('terminated', { at: ctx.nowMs })
   },
+}
+
+/** Retries the failed steps and stuck children that need no decision, and returns their number. */
+export function retrySafeSteps(ctx: RunContext, run: RunState): number {
+  const failed = run.nodes.filter(isSafeToRetry)
+  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: run.nodes.indexOf(node) })
+  let count = failed.length
+  for (const node of run.nodes) count += retryStuckChildren(ctx, run, node)
+  return count
+}
+
+function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): number {
+  const { length } = retryableItems(run, node)
+  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: run.nodes.indexOf(node), inChildren: true })
+  return length
+}
+
+function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState): void {
+  if (stuckChildren(run, node).some(([, repair]) => repair === 'decision')) expectNoStuckDescendant(ctx, run, node)
+}
+
+/** A value or a decision concerns one particular step, so it is not passed on to descendants. */
+function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState): void {
+  const cause = descendantCauseOf(HandlerContext.senderOf(ctx).name, run, node)
+  if (cause === undefined) return
+  const name = `${cause.workflow}/${cause.id}`
+  const advice = `repair that run, and ${ctx.id} continues: see holdfast workflow describe '${name}'`
+  throw rejection('INVALID_STATE', `${node.name} waits for ${cause.step ?? 'a step'} of ${name}; ${advice}`)
 }
 
 function expectNoRepeatedEffect(node: NodeState): void {

@@ -1,6 +1,6 @@
 /** Brings a run's timer and outbox in line with its state, in the same commit that changes the state. */
 import { type RunContext, requireRun } from './commands.js'
-import { reportToParent, sendDueMessages } from './outgoing.js'
+import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
 import { isFinished, type RunEntityState } from './run.js'
 
 /** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
@@ -10,6 +10,7 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return result
   sendDueMessages(ctx, run)
+  maybeReportStuck(ctx, run)
   if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)
   const dueMs = nextDueMs(ctx)
   if (dueMs === beforeMs) return result

@@ -4,11 +4,11 @@ import { HandlerContext } from '../entity/context.js'
 import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
 import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
 import type { PendingMessage } from '../entity/rows.js'
-import type { ChildOutcome, LateResultNotice } from './child-protocol.js'
+import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
 import { type ChildResult, childId } from './children.js'
-import { type RunContext, requireRun, sizeLimitError, sizeOf } from './commands.js'
+import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } from './commands.js'
 import { describeFailure } from './failure.js'
-import { checked, definiteFailure, reportLateResult } from './outgoing.js'
+import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
 import { errorKindOf, isRefused, isStopping, type NodeState, type RunEntityState, type RunState } from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
 
@@ -23,6 +23,8 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   const failure = failureOf(outcome)
   if (failure === null) return
   const isUnknown = 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
+  // Repeating the old report could undo a later one.
+  if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
   // All other messages are idempotent, and a rejection means that their receiver has ended.
   if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
   const event = openChildEvent(ctx, node!, `${message.type}/${message.to}`)
@@ -71,6 +73,23 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
       repeatedSteps: 'every step',
       error: `a round of ${node.name} must return either { next } or { done }`,
     })
+}
+
+/** The command with which a child reports whether it is stuck. */
+export function childStuck(ctx: RunContext, report: StuckReport | null, index: number): void {
+  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+  if (event === null) return
+  const { stuck } = requireRun(ctx).nodes[index]!.children!
+  if (report !== null) ctx.emit('childStuck', { ...event, report })
+  else if (stuck?.some(([item]) => item === event.item)) ctx.emit('childResumed', event)
+}
+
+/** The command with which a parent passes on a retry. It assumes success, so it needs a report even if nothing changes. */
+export function retryForParent(ctx: RunContext): void {
+  const run = requireRun(ctx)
+  if (run.parent === undefined || ctx.caller !== `${run.parent.type}/${run.parent.id}`) return
+  retrySafeSteps(ctx, run)
+  reportStuck(ctx, run)
 }
 
 /** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */

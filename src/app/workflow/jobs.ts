@@ -18,6 +18,7 @@ import {
   type RunState,
   type SizedValue,
 } from './run.js'
+import { noWorkerMessage } from './step-problems.js'
 import { BACKOFF_DEFAULT, retryDelayMs } from './task.js'
 
 /** A task is sidelined once it has been lost with its host this many times while running as a suspect. */
@@ -187,7 +188,7 @@ export function reassign(ctx: RunContext, node: number, reason: string, wasLost:
   const baseEvent = { at: ctx.nowMs, node }
   const { notice, crashes } = requireRun(ctx).nodes[node]!
   if (!wasLost || notice !== 'suspected' || crashes + 1 < CRASHES_MAX)
-    return ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost })
+    return withEffects(ctx, () => ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost }))
   const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`
   withEffects(ctx, () => ctx.emit('failed', { ...baseEvent, error, dueAt: null }))
 }
@@ -198,16 +199,6 @@ export function abortJob(ctx: RunContext, node: number, mayHaveStarted: boolean)
 }
 
 export function markNoWorker(ctx: RunContext, node: number, reason?: string): void {
-  ctx.emit('noWorker', { at: ctx.nowMs, node, error: reason ?? noWorkerMessage(requireRun(ctx).nodes[node]!) })
-}
-
-export function overdueMessage({ name, overdueOn }: NodeState): string {
-  const problem = `the attempt has timed out or failed, but its handler ignores ctx.signal and is still running on ${overdueOn}`
-  return `${problem}; the run continues once it ends or its host stops, or if you retry or complete ${name} by name`
-}
-
-export function noWorkerMessage({ spec }: NodeState): string {
-  if (spec.type !== 'task')
-    return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`
-  return `no worker for task ${spec.target}; the run continues once the deployed file exports it, or a host lists it in createApp(db, { tasks })`
+  const error = reason ?? noWorkerMessage(requireRun(ctx).nodes[node]!)
+  withEffects(ctx, () => ctx.emit('noWorker', { at: ctx.nowMs, node, error }))
 }

@@ -5,6 +5,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext, type Sender } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
+import { diff } from '../entity/patch.js'
 import {
   type ChildOutcome,
   type KeyOrigin,
@@ -15,7 +16,16 @@ import {
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
-import { inputValue, inputValues, missingResultOf, type NodeState, type RunState } from './run.js'
+import {
+  type Children,
+  inputValue,
+  inputValues,
+  isFinished,
+  missingResultOf,
+  type NodeState,
+  type RunState,
+} from './run.js'
+import { stuckReportOf } from './stuck.js'
 import type { TaskFailure } from './types.js'
 import { type VersionPins, versionsIn, workflowKey } from './versions.js'
 
@@ -30,8 +40,7 @@ export function sendDueMessages(ctx: RunContext, run: RunState): void {
   for (let index = nextSender(run); index >= 0; index = nextSender(run)) {
     sender ??= HandlerContext.senderOf(ctx)
     const { children } = run.nodes[index]!
-    const send =
-      children === undefined ? maybeSendCommand : children.toStop.length > 0 ? maybeStopChildren : maybeStartChild
+    const send = children === undefined ? maybeSendCommand : hasOrders(children) ? maybeSendOrders : maybeStartChild
     if (!send(ctx, sender, run, index)) return
   }
 }
@@ -39,6 +48,28 @@ export function sendDueMessages(ctx: RunContext, run: RunState): void {
 export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }: ParentLink): void {
   const sender = HandlerContext.senderOf(ctx)
   sender.send({ type, to: id, name: 'childEnded', args: [childOutcomeOf(sender.name, run), tag] })
+}
+
+/** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
+export function isReportDue(name: string, run: RunState): boolean {
+  if (run.parent === undefined || isFinished(run.status)) return false
+  return diff({ report: run.reported ?? null }, { report: stuckReportOf(name, run) }).length > 0
+}
+
+export function maybeReportStuck(ctx: RunContext, run: RunState): void {
+  if (run.status !== 'stuck' && run.reported === undefined) return
+  const sender = HandlerContext.senderOf(ctx)
+  if (isReportDue(sender.name, run) && hasRoom(sender, 0)) reportStuck(ctx, run)
+}
+
+/** Tells the parent whether the run is stuck now. */
+export function reportStuck(ctx: RunContext, run: RunState): void {
+  if (run.parent === undefined || isFinished(run.status)) return
+  const { type, id, tag } = run.parent
+  const sender = HandlerContext.senderOf(ctx)
+  const report = stuckReportOf(sender.name, run)
+  sender.send({ type, to: id, name: 'childStuck', args: [report, tag] })
+  ctx.emit('stuckReported', { report })
 }
 
 /** Passes a late success in one of a run's steps on to its parent, if it has one. */
@@ -74,7 +105,11 @@ export function nextSender(run: RunState): number {
 function hasMessageToSend(run: RunState, node: NodeState): boolean {
   const { status, spec, children, isSent } = node
   if (children === undefined) return status === 'running' && spec.type === 'command' && !isSent
-  return children.toStop.length > 0 || (status === 'running' && nextItem(run, node) !== null)
+  return hasOrders(children) || (status === 'running' && nextItem(run, node) !== null)
+}
+
+function hasOrders({ toStop, toRetry = [] }: Children): boolean {
+  return toStop.length > 0 || toRetry.length > 0
 }
 
 function maybeSendCommand(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
@@ -133,16 +168,20 @@ function keyOriginOf(parent: string, run: RunState, index: number, item: number)
   return { id: childId(parent, run, index, [item, attempt]), startedAt }
 }
 
-function maybeStopChildren(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+/** Tells open children to retry or to stop. A retry that is still unsent goes first, as the operator gave it first. */
+function maybeSendOrders(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
   const { spec, children } = run.nodes[index]!
-  const name = run.status === 'terminated' ? 'terminate' : 'cancel'
+  const { toStop, toRetry = [] } = children!
+  const isRetry = toRetry.length > 0
+  const stopName = run.status === 'terminated' ? 'terminate' : 'cancel'
+  const name = isRetry ? 'retryForParent' : stopName
   let count = 0
-  for (const child of children!.toStop) {
+  for (const child of isRetry ? toRetry : toStop) {
     if (!hasRoom(sender, 0)) break
     sender.send({ type: spec.target, to: childId(sender.name, run, index, child), name, args: [], node: index })
     count++
   }
-  if (count > 0) ctx.emit('childrenStopped', { at: ctx.nowMs, node: index, count })
+  if (count > 0) ctx.emit(isRetry ? 'childrenRetried' : 'childrenStopped', { at: ctx.nowMs, node: index, count })
   return count > 0
 }
 

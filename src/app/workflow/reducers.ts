@@ -1,6 +1,15 @@
 /** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
 import { advance, NO_VALUE, startAction, stop } from './advance.js'
-import { type ChildResult, closeChild, finishChildren, keepKeyOrigin, openChild, storeResult } from './children.js'
+import type { StuckReport } from './child-protocol.js'
+import {
+  type ChildResult,
+  closeChild,
+  finishChildren,
+  forgetStuck,
+  keepKeyOrigin,
+  openChild,
+  storeResult,
+} from './children.js'
 import { noteLateResult } from './compensation.js'
 import { type Graph, type NodeSpec, nodeNames } from './graph.js'
 import {
@@ -18,6 +27,7 @@ import {
   setRunStatus,
   setStatus,
 } from './run.js'
+import { retryableItems, storeReport } from './stuck.js'
 import type { Versions } from './versions.js'
 
 const RESULT_IDS_MAX = 3
@@ -183,6 +193,17 @@ export const reducers = {
     // Waiting for as long as the refusals have lasted doubles the delay each time.
     node.dueAt = at + Math.min(Math.max(at - since, REFUSAL_DELAY_MS.min), REFUSAL_DELAY_MS.max)
   }),
+  childStuck: reducer((node, e: ChildEvent & { report: StuckReport }, run) => storeReport(run, node, e.item, e.report)),
+  childResumed: reducer((node, { item }: ChildEvent, run) => storeReport(run, node, item, null)),
+  /** A report for the parent was added to the outbox. */
+  stuckReported({ run }: RunEntityState, { report }: { report: StuckReport | null }): void {
+    if (report === null) delete run!.reported
+    else run!.reported = report
+  },
+  /** Retry messages for the next `count` children were added to the outbox. */
+  childrenRetried({ run }: RunEntityState, { node, count }: NodeEvent & { count: number }): void {
+    run!.nodes[node]!.children!.toRetry!.splice(0, count)
+  },
   /** An operator has retried a step whose child was refused, and so accepts the present versions. */
   unpinned: reducer((node, _: NodeEvent) => {
     node.children!.isUnpinned = true
@@ -226,7 +247,11 @@ export const reducers = {
     const reopensRun = noteLateResult(run!, e.node, e.item)
     if (reopensRun) advance(run!, e.at)
   },
-  retried: reducer((node, { at }: NodeEvent) => reset(node, at)),
+  /** With `inChildren`, the step keeps running, and its stuck children are retried. */
+  retried: reducer((node, { at, inChildren }: NodeEvent & { inChildren?: true }, run) => {
+    if (inChildren) retryChildren(run, node)
+    else reset(node, at)
+  }),
   overridden: reducer((node, e: NodeEvent & SizedValue, run) => {
     node.value = e.value
     node.bytes = e.bytes
@@ -268,6 +293,15 @@ function reducer<E extends NodeEvent>(change: (node: NodeState, event: E, run: R
     change(run!.nodes[event.node]!, event, run!)
     advance(run!, event.at)
   }
+}
+
+/** The children count as running from now on, so that a caller can wait for the result right after the retry. */
+function retryChildren(run: RunState, node: NodeState): void {
+  const children = node.children!
+  const items = new Set(retryableItems(run, node))
+  forgetStuck(children, (item) => items.has(item))
+  for (const [item] of children.toRetry ?? []) items.add(item)
+  children.toRetry = children.open.filter(([item]) => items.has(item))
 }
 
 function rememberResult(node: NodeState, { resultId }: AttemptInfo): void {

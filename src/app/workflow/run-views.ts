@@ -2,10 +2,10 @@
 import type { Handler } from '../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
+import type { StuckReport } from './child-protocol.js'
 import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge, RERUN_INPUT } from './graph.js'
-import { noWorkerMessage, overdueMessage } from './jobs.js'
 import { reducers } from './reducers.js'
 import {
   type Child,
@@ -17,10 +17,12 @@ import {
   type RunState,
   retryWarningOf,
 } from './run.js'
+import { problemOf } from './step-problems.js'
+import { descendantCauseOf, describeCause, stuckChildren, stuckReportOf } from './stuck.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from './types.js'
 
 /** Returns the outcome of `run.result()`, or null if the caller must keep waiting. */
-export function runOutcome(id: string, { run }: RunEntityState): Outcome | null {
+export function runOutcome(workflow: string, id: string, { run }: RunEntityState): Outcome | null {
   const reject = (code: string, message: string) => rejectionOutcome(rejection(code, message))
   if (run === undefined) return rejectionOutcome(runNotFound(id))
   if (run.status === 'running') return null
@@ -31,7 +33,10 @@ export function runOutcome(id: string, { run }: RunEntityState): Outcome | null 
     const node = run.nodes.find(({ status }) => status === 'sidelined')
     if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
     const overdue = run.nodes.find(({ overdueOn }) => overdueOn !== undefined)
-    return overdue === undefined ? null : reject('STUCK', `${overdue.name} of ${id} is overdue: ${errorOf(overdue)}`)
+    if (overdue !== undefined) return reject('STUCK', `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`)
+    const report = stuckReportOf(`${workflow}/${id}`, run)
+    if (report === null || report.repair === 'host') return null
+    return reject('STUCK', `${id} waits for a descendant: ${describeCause(report.cause)}`)
   }
   const source = missingResultOf(run)
   if (source !== null) {
@@ -66,6 +71,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
     fairnessKey,
     ...omitUndefined({
       result,
+      stuckOn: stuckReportOf(`${workflow}/${id}`, run)?.cause,
       deadline,
       parent: parent && { type: parent.type, id: parent.id },
       error: stop?.status === 'failed' ? stop.error : undefined,
@@ -86,6 +92,7 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
     return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === RERUN_INPUT }
   })
+  const cause = descendantCauseOf(runName, run, node)
   const optional = omitUndefined({
     task: type === 'task' ? spec.target : undefined,
     entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
@@ -94,7 +101,7 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     startedAt: node.startedAt,
     progress: progress && { value: progress.value, updatedAt: progress.at },
     value,
-    error: errorOf(node),
+    error: cause === undefined ? problemOf(node) : describeCause(cause),
     failure: node.failure,
     isScheduled: (status === 'pending' && node.bytes > 0) || undefined,
     hasNoWorker: node.hasNoWorker || isRefused(node) || undefined,
@@ -108,25 +115,12 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
   return { name, type, status, updatedAt, inputs, execution, failures: node.count, ...optional }
 }
 
-function errorOf(node: NodeState): string | undefined {
-  if (node.hasNoWorker) return noWorkerMessage(node)
-  if (node.overdueOn !== undefined) return overdueMessage(node)
-  if (isRefused(node)) return refusalMessage(node)
-  const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
-  return node.error ?? (node.hasLateResult && late)
-}
-
-function refusalMessage({ name, spec, children }: NodeState): string {
-  const problem = `the next run of ${spec.target} cannot start with the code that this run started with`
-  const cure = `roll back, or host the old ${spec.target} too and give the new one a higher version`
-  return `${problem}: ${children!.refusal!.error}; ${cure}. To go on with the new code instead, retry ${name} by name`
-}
-
 function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
   const { spec, children } = run.nodes[index]!
   const { total, completed, open, failed, lastCompleted } = children!
   const idOf = (child: Child) => childId(runName, run, index, child)
   const undoesMap = spec.type === 'map' && spec.compensates !== undefined
+  const stuckItems = new Set(stuckChildren(run, run.nodes[index]!).map(([item]) => item))
   return {
     workflow: spec.target,
     total: undoesMap
@@ -134,6 +128,7 @@ function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
       : total,
     completed,
     open: run.status === 'terminated' ? [] : open.map(idOf),
+    ...(stuckItems.size > 0 && { stuck: open.filter(([item]) => stuckItems.has(item)).map(idOf) }),
     failed: (run.status === 'terminated' ? [...failed, ...open] : failed).map(idOf),
     ...(lastCompleted && { lastCompleted: idOf(lastCompleted) }),
   }
@@ -153,12 +148,14 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
   }
   for (const [name, data] of events) {
     const type = name as keyof typeof reducers
-    const event = data as Omit<HistoryEvent, 'node'> & { node?: number }
+    const event = data as Omit<HistoryEvent, 'node'> & { node?: number; report?: StuckReport }
     const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
     const before = state.run?.nodes.map(fingerprint)
     const node = event.node === undefined ? undefined : state.run!.nodes[event.node]
     const attempt = event.host === undefined || type === 'discarded' ? undefined : node!.count + 1
     ;(reducers[type] as Handler)(state, data)
+    // These events only keep track of messages.
+    if (type === 'stuckReported' || type === 'childrenRetried') continue
     const changed = state.run!.nodes.filter((each, at) =>
       before ? fingerprint(each) !== before[at] : each.status === 'running',
     )
@@ -170,7 +167,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
       host,
       durationMs,
       value,
-      error,
+      error: event.report ? describeCause(event.report.cause) : error,
       failure,
       child,
     })

@@ -11,10 +11,10 @@
 
 import type { Listing } from '../entity/definition.js'
 import { encode } from '../entity/values.js'
-import type { KeyOrigin, ParentLink } from './child-protocol.js'
+import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
 import { messageWithMembers } from './failure.js'
 import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
-import type { RunStatus, SignalStatus, StepError, TaskFailure, TaskStatus } from './types.js'
+import type { RunStatus, SignalStatus, StepError, StuckCause, TaskFailure, TaskStatus } from './types.js'
 import type { Versions } from './versions.js'
 
 /**
@@ -93,6 +93,14 @@ export interface Progress extends SizedValue {
 /** A child run: the index of its item or round, and the `jobNumber` under which it was started. */
 export type Child = readonly [item: number, attempt: number]
 
+/** The last report of an open child that is stuck. */
+export type StuckChild = readonly [
+  item: number,
+  repair: StuckReport['repair'],
+  phase: StuckReport['phase'],
+  cause?: StuckCause,
+]
+
 /** The progress of a child, map or loop node. Apart from `results`, its size is bounded by the node's concurrency. */
 export interface Children {
   /** The number of items, or the round at which a loop fails. */
@@ -113,6 +121,10 @@ export interface Children {
   deferred?: number[]
   /** The open children that have yet to be sent a cancel or terminate message. */
   toStop: Child[]
+  /** It is missing rather than empty. */
+  stuck?: readonly StuckChild[]
+  /** The open children that have yet to be told of an operator's retry. */
+  toRetry?: Child[]
   lastCompleted?: Child
   /** The versions that the rounds of a loop have used. Each round gets the result of the last, so none may change. */
   versions?: Versions
@@ -154,6 +166,8 @@ export interface RunState {
   /** See `ChildOptions.keyOrigin`. */
   readonly keyOrigin?: KeyOrigin
   stop?: Stop
+  /** The last report to the parent, if it said that this run is stuck. */
+  reported?: StuckReport
 }
 
 /** The state of the entity that holds a run. It is empty until the run is started. */

@@ -74,10 +74,22 @@ export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
 }
 
 /**
- * The status of a run. It is `stuck` while one of its tasks is sidelined, is overdue or has no worker; other branches
- * continue.
+ * The status of a run. It is `stuck` while one of its tasks is sidelined, is overdue or has no worker, or while one
+ * of its children is stuck; other branches continue.
  */
 export type RunStatus = 'running' | 'stuck' | 'completed' | 'failed' | 'cancelled' | 'terminated'
+
+/** The step that makes a run stuck. It belongs to the run itself, or to one of its descendants. */
+export interface StuckCause {
+  /** The workflow of the run that has the step. */
+  readonly workflow: string
+  /** The id of that run. */
+  readonly id: string
+  /** The name of the step. If many children are stuck, this and `error` may be missing; that run's graph has them. */
+  readonly step?: string
+  /** Why the step has failed or cannot start, in at most 500 characters. */
+  readonly error?: string
+}
 
 /** Why a step failed permanently: the value of `w.catch`, and the `details` of a `FAILED` rejection. */
 export interface StepError {
@@ -120,6 +132,8 @@ export interface ChildRuns {
   readonly completed: number
   /** The ids of those that the step is waiting for. */
   readonly open: readonly string[]
+  /** The ids of the open ones that are stuck, if there are any. */
+  readonly stuck?: readonly string[]
   /** The ids of those that have ended without a result or could not start, and have not been retried. */
   readonly failed: readonly string[]
   /** The id of the one that completed last. */
@@ -250,6 +264,8 @@ export interface RunGraph {
   readonly result?: unknown
   /** Why the run has failed, or is failing. */
   readonly error?: StepError
+  /** Set while the run is stuck. If there are several causes, it is one that `retry` repairs, if any is. */
+  readonly stuckOn?: StuckCause
   /** Set while the run is stopping its steps and compensating them: the status that it will then have. */
   readonly endingAs?: 'failed' | 'cancelled'
   /** When the run's `runTimeout` expires. */
@@ -302,6 +318,8 @@ export interface HistoryEvent {
     | 'childCompleted'
     | 'childFailed'
     | 'childRefused'
+    | 'childStuck'
+    | 'childResumed'
     | 'unpinned'
     | 'childrenStopped'
     | 'cancelRequested'

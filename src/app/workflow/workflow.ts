@@ -19,7 +19,7 @@ import type { ChildOptions } from './child-protocol.js'
 import { type BuiltGraph, commands, parentLink, type RunContext, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
 import { checkGraph, type Graph } from './graph.js'
-import { childEnded, childSucceededLate, onSettled } from './incoming.js'
+import { childEnded, childStuck, childSucceededLate, onSettled, retryForParent } from './incoming.js'
 import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
 import { warningOf } from './run-views.js'
@@ -200,7 +200,9 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
       { pins = {}, keyOrigin }: ChildOptions = {},
     ) => start(ctx, input, key, () => ({ ...buildChild(input, pins), keyOrigin }), parentLink(ctx, depth, tag)),
     childEnded,
+    childStuck,
     childSucceededLate,
+    retryForParent,
     signal: (ctx, signal: string, data: unknown, atMs?: number) =>
       commands.signal(ctx, signal, parseSignal(ctx, signal, data), atMs),
     override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),

@@ -16,6 +16,7 @@ import { decode } from '../../entity/values.js'
 import { runNotFound } from '../../workflow/commands.js'
 import type { RunEntityState } from '../../workflow/run.js'
 import { graphOf, historyOf } from '../../workflow/run-views.js'
+import { describeCause } from '../../workflow/stuck.js'
 import type { HistoryEvent, RunGraph, RunStatus } from '../../workflow/types.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readTail, rowsOldestFirst } from '../log.js'
@@ -64,9 +65,9 @@ export async function readStuckReason(
   { id, status }: RunSummary,
 ): Promise<string> {
   if (status !== 'stuck') return ''
-  const { nodes } = await readGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
-  const node = nodes.find((each) => each.status === 'sidelined' || each.hasNoWorker || each.isOverdue)
-  return node === undefined ? '' : `${node.name}: ${node.error}`
+  const { stuckOn } = await readGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
+  if (stuckOn === undefined) return ''
+  return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
 }
 
 export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promise<RunCounts> {

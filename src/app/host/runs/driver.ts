@@ -32,6 +32,7 @@ import { FairQueue } from './fair-queue.js'
 import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { ResultWaiters } from './results.js'
 import { startRetention } from './retention.js'
+import { reportStuckChildren } from './stuck-children.js'
 
 /**
  * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
@@ -79,7 +80,9 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#stopRetention = startRetention(this.#shard)
     if (!hasRuns) return
     this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
-    this.#loadBusyRuns().catch(this.#shard.end)
+    this.#loadBusyRuns()
+      .then(() => reportStuckChildren(this.#shard))
+      .catch(this.#shard.end)
   }
 
   /** Forgets the shard's tasks. Jobs already at workers keep running, and report to the next owner. */

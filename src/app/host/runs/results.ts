@@ -46,7 +46,8 @@ export class ResultWaiters {
   }
 
   #maybeRespond({ key, machine }: Activation, callers: readonly Respond[]): boolean {
-    const outcome = machine!.listing?.status === 'running' ? null : runOutcome(key.id, machine!.state as RunEntityState)
+    const outcome =
+      machine!.listing?.status === 'running' ? null : runOutcome(key.shard[1], key.id, machine!.state as RunEntityState)
     if (outcome === null) return false
     const reply = { type: 'outcomes', outcomes: [encode(outcome)] } as const
     this.#shard.afterConfirmedCommit(() => {

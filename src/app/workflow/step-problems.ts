@@ -1,0 +1,27 @@
+/** Explains to an operator why a step has failed or cannot go on. */
+import { isRefused, type NodeState } from './run.js'
+
+export function problemOf(node: NodeState): string | undefined {
+  if (node.hasNoWorker) return noWorkerMessage(node)
+  if (node.overdueOn !== undefined) return overdueMessage(node)
+  if (isRefused(node)) return refusalMessage(node)
+  const late = 'an attempt succeeded, but too late for its result to be used; see the history, and check its effect'
+  return node.error ?? (node.hasLateResult && late)
+}
+
+function refusalMessage({ name, spec, children }: NodeState): string {
+  const problem = `the next run of ${spec.target} cannot start with the code that this run started with`
+  const cure = `roll back, or host the old ${spec.target} too and give the new one a higher version`
+  return `${problem}: ${children!.refusal!.error}; ${cure}. To go on with the new code instead, retry ${name} by name`
+}
+
+function overdueMessage({ name, overdueOn }: NodeState): string {
+  const problem = `the attempt has timed out or failed, but its handler ignores ctx.signal and is still running on ${overdueOn}`
+  return `${problem}; the run continues once it ends or its host stops, or if you retry or complete ${name} by name`
+}
+
+export function noWorkerMessage({ spec }: NodeState): string {
+  if (spec.type !== 'task')
+    return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`
+  return `no worker for task ${spec.target}; the run continues once the deployed file exports it, or a host lists it in createApp(db, { tasks })`
+}
