@@ -60,12 +60,11 @@ async function measureThroughput(
   const local = await createApp(db, { name: 'local', modules: [workflows], timeout: 60_000 })
   scope.defer('the host', () => local.close())
   const chains = (app: App, steps: number) => () => expectResult(app.start(workflows.chain, steps), steps)
-  let nextId = 0
   const loads: Record<string, Load> = {
     'three steps, remote host': { concurrency: 512, call: chains(remote, 3) },
-    'three steps, explicit run ids': {
+    'three steps, caller-chosen ids': {
       concurrency: 512,
-      call: () => expectResult(local.start(workflows.chain, 3, { id: `r-${nextId++}` }), 3),
+      call: () => expectResult(local.start(workflows.chain, 3, { id: crypto.randomUUID() }), 3),
     },
     'ten tasks': { concurrency: 512, call: () => expectResult(local.start(workflows.diamond), 13) },
     'three steps': { concurrency: 512, call: chains(local, 3) },
@@ -86,6 +85,8 @@ async function measureThroughput(
     return [name, perSecond, p50Ms, p99Ms]
   })
   printTable(['workload (concurrency 512 unless sequential)', 'runs per second', 'p50 ms', 'p99 ms'], rows)
+  const chosenRatio = medianRound('three steps, caller-chosen ids').perSecond / medianRound('three steps').perSecond
+  console.log(`runs with caller-chosen ids reach ${chosenRatio.toFixed(2)} of the rate with generated ids`)
   console.log(`one step takes ${(medianRound('ten steps, sequential').p50Ms / 10).toFixed(1)} ms`)
 }
 

@@ -45,6 +45,11 @@ const defaults = {
   keySearchCommitsMax: 50_000,
   /** Maximum number of concurrent log reads on a host. Each shard may always have one read regardless. */
   logReadsMax: 128,
+  /** After this many loads that found nothing, an owner scans `idScanRows` more rows for ids. See `StoredIds`. */
+  emptyLoadsPerIdScan: 8,
+  idScanRows: 512,
+  /** A host's budget for filters of stored ids. A shard that would exceed it loads every entity instead. */
+  idFilterBytesMax: 64 * MiB,
   /** Maximum number of updates that one watch feed retains for lagging watchers. */
   feedStepsMax: 64,
   feedBytesMax: 1 * MiB,

@@ -5,7 +5,7 @@ import type { AnySignals, HistoryEvent, RunGraph, RunStatus, Workflow } from '..
 export interface StartOptions {
   /**
    * The run id, 1 to 256 characters, of which the first is not `$`.
-   * Choosing the id makes `start` safe to repeat, and costs one read.
+   * Choosing the id makes `start` safe to repeat.
    * @defaultValue a new unique id
    */
   readonly id?: string | undefined

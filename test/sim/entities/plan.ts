@@ -59,6 +59,9 @@ export const smallLimits: Readonly<
   idleMs: [100, 1_000],
   recentCallsMs: [150, 500],
   logReadsMax: [1],
+  emptyLoadsPerIdScan: [1],
+  idScanRows: [1, 4],
+  idFilterBytesMax: [2_048],
   feedStepsMax: [1, 3],
   feedBytesMax: [200],
   watchersMax: [1, 2],
@@ -71,7 +74,7 @@ export const smallLimits: Readonly<
 }
 
 /** These limits are small in most runs, because a run of a few seconds would rarely reach their production values. */
-const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs']
+const MOSTLY_SMALL: readonly string[] = ['snapshotAfterBytes', 'idleMs', 'timerIndexPeriodMs', 'emptyLoadsPerIdScan']
 const LONG_EVERY = 40
 /** The fraction of runs in which nodes join and leave. */
 const MEMBERSHIP_CHANGE_RATIO = 0.15

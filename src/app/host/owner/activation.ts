@@ -84,6 +84,7 @@ export interface ParentShard extends ShardServices {
   readonly driver: ShardDriver | null
   readonly activations: ReadonlyMap<string, Activation>
   readonly justCommitted: Set<Activation>
+  readonly storedIds: { onEmptyLoad(): void }
   evict(activation: Activation, createdByMs?: number): void
 }
 
@@ -407,7 +408,10 @@ export class Activation implements ActiveEntity {
       for (const action of waiting) this.whenLoaded(action)
     }
     const callbacks = {
-      done: (stored: StoredEntity) => finish(this.#install(stored)),
+      done: (stored: StoredEntity) => {
+        if (stored.tail === null) this.shard.storedIds.onEmptyLoad()
+        finish(this.#install(stored))
+      },
       failed: (error: unknown) => finish(failureOf(error)),
     }
     this.shard.read(

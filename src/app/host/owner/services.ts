@@ -41,6 +41,8 @@ export interface HostServices {
     viewBytes: number
     /** The number of store reads in flight. */
     reads: number
+    /** The size of the filters of `StoredIds`. */
+    idFilterBytes: number
   }
   /** Tells synchronous work when to yield, so that the host keeps answering pings. */
   readonly slice: TimeSlice

@@ -11,6 +11,7 @@ import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
 import type { OwnershipChecker } from './ownership-checker.js'
 import type { HostServices, ReadCallbacks } from './services.js'
+import { StoredIds } from './stored-ids.js'
 
 /** What a shard uses of its `ShardOwner`. */
 export interface ShardHost extends HostServices {
@@ -33,6 +34,7 @@ export class Shard implements ParentShard {
   readonly fence: Fence
   readonly commits: CommitBatcher
   readonly driver: ShardDriver | null
+  readonly storedIds: StoredIds
   readonly activations = new Map<string, Activation>()
   /** Entities take steps only in the phase 'owned'. */
   phase: ParentShard['phase'] = 'claiming'
@@ -55,6 +57,7 @@ export class Shard implements ParentShard {
   readonly #watcherLoads = new Map<string, () => void>()
   /** Every entity that is stored but not in memory was created at or before this time. */
   #unloadedCreatedByMs = Number.POSITIVE_INFINITY
+  #claimedAtMs = Number.POSITIVE_INFINITY
   #readsInFlight = 0
   #isLoadingDueEntity = false
   #calls = 0
@@ -74,6 +77,7 @@ export class Shard implements ParentShard {
         this.justCommitted = new Set()
       },
     })
+    this.storedIds = new StoredIds(this)
     this.driver = host.createDriver(this)
   }
 
@@ -84,8 +88,8 @@ export class Shard implements ParentShard {
       await this.host.ownership.announceClaim()
       if (this.phase !== 'claiming') return
       this.phase = 'owned'
-      // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
-      this.#unloadedCreatedByMs = Math.max(this.fence.summary.lastCommitAt, this.nowMs())
+      this.#claimedAtMs = this.nowMs()
+      this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
       this.#startReads()
       this.scheduleFromTimerIndex()
       if (this.definition.category !== 'workflow') this.#stopLogCleaner = startLogCleaner(this)
@@ -201,6 +205,7 @@ export class Shard implements ParentShard {
   /** Removes an entity from memory. The entity must be idle. */
   evict({ key, machine }: Activation, createdByMs = machine?.createdAt ?? this.fence.summary.lastCommitAt): void {
     this.activations.delete(key.id)
+    this.storedIds.onEvicted(key.id)
     this.#unloadedCreatedByMs = Math.max(this.#unloadedCreatedByMs, createdByMs)
   }
 
@@ -262,6 +267,7 @@ export class Shard implements ParentShard {
     this.fence.hasEnded = true
     this.#cancelClaim()
     this.#stopLogCleaner()
+    this.storedIds.close()
     this.commits.discard()
     this.driver?.stop()
     this.trackViewBytes(-this.#viewBytes)
@@ -284,13 +290,17 @@ export class Shard implements ParentShard {
   }
 
   /**
-   * A call with `createsEntity` can usually skip the load. If an earlier attempt of it had run, that attempt would have
-   * created the entity at or after `issuedAt`. So if all entities outside memory are older, this one does not exist.
+   * The call that creates an entity can usually skip the load. `StoredIds` knows that for any id, once it has scanned
+   * the shard. A call with `createsEntity` need not wait for that: if an earlier attempt of it had run, that attempt
+   * would have created the entity at or after `issuedAt`. So if all entities outside memory are older, this one is new.
    */
   #loadPriorityFor(request: HostRequest): LoadPriority {
     if (request.op === 'poll') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
-    return call?.createsEntity && call.issuedAt > this.#unloadedCreatedByMs ? 'none' : 'soon'
+    // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
+    if (call === undefined || call.issuedAt <= this.#claimedAtMs || this.activations.has(request.id)) return 'soon'
+    const isGenerated = call.createsEntity && call.issuedAt > this.#unloadedCreatedByMs
+    return isGenerated || this.storedIds.isAbsent(request.id) ? 'none' : 'soon'
   }
 
   #mayTakeOverFrom(claimedVersion: number): boolean {
