@@ -8,7 +8,7 @@ import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
 import type { PendingWork } from './pending-work.js'
-import { type Commit, type EntityKey, entityName, type MessageContent } from './rows.js'
+import { type Commit, type EntityKey, entityName, type MessageContent, type RowWrite } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
 /** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
@@ -20,6 +20,8 @@ interface ContextEntity {
   readonly exists: boolean
   readonly nextRevision: number
   readonly pending: PendingWork
+  /** The rows that the current step has written with `Sender.write`. */
+  readonly extraRows: RowWrite[]
   changeState(reducer: (state: object) => void): Uint8Array | null
 }
 
@@ -31,6 +33,10 @@ export interface Sender {
   readonly outboxBytes: number
   /** Sends a message by type name. Its arguments must be storable, and must not be changed afterwards. */
   send(message: MessageContent): void
+  /** Where the entity is stored. */
+  readonly key: EntityKey
+  /** Writes or deletes a row of the entity's shard, atomically with the commit of the current step. */
+  write(row: RowWrite): void
 }
 
 const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
@@ -104,6 +110,8 @@ export class HandlerContext {
     const earlierBytes = messageBytes - (messages.get(commit.settled ?? '')?.bytes ?? 0)
     const sender = {
       name: entityName(entity.key),
+      key: entity.key,
+      write: (row: RowWrite) => void entity.extraRows.push(row),
       outboxBytes: (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, earlierBytes),
       send(message: MessageContent) {
         addMessage(entity, commit, message)

@@ -114,6 +114,8 @@ export class EntityMachine {
   snapshotBytes = 0
   /** Null unless the entity is a workflow run with at least one commit. */
   listing: Listing | null = null
+  /** The rows that the current step has written with `Sender.write`. */
+  readonly extraRows: RowWrite[] = []
   /** The state is held as objects (`#state`), in encoded form (`#packed`), or both. */
   #state: unknown = null
   #packed: Uint8Array | null = null
@@ -488,6 +490,7 @@ export class EntityMachine {
 
   #abortStep(commit: Commit): void {
     this.isStale ||= commit.events !== undefined
+    this.extraRows.length = 0
     // The first commit needs a snapshot whatever its outcome, so restore the initial state.
     if (this.revision === 0) this.#reset()
   }
@@ -578,7 +581,7 @@ export class EntityMachine {
     const { key, isStale } = this
     const revision = this.nextRevision
     const isFirst = this.revision === 0
-    const rows: RowWrite[] = []
+    const rows = this.extraRows.splice(0)
     const hasEffects = commit.events !== undefined || commit.sends !== undefined || commit.timers !== undefined
     if (commit.events !== undefined) this.#packed = null
     this.isStale = true

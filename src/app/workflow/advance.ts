@@ -15,6 +15,7 @@ import {
   isRunningTask,
   isSettled,
   type NodeState,
+  nodesOf,
   type RunState,
   type Stop,
   setRunStatus,
@@ -30,7 +31,7 @@ export function advance(run: RunState, at: number): void {
   if (run.stop !== undefined) return advanceStop(run, run.stop, at)
   let isOpen = false
   let isStuck = false
-  for (const node of run.nodes) {
+  for (const node of nodesOf(run)) {
     const { type, compensates } = node.spec
     if (compensates !== undefined || type === RERUN_INPUT) continue
     if (node.status === 'pending') advancePending(run, node, at)
@@ -48,7 +49,7 @@ export function stop(run: RunState, reason: Stop, at: number): void {
   run.stop = reason
   // Running tasks need not be awaited unless this run or its parent may compensate afterwards.
   const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0
-  for (const node of run.nodes) {
+  for (const node of nodesOf(run)) {
     if (node.children) node.children.toStop = [...node.children.open]
     if (isRunningTask(node) && !awaitsTasks) setStatus(node, 'cancelled', at)
   }

@@ -26,6 +26,8 @@ import {
   isRefused,
   isSafeToRetry,
   type NodeState,
+  nodesOf,
+  numberOf,
   type RunEntityState,
   type RunState,
   retryWarningOf,
@@ -141,7 +143,7 @@ export const commands = {
         `overriding ${name} would have no effect: no pending or failed task depends on it`,
       )
     }
-    const map = run.nodes.find(
+    const map = nodesOf(run).find(
       ({ spec, children }) =>
         spec.type === 'map' && children?.next && (spec.inputs[0] as Edge | undefined)?.node === baseEvent.node,
     )
@@ -181,8 +183,8 @@ export const commands = {
     if (name === undefined) {
       const count = retrySafeSteps(ctx, run)
       // Tell the caller why nothing is retried.
-      if (count === 0) for (const node of run.nodes) expectNoRepeatedEffect(node)
-      if (count === 0) for (const node of run.nodes) expectNoDecisionBelow(ctx, run, node)
+      if (count === 0) for (const node of nodesOf(run)) expectNoRepeatedEffect(node)
+      if (count === 0) for (const node of nodesOf(run)) expectNoDecisionBelow(ctx, run, node)
       return count
     }
     const { node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
@@ -234,16 +236,16 @@ export const commands = {
 
 /** Retries the failed steps and stuck children that need no decision, and returns their number. */
 export function retrySafeSteps(ctx: RunContext, run: RunState): number {
-  const failed = run.nodes.filter(isSafeToRetry)
-  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: run.nodes.indexOf(node) })
+  const failed = nodesOf(run).filter(isSafeToRetry)
+  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: numberOf(run, node) })
   let count = failed.length
-  for (const node of run.nodes) count += retryStuckChildren(ctx, run, node)
+  for (const node of nodesOf(run)) count += retryStuckChildren(ctx, run, node)
   return count
 }
 
 function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): number {
   const { length } = retryableItems(run, node)
-  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: run.nodes.indexOf(node), inChildren: true })
+  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: numberOf(run, node), inChildren: true })
   return length
 }
 
@@ -268,11 +270,11 @@ function expectNoRepeatedEffect(node: NodeState): void {
 }
 
 /** A rerun forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
-function expectRerunnable({ nodes }: RunState, node: NodeState): void {
+function expectRerunnable(run: RunState, node: NodeState): void {
   if (node.status === 'running' && node.spec.type !== 'task')
     throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
-  const index = nodes.indexOf(node)
-  if (node.startedAt !== undefined && nodes.some(({ spec }) => spec.compensates === index))
+  const index = numberOf(run, node)
+  if (node.startedAt !== undefined && nodesOf(run).some(({ spec }) => spec.compensates === index))
     throw rejection('INVALID_STATE', `${node.name} would run twice, but be compensated only once; start a new run`)
 }
 
@@ -303,7 +305,7 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
 export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
   // The run does not keep the results of compensations, and only one of them has a checkpoint at a time.
   if (node.spec.compensates !== undefined) return null
-  const availableBytes = run.nodes.reduce(
+  const availableBytes = nodesOf(run).reduce(
     (sum, each) => sum - bytesOf(each),
     VALUES_BYTES_MAX - run.bytes + bytesOf(node),
   )
@@ -344,9 +346,9 @@ export function requireRun(ctx: RunContext): RunState {
 
 function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec']['type'][]) {
   const run = requireRun(ctx)
-  const candidates = run.nodes.filter(({ spec }) => types.includes(spec.type))
+  const candidates = nodesOf(run).filter(({ spec }) => types.includes(spec.type))
   const node = candidates.find((each) => each.name === name)
-  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: run.nodes.indexOf(node) } }
+  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: numberOf(run, node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.length > 1 ? 'step' : types[0]!.replace(RERUN_INPUT, 'rerun input')
   throw rejection(

@@ -2,7 +2,7 @@
 import { diff } from '../entity/patch.js'
 import { completedItems } from './children.js'
 import { isAction, isEdge } from './graph.js'
-import { hasFailed, isSettled, type NodeState, type RunState, stepErrorOf } from './run.js'
+import { hasFailed, isSettled, type NodeState, nodesOf, numberOf, type RunState, stepErrorOf } from './run.js'
 import type { StepOutcome } from './types.js'
 
 /** Describes the effect of a step that has started and ended. */
@@ -19,8 +19,8 @@ export function outcomeOf(node: NodeState): StepOutcome<unknown> {
 }
 
 /** Returns the compensations in the order in which they run: those of the last step first. */
-export function compensationsOf({ nodes }: RunState): NodeState[] {
-  const compensations = nodes.filter(({ spec }) => spec.compensates !== undefined)
+export function compensationsOf(run: RunState): NodeState[] {
+  const compensations = nodesOf(run).filter(({ spec }) => spec.compensates !== undefined)
   return compensations.reverse().sort((a, b) => b.spec.compensates! - a.spec.compensates!)
 }
 
@@ -46,7 +46,7 @@ export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }:
 export function noteLateResult(run: RunState, step: number, item?: number): boolean {
   run.nodes[step]!.isUncertain = true
   if (run.status === 'terminated') return false
-  const overtaken = run.nodes.filter((node) => node.spec.compensates === step && isDecided(node))
+  const overtaken = nodesOf(run).filter((node) => node.spec.compensates === step && isDecided(node))
   for (const node of overtaken) node.missedLateResult = true
   for (const node of overtaken.filter(({ spec }) => spec.type === 'map'))
     node.lateItems = [...new Set(node.lateItems).add(item!)]
@@ -54,9 +54,10 @@ export function noteLateResult(run: RunState, step: number, item?: number): bool
 }
 
 /** Whether a run's parent need not undo a late success of this step, because the run does, or the step undoes another. */
-export function handlesLateResult({ stop, status, nodes }: RunState, step: number): boolean {
+export function handlesLateResult(run: RunState, step: number): boolean {
+  const { stop, status, nodes } = run
   if (nodes[step]!.spec.compensates !== undefined) return true
-  return stop !== undefined && status !== 'terminated' && nodes.some(({ spec }) => spec.compensates === step)
+  return stop !== undefined && status !== 'terminated' && nodesOf(run).some(({ spec }) => spec.compensates === step)
 }
 
 /** Whether a compensation has been started or skipped. */
@@ -86,10 +87,14 @@ export function isUndone(run: RunState): boolean {
 
 /** Returns the steps of a finished run that may have had an effect, and have not been compensated. */
 export function stepsNotUndone(run: RunState): NodeState[] {
-  const compensated = new Set(run.nodes.map(({ status, spec }) => status === 'completed' && spec.compensates))
-  return run.nodes.filter((node, at) => {
+  const compensated = new Set(nodesOf(run).map(({ status, spec }) => status === 'completed' && spec.compensates))
+  return nodesOf(run).filter((node) => {
     const hasRun = isAction(node.spec) && node.spec.compensates === undefined && node.startedAt !== undefined
     // A run that is terminated does not wait for the outcomes of its steps.
-    return hasRun && !compensated.has(at) && (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
+    return (
+      hasRun &&
+      !compensated.has(numberOf(run, node)) &&
+      (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
+    )
   })
 }

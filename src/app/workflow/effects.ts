@@ -1,7 +1,7 @@
 /** Brings a run's timer and outbox in line with its state, in the same commit that changes the state. */
 import { type RunContext, requireRun } from './commands.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
-import { isFinished, type RunEntityState } from './run.js'
+import { findNumber, isFinished, nodesOf, type RunEntityState } from './run.js'
 
 /** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
 export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nextDueMs(ctx)): T {
@@ -23,15 +23,16 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
 export function fireDueTimers(ctx: RunContext): void {
   const run = requireRun(ctx)
   for (let dueMs = nextDueMs(ctx); dueMs !== null && dueMs <= ctx.nowMs; dueMs = nextDueMs(ctx)) {
-    const node = run.nodes.findIndex(({ dueAt }) => dueAt === dueMs)
+    const node = findNumber(run, ({ dueAt }) => dueAt === dueMs)
     if (node < 0) ctx.emit('timedOut', { at: ctx.nowMs })
     else ctx.emit('timerFired', { at: ctx.nowMs, node })
   }
 }
 
-function nextDueMs({ state: { run } }: RunContext): number | null {
+function nextDueMs(ctx: RunContext): number | null {
+  const { run } = ctx.state as RunEntityState
   if (run === undefined || isFinished(run.status)) return null
   let first = run.stop === undefined ? (run.deadline ?? null) : null
-  for (const { dueAt } of run.nodes) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
+  for (const { dueAt } of nodesOf(run)) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
   return first
 }

@@ -18,11 +18,13 @@ import { type RunContext, sizeOf, tooLarge } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
 import {
   type Children,
+  findNumber,
   inputValue,
   inputValues,
   isFinished,
   missingResultOf,
   type NodeState,
+  nodesOf,
   type RunState,
 } from './run.js'
 import { stuckReportOf } from './stuck.js'
@@ -99,7 +101,7 @@ export function checked<T>(check: () => T): T | HoldfastError {
 
 /** Returns the index of the first node that has a message to send, or -1. */
 export function nextSender(run: RunState): number {
-  return run.nodes.findIndex((node) => hasMessageToSend(run, node))
+  return findNumber(run, (node) => hasMessageToSend(run, node))
 }
 
 function hasMessageToSend(run: RunState, node: NodeState): boolean {
@@ -210,7 +212,11 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
   if (bytes instanceof HoldfastError)
     return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
   const ownVersion = { [workflowKey(name.slice(0, name.indexOf('/')))]: run.version }
-  return { status: 'completed', value, versions: { ...versionsIn(run.nodes.map(({ spec }) => spec)), ...ownVersion } }
+  return {
+    status: 'completed',
+    value,
+    versions: { ...versionsIn(nodesOf(run).map(({ spec }) => spec)), ...ownVersion },
+  }
 }
 
 function namesOf(steps: readonly NodeState[]): string {

@@ -20,6 +20,7 @@ import {
   isSettled,
   LOSSES_UNTIL_SUSPECT,
   type NodeState,
+  nodesOf,
   type RunEntityState,
   type RunState,
   recordError,
@@ -280,7 +281,7 @@ export const reducers = {
     failOnTimeout(run!, '', 'the run exceeded its timeout', at)
   },
   terminated({ run }: RunEntityState, { at }: { at: number }): void {
-    for (const node of run!.nodes) {
+    for (const node of nodesOf(run!)) {
       if (!isSettled(node)) setStatus(node, 'skipped', at)
       if (node.children) node.children.toStop = [...node.children.open]
     }

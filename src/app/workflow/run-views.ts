@@ -13,6 +13,8 @@ import {
   isRefused,
   missingResultOf,
   type NodeState,
+  nodesOf,
+  numberOf,
   type RunEntityState,
   type RunState,
   retryWarningOf,
@@ -30,9 +32,9 @@ export function runOutcome(workflow: string, id: string, { run }: RunEntityState
   if (run.status === 'cancelled') return reject('CANCELLED', `run ${id} was cancelled`)
   if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
   if (run.status === 'stuck') {
-    const node = run.nodes.find(({ status }) => status === 'sidelined')
+    const node = nodesOf(run).find(({ status }) => status === 'sidelined')
     if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
-    const overdue = run.nodes.find(({ overdueOn }) => overdueOn !== undefined)
+    const overdue = nodesOf(run).find(({ overdueOn }) => overdueOn !== undefined)
     if (overdue !== undefined) return reject('STUCK', `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`)
     const report = stuckReportOf(`${workflow}/${id}`, run)
     if (report === null || report.repair === 'host') return null
@@ -59,7 +61,7 @@ export function warningOf(runName: string, event: string, data: unknown): string
 export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   const { version, status, updatedAt, startedAt, input, fairnessKey, stop, deadline, parent } = run
   const result = status === 'completed' ? inputValue(run, run.result) : undefined
-  const nodes = run.nodes.map((_, index) => nodeOf(`${workflow}/${id}`, run, index))
+  const nodes = nodesOf(run).map((node) => nodeOf(`${workflow}/${id}`, run, numberOf(run, node)))
   return {
     workflow,
     id,
@@ -150,14 +152,14 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const type = name as keyof typeof reducers
     const event = data as Omit<HistoryEvent, 'node'> & { node?: number; report?: StuckReport }
     const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
-    const before = state.run?.nodes.map(fingerprint)
+    const before = state.run && new Map(nodesOf(state.run).map((each) => [each, fingerprint(each)]))
     const node = event.node === undefined ? undefined : state.run!.nodes[event.node]
     const attempt = event.host === undefined || type === 'discarded' ? undefined : node!.count + 1
     ;(reducers[type] as Handler)(state, data)
     // These events only keep track of messages.
     if (type === 'stuckReported' || type === 'childrenRetried') continue
-    const changed = state.run!.nodes.filter((each, at) =>
-      before ? fingerprint(each) !== before[at] : each.status === 'running',
+    const changed = nodesOf(state.run!).filter((each) =>
+      before ? fingerprint(each) !== before.get(each) : each.status === 'running',
     )
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
     const optional = omitUndefined({

@@ -33,6 +33,8 @@ export const LOSSES_UNTIL_SUSPECT = 2
 export interface NodeState {
   readonly spec: NodeSpec
   readonly name: string
+  /** Missing in a graph, whose nodes are stored as an array. */
+  readonly number?: number
   status: TaskStatus | SignalStatus
   updatedAt: number
   /** When the node's inputs became ready. */
@@ -147,7 +149,8 @@ export interface RunState {
   readonly startedAt: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
-  readonly nodes: readonly NodeState[]
+  /** The nodes by number. Use `nodesOf` to iterate over them, and `numberOf` to find the number of one. */
+  readonly nodes: Readonly<Record<number, NodeState>>
   readonly result: NodeInput
   status: RunStatus
   updatedAt: number
@@ -191,6 +194,21 @@ export interface AttemptFailure {
   readonly isDefinite?: boolean
 }
 
+/** Returns a run's nodes in the order of their numbers. */
+export function nodesOf({ nodes }: RunState): readonly NodeState[] {
+  return Array.isArray(nodes) ? nodes : Object.values(nodes)
+}
+
+export function numberOf(run: RunState, node: NodeState): number {
+  return node.number ?? nodesOf(run).indexOf(node)
+}
+
+/** Returns the number of the first node that matches, or -1. */
+export function findNumber(run: RunState, matches: (node: NodeState) => boolean): number {
+  const node = nodesOf(run).find(matches)
+  return node === undefined ? -1 : numberOf(run, node)
+}
+
 export function setRunStatus(run: RunState, status: RunStatus, at: number): void {
   if (run.status === status) return
   run.status = status
@@ -222,11 +240,11 @@ export function setStatus(
 
 /** Stores why an attempt failed, within the run's limits for errors. */
 export function recordError(run: RunState, node: NodeState, { error, failure, isDefinite }: AttemptFailure): void {
-  node.error = error.slice(0, ERRORS_LENGTH_MAX / run.nodes.length).toWellFormed()
+  node.error = error.slice(0, ERRORS_LENGTH_MAX / nodesOf(run).length).toWellFormed()
   if (!isDefinite) node.isUncertain = true
   delete node.failure
   if (failure === undefined) return
-  const failures = [failure, ...run.nodes.flatMap((each) => each.failure ?? [])]
+  const failures = [failure, ...nodesOf(run).flatMap((each) => each.failure ?? [])]
   if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = failure
   // The steps after a catch may branch on the name or the code.
   else if (isCaught(run, node)) node.failure = { ...errorKindOf(failure), message: node.error }
@@ -257,8 +275,9 @@ export function errorKindOf({ name, code, status }: ErrorKind): ErrorKind {
   return { name, ...(code !== undefined && { code }), ...(status !== undefined && { status }) }
 }
 
-export function isCaught({ nodes }: RunState, node: NodeState): boolean {
-  return nodes.some(
+export function isCaught(run: RunState, node: NodeState): boolean {
+  const { nodes } = run
+  return nodesOf(run).some(
     ({ spec }) => spec.type === 'catch' && spec.inputs.some((it) => isEdge(it) && nodes[it.node] === node),
   )
 }
@@ -306,12 +325,13 @@ export function isFinished(status: string): boolean {
 }
 
 /** The actions that have this node as an input. */
-export function dependentsOf({ nodes }: RunState, node: number): NodeState[] {
-  return nodes.filter(({ spec }) => isAction(spec) && spec.inputs.some((it) => isEdge(it) && it.node === node))
+export function dependentsOf(run: RunState, node: number): NodeState[] {
+  return nodesOf(run).filter(({ spec }) => isAction(spec) && spec.inputs.some((it) => isEdge(it) && it.node === node))
 }
 
 /** The nodes that depend on this one, directly or indirectly. */
-export function downstreamOf({ nodes }: RunState, origin: number): NodeState[] {
+export function downstreamOf(run: RunState, origin: number): NodeState[] {
+  const nodes = nodesOf(run)
   const reached = new Set([origin])
   return nodes.filter(({ spec }, at) => spec.inputs.some((it) => isEdge(it) && reached.has(it.node)) && reached.add(at))
 }
@@ -336,7 +356,8 @@ export const ABSENT = 'absent'
 /** Describes how a run appears in its shard's indexes and counters. */
 export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
-  const { status, updatedAt, fairnessKey, nodes } = run
+  const { status, updatedAt, fairnessKey } = run
+  const nodes = nodesOf(run)
   const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
   const busyKey = nodes.some(isRunningTask) ? fairnessKey : null
   return { status, updatedAt, busyKey, tags: isFinished(status) ? () => [] : requiredTasks }

@@ -13,6 +13,8 @@ import {
   isSettled,
   isStopping,
   type NodeState,
+  nodesOf,
+  numberOf,
   type RunState,
   type StuckChild,
 } from './run.js'
@@ -36,8 +38,8 @@ export function isStuckUndoing({ status, children }: NodeState): boolean {
 }
 
 /** Returns the steps that a stopping run waits for before it compensates. */
-export function forwardSteps({ nodes }: RunState): NodeState[] {
-  return nodes.filter(({ spec }) => spec.compensates === undefined && spec.type !== RERUN_INPUT)
+export function forwardSteps(run: RunState): NodeState[] {
+  return nodesOf(run).filter(({ spec }) => spec.compensates === undefined && spec.type !== RERUN_INPUT)
 }
 
 /** Returns the stuck children of a step, except those that the step's cancellation has yet to reach. */
@@ -57,7 +59,9 @@ export function storeReport(run: RunState, node: NodeState, item: number, report
   forgetStuck(children, (each) => each === item)
   if (report === null) return
   const { repair, phase, cause } = report
-  const causes = run.nodes.flatMap((each) => each.children?.stuck ?? []).filter((child) => child[3] !== undefined)
+  const causes = nodesOf(run)
+    .flatMap((each) => each.children?.stuck ?? [])
+    .filter((child) => child[3] !== undefined)
   const child: StuckChild = causes.length < CAUSES_MAX ? [item, repair, phase, cause] : [item, repair, phase]
   children.stuck = [...(children.stuck ?? []), child]
 }
@@ -65,10 +69,10 @@ export function storeReport(run: RunState, node: NodeState, item: number, report
 /** Returns the condition of the run `workflow/id`, or null if it is not stuck. */
 export function stuckReportOf(runName: string, run: RunState): StuckReport | null {
   if (run.status !== 'stuck') return null
-  const repairs = run.nodes.map((node) => repairOf(run, node))
+  const repairs = nodesOf(run).map((node) => repairOf(run, node))
   const repair = REPAIRS.find((each) => repairs.includes(each))
   if (repair === undefined) return null
-  const node = run.nodes[repairs.indexOf(repair)]!
+  const node = nodesOf(run)[repairs.indexOf(repair)]!
   const error = (problemOf(node) ?? '').slice(0, ERROR_LENGTH_MAX).toWellFormed()
   const cause = descendantCauseOf(runName, run, node) ?? { ...splitName(runName), step: node.name, error }
   return { repair, phase: phaseOf(run), cause }
@@ -81,7 +85,7 @@ export function descendantCauseOf(runName: string, run: RunState, node: NodeStat
   const [item, , , cause] = child
   if (cause !== undefined) return cause
   const open = node.children!.open.find(([each]) => each === item)!
-  return { workflow: node.spec.target, id: childId(runName, run, run.nodes.indexOf(node), open) }
+  return { workflow: node.spec.target, id: childId(runName, run, numberOf(run, node), open) }
 }
 
 export function describeCause({ workflow, id, step, error }: StuckCause): string {

@@ -4,7 +4,7 @@ import { EntityMachine } from '../../entity/machine.js'
 import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../entity/rows.js'
 import { childId } from '../../workflow/children.js'
 import { nextSender } from '../../workflow/outgoing.js'
-import { isFinished, type RunEntityState, type RunState } from '../../workflow/run.js'
+import { isFinished, nodesOf, numberOf, type RunEntityState, type RunState } from '../../workflow/run.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readEntity } from '../log.js'
 
@@ -40,8 +40,8 @@ export class RunLinkCheck {
     if (parent !== undefined && isAwaited(run) && this.#types.get(parent.type)?.category === 'workflow')
       this.#addLink(name, `${parent.type}/${parent.id}`)
     if (messages.length === 0 && nextSender(run) >= 0) yield 'it has a message to send, but its outbox is empty'
-    for (const [index, node] of run.nodes.entries()) {
-      if (node.status === 'running' && node.isSent && !messages.some((message) => message.node === index))
+    for (const node of nodesOf(run)) {
+      if (node.status === 'running' && node.isSent && !messages.some((message) => message.node === numberOf(run, node)))
         yield `${node.name} waits for a command that is not in the outbox`
     }
   }
@@ -81,13 +81,13 @@ export class RunLinkCheck {
 }
 
 /** A late result can reopen a child that has already reported its end. */
-function isAwaited({ status, nodes }: RunState): boolean {
-  return !isFinished(status) && !nodes.some(({ hasLateResult }) => hasLateResult)
+function isAwaited(run: RunState): boolean {
+  return !isFinished(run.status) && !nodesOf(run).some(({ hasLateResult }) => hasLateResult)
 }
 
 function awaitedChildren({ name, run }: StoredRun): string[] {
   if (run === undefined || isFinished(run.status)) return []
-  return run.nodes.flatMap(({ spec, children }, index) =>
-    (children?.open ?? []).map((child) => `${spec.target}/${childId(name, run, index, child)}`),
+  return nodesOf(run).flatMap((node) =>
+    (node.children?.open ?? []).map((child) => `${node.spec.target}/${childId(name, run, numberOf(run, node), child)}`),
   )
 }

@@ -14,7 +14,7 @@ import {
   recordReport,
   reportToRecord,
 } from '../../workflow/jobs.js'
-import { isRunningTask, isStopping, type RunEntityState, type RunState } from '../../workflow/run.js'
+import { isRunningTask, isStopping, nodesOf, type RunEntityState, type RunState } from '../../workflow/run.js'
 import {
   DONE,
   type Failure,
@@ -271,15 +271,16 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   #createTasks(
     id: string,
-    { nodes, fairnessKey, startedAt }: RunState,
+    run: RunState,
     existing: readonly QueuedTask[],
     reassignReason: string | null,
   ): QueuedTask[] {
+    const { fairnessKey, startedAt } = run
     const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
     const created: QueuedTask[] = []
-    for (let node = 0; node < nodes.length; node++) {
-      const { spec, jobNumber, execution, hasNoWorker } = nodes[node]!
-      if (!isRunningTask(nodes[node]!) || known?.has(node)) continue
+    for (const [position, state] of nodesOf(run).entries()) {
+      const { spec, jobNumber, execution, hasNoWorker, number: node = position } = state
+      if (!isRunningTask(state) || known?.has(node)) continue
       const jobId = { startedAt, node, jobNumber, execution }
       created.push({
         source: this,
