@@ -21,7 +21,7 @@ export { type CreateAppOptions, createApp, type RunningApp } from './create-app.
 export { type AppConfig, defineApp } from './deploy/define-app.js'
 export { entity } from './entity/definition.js'
 export { RejectedError } from './entity/outcome.js'
-export { applyPatch, type Patch, type PatchOperation } from './entity/patch.js'
+export { applyPatch, type Patch, type PatchOperation } from './entity/patch/apply.js'
 export type {
   Context,
   Entity,

@@ -1,8 +1,8 @@
 import { definitionOf, type EntityDefinition, expectId } from '../app/entity/definition.js'
+import { findDifference } from '../app/entity/equality.js'
 import { appLimits } from '../app/entity/limits.js'
 import { EntityMachine, type Step } from '../app/entity/machine.js'
 import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/entity/outcome.js'
-import { diff } from '../app/entity/patch.js'
 import type { Commit, EntityKey, Snapshot, StoredEvent } from '../app/entity/rows.js'
 import type { Arguments, Entity, EventOf, Message, Result } from '../app/entity/types.js'
 import { decode, encode, encodeChecked } from '../app/entity/values.js'
@@ -138,10 +138,10 @@ class InMemoryEntity {
       if (!this.#machine.isStale) loaded.createdRevision = this.#machine.createdRevision
       encodeChecked('the state', { ...loaded.snapshot(), messages: [] }, appLimits)
       const stored = encode(loaded.snapshot())
-      const [difference] = this.#machine.isStale ? [] : diff(loaded.state, this.#machine.state)
-      if (difference !== undefined) {
+      const difference = this.#machine.isStale ? null : findDifference(loaded.state, this.#machine.state)
+      if (difference !== null) {
         const rule = 'reducers must not use clocks or randomness, or change objects outside of the state'
-        throw new Error(`after a rebuild the state would differ at ${difference.path}: ${rule}`)
+        throw new Error(`after a rebuild the state would differ at ${difference}: ${rule}`)
       }
       this.#stored = stored
       this.events.push(...(step?.commit.events ?? []))

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { diff } from '../../src/app/entity/patch.js'
+import { diff } from '../../src/app/entity/patch/diff.js'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import { isSafeMsgpack } from '../../src/common/base/msgpack.js'
@@ -35,6 +35,6 @@ describe('maps and sets', () => {
 
   it('appear in a patch only if they have changed', () => {
     const valueWith = (n: number) => ({ same: new Set([1]), other: new Map([['a', { n }]]) })
-    expect(diff(valueWith(1), valueWith(2))).toEqual([{ op: 'replace', path: '/other', value: valueWith(2).other }])
+    expect(diff(valueWith(1), valueWith(2))).toEqual([{ op: 'replace', path: '/other/0/1/n', value: 2 }])
   })
 })

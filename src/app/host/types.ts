@@ -1,6 +1,6 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from '../consumer/types.js'
-import type { Patch } from '../entity/patch.js'
+import type { Patch } from '../entity/patch/apply.js'
 import type { Arguments, Entity, EventOf, Message, Result } from '../entity/types.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from '../schedule/types.js'
 import type { AnyTask, Workflow } from '../workflow/types.js'

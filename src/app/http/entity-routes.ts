@@ -2,7 +2,7 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { EntityDefinition } from '../entity/definition.js'
 import { validateArguments } from '../entity/schema.js'
-import { sendStream } from './event-stream.js'
+import { STREAM_MODES, sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { validateCopy } from './hooks.js'
 import { idempotencyKeyOf, lastEventId, parseArguments, wantsStream } from './request.js'
@@ -58,8 +58,8 @@ async function serveView({ app, exchange, access, id, query }: RouteContext, typ
   const action = { operation: 'view', id, name } as const
   await access.admit()
   await access.authorize(action)
-  const mode = query.get('mode') ?? 'values'
-  if (mode !== 'values' && mode !== 'patches') throw invalidArgument('mode', mode, 'values or patches')
+  const mode = STREAM_MODES.find((it) => it === (query.get('mode') ?? 'values'))
+  if (mode === undefined) throw invalidArgument('mode', query.get('mode'), 'values, patches or splices')
   const view = [name, access.caller, ...parseArguments('args', query.get('args') ?? '')] as const
   const handle = app.entity(type, id)
   if (!wantsStream(exchange.request)) {

@@ -1,6 +1,6 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { boundedDiff } from '../entity/patch.js'
+import { type DiffOptions, diff } from '../entity/patch/diff.js'
 import { every } from '../host/timing.js'
 import type { Access, Action } from './access.js'
 import type { ErrorResponse } from './errors.js'
@@ -9,9 +9,13 @@ import type { Exchange } from './exchange.js'
 /** How long an EventSource waits before it connects again. */
 const RETRY_MS = 500
 
+/** What the events of a view's stream carry. `patches` are plain RFC 6902, and `splices` may also use `splice`. */
+export const STREAM_MODES = ['values', 'patches', 'splices'] as const
+export type StreamMode = (typeof STREAM_MODES)[number]
+
 export interface ViewStream {
   readonly updates: AsyncIterable<{ revision: number; value: unknown }>
-  readonly mode: 'values' | 'patches'
+  readonly mode: StreamMode
   readonly access: Access
   readonly action: Action
 }
@@ -22,7 +26,10 @@ export interface ViewStream {
  */
 export async function sendStream(exchange: Exchange, stream: ViewStream): Promise<void> {
   const { clock, limits, streamMsMax } = exchange.shared
-  const dataOf = stream.mode === 'patches' ? createDiffer(exchange) : (json: unknown) => json
+  const dataOf =
+    stream.mode === 'values'
+      ? (json: unknown) => json
+      : createDiffer(exchange, { isStandard: stream.mode === 'patches' })
   let denial: unknown
   await begin(exchange)
   const timerCancels = [
@@ -82,12 +89,12 @@ function begin(exchange: Exchange): Promise<void> {
  * Returns a function that diffs each value against the previous one. The host's own patches cannot be used, because
  * their paths lack the `$object` wrappers of the JSON form.
  */
-function createDiffer(exchange: Exchange): (json: unknown) => unknown {
+function createDiffer(exchange: Exchange, options: DiffOptions): (json: unknown) => unknown {
   let base = { json: undefined as unknown, bytes: 0 }
   return (json) => {
     const before = base
     base = { json, bytes: JSON.stringify(json).length }
     exchange.trackMemory(base.bytes - before.bytes)
-    return boundedDiff(before.json, json)
+    return diff(before.json, json, options)
   }
 }

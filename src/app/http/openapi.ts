@@ -8,7 +8,7 @@ const PARAMETERS = {
   id: { in: 'path', required: true, description: 'The id of the entity or run.' },
   'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
   args: { in: 'query', description: "A JSON array of the view's arguments after the caller." },
-  mode: { in: 'query', description: 'What a stream carries.', schema: { enum: ['values', 'patches'] } },
+  mode: { in: 'query', description: 'What a stream carries.', schema: { enum: ['values', 'patches', 'splices'] } },
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
   status: { in: 'query', description: 'Lists only the runs with this status.' },
   since: { in: 'query', description: 'Milliseconds since the Unix epoch.', schema: { type: 'integer' } },

@@ -9,9 +9,9 @@ import { expectArgument, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext } from '../entity/context.js'
 import { expectId, INTERNAL_CALLER } from '../entity/definition.js'
+import { isEqualValue } from '../entity/equality.js'
 import { appLimits } from '../entity/limits.js'
 import { RejectedError } from '../entity/outcome.js'
-import { diff } from '../entity/patch.js'
 import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
@@ -69,7 +69,7 @@ export function start(
       `ids that start with ${CHILD_ID_PREFIX} belong to child runs; use another id than ${ctx.id}`,
     )
   if (ctx.state.run !== undefined) {
-    if (isEqual(ctx.state.run.input, input) && isEqual(ctx.state.run.parent, parent)) return
+    if (isEqualValue(ctx.state.run.input, input) && isEqualValue(ctx.state.run.parent, parent)) return
     const problem = `run ${ctx.id} was already started with an input other than ${formatArgument(input)}`
     throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
@@ -104,7 +104,7 @@ export const commands = {
   signal(ctx: RunContext, name: string, value: unknown, atMs?: number): void {
     expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
-    if (node.bytes > 0 && node.status !== 'skipped' && isEqual(node.value, value)) return
+    if (node.bytes > 0 && node.status !== 'skipped' && isEqualValue(node.value, value)) return
     expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
     if (node.bytes > 0)
       throw rejection(
@@ -365,8 +365,4 @@ function expectOpen(ctx: RunContext, { status }: RunState, consequence: string):
 function expectActive(ctx: RunContext, run: RunState, consequence: string): void {
   expectOpen(ctx, run, consequence)
   if (run.stop !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${run.stop.status}, so ${consequence}`)
-}
-
-function isEqual(a: unknown, b: unknown): boolean {
-  return diff(a, b).length === 0
 }

@@ -1,5 +1,5 @@
 /** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
-import { diff } from '../entity/patch.js'
+import { isEqualValue } from '../entity/equality.js'
 import { completedItems } from './children.js'
 import { isAction, isEdge } from './graph.js'
 import { hasFailed, isSettled, type NodeState, nodesOf, numberOf, type RunState, stepErrorOf } from './run.js'
@@ -69,14 +69,14 @@ function isDecided({ status, startedAt }: NodeState): boolean {
 export function compensationChangedBy(run: RunState, source: number, value: unknown): NodeState | undefined {
   const before = run.nodes[source]!.value
   const takesValue = ({ spec }: NodeState) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
-  const changesItem = (item: number) => diff(Object(before)[item], Object(value)[item]).length > 0
+  const changesItem = (item: number) => !isEqualValue(Object(before)[item], Object(value)[item])
   return compensationsOf(run).find((node) => {
     const step = run.nodes[node.spec.compensates!]!
     // Overriding the input of a compensation that has failed is a deliberate repair.
     if (isSettled(node) || hasFailed(node) || step.startedAt === undefined || !takesValue(step)) return false
     if (step.spec.type === 'map')
       return (node.spec.type === 'map' || takesValue(node)) && completedItems(step.children!).some(changesItem)
-    return takesValue(node) && outcomeOf(step).status === 'completed' && diff(before, value).length > 0
+    return takesValue(node) && outcomeOf(step).status === 'completed' && !isEqualValue(before, value)
   })
 }
 

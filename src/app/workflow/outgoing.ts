@@ -5,7 +5,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext, type Sender } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
-import { diff } from '../entity/patch.js'
+import { isEqualValue } from '../entity/equality.js'
 import {
   type ChildOutcome,
   type KeyOrigin,
@@ -55,7 +55,7 @@ export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }
 /** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
 export function isReportDue(name: string, run: RunState): boolean {
   if (run.parent === undefined || isFinished(run.status)) return false
-  return diff({ report: run.reported ?? null }, { report: stuckReportOf(name, run) }).length > 0
+  return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
 }
 
 export function maybeReportStuck(ctx: RunContext, run: RunState): void {

@@ -1,8 +1,6 @@
-import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { boundedDiff, diff } from '../../../src/app/entity/patch.js'
 import { shardNumber } from '../../../src/app/entity/rows.js'
-import { applyPatch, entity } from '../../../src/app/index.js'
+import { entity } from '../../../src/app/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { List } from '../host/fixtures.js'
 
@@ -91,23 +89,5 @@ describe('testEntity', () => {
     const careless = testEntity(Careless)
     expect(careless.call[command]).toThrow(expected)
     expect(careless.state).toEqual({ value: null })
-  })
-})
-
-describe('a patch', () => {
-  it('replaces the whole value if its paths would be far larger', () => {
-    const [before, after] = [0, 1].map((item) => ({ ['x'.repeat(10_000)]: Array(1_000).fill(item) }))
-    expect(boundedDiff(before, after).length).toBe(1)
-  })
-
-  it('transforms any value into any other without modifying the original', () => {
-    const leaves = [fc.constantFrom(null, undefined, 0, -0, 1n, 'x', new Date(0), new Date(1)), fc.uint8Array()]
-    const value = fc.anything({ key: fc.constantFrom('', 'a', '0', '~1', '/', 'length'), values: leaves, maxDepth: 3 })
-    const roundTrips = (before: unknown, after: unknown) => {
-      const copy = structuredClone(before)
-      expect(applyPatch(before, diff(before, after))).toStrictEqual(after)
-      expect(diff(before, copy)).toEqual([])
-    }
-    fc.assert(fc.property(value, value, roundTrips), { numRuns: 500, seed: 1 })
   })
 })

@@ -273,6 +273,18 @@ describe('server-sent events', () => {
     expect(applyPatch(undefined, patches.flat())).toEqual((await fetchJson('GET /box/patches/value')).json)
   })
 
+  it.each([
+    ['patches', { op: 'replace', path: '', value: `${'a'.repeat(500)}b` }],
+    ['splices', { op: 'splice', path: '', start: 500, deleteCount: 0, value: 'b' }],
+  ])('extend a text with splice only if asked to: %s', async (mode, operation) => {
+    const box = app.entity(Box, `text-${mode}`)
+    await box.set('a'.repeat(500))
+    const events = await listen(`/box/text-${mode}/value?mode=${mode}`)
+    await events(1)
+    await box.set(`${'a'.repeat(500)}b`)
+    expect((await events(2))[1]![1]).toEqual([operation])
+  })
+
   it('end with a failure event that clears the id, so that reconnecting gets the error status', async () => {
     const events = await listen('/box/hidden/value')
     await events(1)

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { applyPatch, type Patch } from '../../../src/app/entity/patch.js'
+import { applyPatch, type Patch } from '../../../src/app/entity/patch/apply.js'
 import type { EntityAddress } from '../../../src/app/host/messages.js'
 import type { App } from '../../../src/app/host/types.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'

@@ -44,6 +44,13 @@ function occurrencesIn(items: readonly unknown[]): Map<unknown, number[]> {
 
 /** Returns a delta that replaces what lies between the common prefix and the common suffix. */
 export function spliceOf<T extends string | Uint8Array>(before: T, after: T): unknown {
+  const { prefix, suffix } = commonEnds(before, after)
+  if (prefix + suffix === 0) return after
+  return [DeltaTag.splice, prefix, before.length - suffix, after.slice(prefix, after.length - suffix)]
+}
+
+/** Returns the lengths of the common prefix and the common suffix, which do not overlap. */
+export function commonEnds<T extends string | Uint8Array>(before: T, after: T): { prefix: number; suffix: number } {
   const sharedMax = Math.min(before.length, after.length)
   let prefix = 0
   while (prefix + BLOCK_LENGTH <= sharedMax && isSameBlock(before, after, { before: prefix, after: prefix }))
@@ -60,8 +67,7 @@ export function spliceOf<T extends string | Uint8Array>(before: T, after: T): un
   // Half of a surrogate pair cannot be stored.
   if (splitsPair(after, prefix)) prefix--
   if (splitsPair(after, after.length - suffix)) suffix--
-  if (prefix + suffix === 0) return after
-  return [DeltaTag.splice, prefix, before.length - suffix, after.slice(prefix, after.length - suffix)]
+  return { prefix, suffix }
 }
 
 function isSameBlock<T extends string | Uint8Array>(before: T, after: T, starts: { before: number; after: number }) {
@@ -74,6 +80,6 @@ function isSameBlock<T extends string | Uint8Array>(before: T, after: T, starts:
   return true
 }
 
-function splitsPair(text: string | Uint8Array, at: number): boolean {
+export function splitsPair(text: string | Uint8Array, at: number): boolean {
   return typeof text === 'string' && (text.codePointAt(at - 1) ?? 0) > 0xffff
 }

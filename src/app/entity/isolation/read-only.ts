@@ -1,4 +1,4 @@
-import { diff } from '../patch.js'
+import { isEqualValue } from '../equality.js'
 import { cloneValue } from '../values.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
 
@@ -39,7 +39,7 @@ export class ReadOnlyAccess implements StateAccess {
 
   /** Throws if the code has changed its copy of a date or bytes, since that change would be dropped. Call it last. */
   finish(): void {
-    if (this.#handedOut.every(({ copy, original }) => diff(original, copy).length === 0)) return
+    if (this.#handedOut.every(({ copy, original }) => isEqualValue(original, copy))) return
     throw stateError(
       'it tried to change a date or bytes in the state: only reducers may change it. Emit an event, or work on a copy',
     )

@@ -1,9 +1,9 @@
 import type { EntityDefinition } from '../../entity/definition.js'
+import { findDifference, isEqualValue } from '../../entity/equality.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
 import { inSendOrder } from '../../entity/outbox-rows.js'
 import { messageOf } from '../../entity/outcome.js'
-import { diff } from '../../entity/patch.js'
 import { PendingWork } from '../../entity/pending-work.js'
 import {
   type Commit,
@@ -92,7 +92,7 @@ export class LogCheck {
     const { messages, timers, wakeAt } = this.pending
     const sorted = inSendOrder(stored)
     const older = sorted.splice(0, this.#olderOverflowCount)
-    if (older.length < this.#olderOverflowCount || diff(sorted, this.#loggedOverflow()).length > 0)
+    if (older.length < this.#olderOverflowCount || !isEqualValue(sorted, this.#loggedOverflow()))
       this.#report('the overflow rows of its outbox differ from the messages found by replaying the log')
     this.pending = new PendingWork()
     this.pending.apply({ timers: [...timers], sends: inSendOrder([...older, ...messages.values()]), wakeAt })
@@ -127,7 +127,7 @@ export class LogCheck {
       [...messages.values()],
       wakeAt,
     ]
-    if (this.pending !== null && diff(comparable(this.pending), comparable(pending)).length > 0) {
+    if (this.pending !== null && !isEqualValue(comparable(this.pending), comparable(pending))) {
       this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
     }
     // Only its snapshot records the result of a creation, a deletion, a migration, a rebuild or a very large change.
@@ -136,10 +136,10 @@ export class LogCheck {
       (each) => each?.schemaVersion === this.#definition?.schemaVersion,
     )
     const state = isReplayable && isCurrent ? this.#replay()?.state : undefined
-    const [difference] = state === undefined ? [] : diff(state, snapshot.state)
-    if (difference !== undefined) {
+    const difference = state === undefined ? null : findDifference(state, snapshot.state)
+    if (difference !== null) {
       const causes = 'the state was changed outside a reducer, or a reducer has changed since Holdfast 0.2.0 ran it'
-      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference.path}: ${causes}`)
+      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference}: ${causes}`)
     }
     this.pending = pending
     this.#snapshot = snapshot

@@ -2,7 +2,7 @@ import { bytesEqual } from '../../../common/base/bytes.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { AppLimits } from '../../entity/limits.js'
 import type { Outcome } from '../../entity/outcome.js'
-import { boundedDiff } from '../../entity/patch.js'
+import { diff } from '../../entity/patch/diff.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import type { PollRequest, Respond, Update } from '../messages.js'
 
@@ -155,7 +155,7 @@ export class WatchFeed {
     item.patch = { revision, bytes }
     if (!('reply' in from && 'reply' in to)) return item.patch
     try {
-      const patch = encodeChecked('a patch', boundedDiff(from.reply, to.reply), this.#limits)
+      const patch = encodeChecked('a patch', diff(from.reply, to.reply), this.#limits)
       item.patch = { ...itemOf(revision, patch), isPatch: true }
     } catch (error) {
       // The patch is too large, so the whole value is sent instead.
