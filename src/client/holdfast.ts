@@ -4,12 +4,17 @@ import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
 import { DEAD_AFTER_MS, type NodeMembership } from '../common/base/placement.js'
+import type { TupleElement } from '../common/base/tuple.js'
 import type { AuthPort } from '../common/grpc/connector-port.js'
 import type { Codec } from '../common/protocol/codecs.js'
 import type { Condition } from '../common/protocol/conditions.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
 import type { Write } from '../common/protocol/writes.js'
 import { type AuthApi, AuthClient } from './auth.js'
+import { BucketClient } from './buckets/bucket.js'
+import { BUCKET_SETTINGS } from './buckets/context.js'
+import { BucketLayout } from './buckets/layout.js'
+import type { Bucket } from './buckets/types.js'
 import { changeBatches } from './changes/watch.js'
 import type { ClientCore, CoreCallOptions, CoreWriteResult } from './core.js'
 import { conditionsOf, decodeConditionError } from './data/conditions.js'
@@ -31,8 +36,8 @@ import type { EntryPage } from './scans/types.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
 import { expectOutsideTransaction } from './transactions/callback-scope.js'
 import { TransactionRunner } from './transactions/runner.js'
-import { withSnapshot } from './transactions/snapshot.js'
-import type { Snapshot, Transaction, TransactionOptions } from './transactions/types.js'
+import { openSnapshot } from './transactions/snapshot.js'
+import type { Snapshot, SnapshotHandle, Transaction, TransactionOptions } from './transactions/types.js'
 import type {
   BatchOperation,
   BatchOptions,
@@ -254,11 +259,26 @@ export class HoldfastClient implements Holdfast {
     options: CallOptions = {},
   ): Promise<T> {
     expectOutsideTransaction('db.snapshot')
+    expectArgument('the callback', run, 'a function')
+    const snapshot = await this.openSnapshot(spans, options)
+    try {
+      return await run(snapshot)
+    } finally {
+      await snapshot.close()
+    }
+  }
+
+  async openSnapshot(spans: SpanOptions | readonly SpanOptions[], options: CallOptions = {}): Promise<SnapshotHandle> {
+    expectOutsideTransaction('db.openSnapshot')
     const list = [spans].flat()
     for (const span of list) checkOptions('a span', span)
-    expectArgument('the callback', run, 'a function')
     checkOptions('call', options)
-    return withSnapshot(this.#core, { spans: list.map(storedSpan), call: options }, run)
+    return openSnapshot(this.#core, { spans: list.map(storedSpan), call: options })
+  }
+
+  bucket(prefix: readonly TupleElement[]): Bucket {
+    const layout = new BucketLayout(prefix)
+    return new BucketClient({ db: this, core: this.#core, layout, settings: BUCKET_SETTINGS }, this.#codec)
   }
 
   watch<T = unknown>(options: WatchOptions = {}): AsyncIterable<ChangeBatch<T>> {

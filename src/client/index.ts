@@ -22,6 +22,18 @@ export type { Codec } from '../common/protocol/codecs.js'
 export type { NodePlacement, PlacementOperation, PlacementReport } from '../common/protocol/placement.js'
 export type { NodeSecurity } from '../common/protocol/status.js'
 export type { AuthApi, UserInfo, UserSettings } from './auth.js'
+export type {
+  Bucket,
+  BucketCallOptions,
+  BucketChangeOptions,
+  BucketEntry,
+  BucketInfo,
+  BucketKey,
+  BucketPutOptions,
+  BucketScanOptions,
+  BucketStream,
+  BucketWriteOptions,
+} from './buckets/types.js'
 export { connect } from './connect.js'
 export type { CredentialOptions } from './credentials.js'
 export { ConditionFailedError, type ConditionOptions, type FailedCheck } from './data/conditions.js'
@@ -40,6 +52,7 @@ export type {
   Guard,
   Reader,
   Snapshot,
+  SnapshotHandle,
   Transaction,
   TransactionOptions,
   TransactionWriteOptions,

@@ -2,6 +2,7 @@ import { expectArgument, formatArgument } from '../common/base/arguments.js'
 import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
+import type { BucketChangeOptions, BucketPutOptions, BucketScanOptions, BucketWriteOptions } from './buckets/types.js'
 import type { RawOptions } from './data/entries.js'
 import type { LockOptions } from './locks/types.js'
 import type { SpanOptions } from './scans/spans.js'
@@ -41,6 +42,8 @@ const query: Names<ScanQuery> = {
   keysOnly: 'any',
   cursor: 'any',
 }
+const bucketChanges: Names<BucketChangeOptions> = { ...calls, ifVersion: 'strict' }
+const bucketWrites: Names<BucketWriteOptions> = { ...bucketChanges, ifAbsent: 'strict', ttl: 'strict' }
 
 /** The valid option names of each call. The compiler checks them against the public types. */
 const known = {
@@ -82,6 +85,19 @@ const known = {
   put: { ...writes, ...conditions, raw: 'any', ttl: 'strict' } satisfies Names<PutOptions>,
   delete: { ...writes, ifVersion: 'strict', ifValue: 'strict' } satisfies Names<DeleteOptions>,
   increment: { ...calls, codec: 'any', ttl: 'strict' } satisfies Names<IncrementOptions>,
+  'bucket.put': { ...bucketWrites, codec: 'any' } satisfies Names<BucketPutOptions>,
+  'bucket.putStream': bucketWrites,
+  'bucket.delete': bucketChanges,
+  'bucket.setTtl': bucketChanges,
+  'bucket.scan': {
+    ...calls,
+    prefix: 'strict',
+    start: 'strict',
+    end: 'strict',
+    limit: 'strict',
+    reverse: 'any',
+    keysOnly: 'any',
+  } satisfies Names<BucketScanOptions>,
   batch: writes satisfies Names<BatchOptions>,
   'put in a batch': {
     put: 'any',

@@ -3,9 +3,11 @@
 
 import type { Duration } from '../common/base/duration.js'
 import type { LeveledLogger } from '../common/base/logger.js'
+import type { TupleElement } from '../common/base/tuple.js'
 import type { Codec } from '../common/protocol/codecs.js'
 import type { PlacementReport } from '../common/protocol/placement.js'
 import type { AuthApi } from './auth.js'
+import type { Bucket } from './buckets/types.js'
 import type { CredentialOptions } from './credentials.js'
 import type { ConditionOptions } from './data/conditions.js'
 import type { ConsistencyOptions } from './data/consistency.js'
@@ -17,7 +19,7 @@ import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import type { SpanOptions } from './scans/spans.js'
 import type { EntryPage, ScanQuery } from './scans/types.js'
 import type { ClusterStatus, RangeInfo } from './status.js'
-import type { Snapshot, Transaction, TransactionOptions } from './transactions/types.js'
+import type { Snapshot, SnapshotHandle, Transaction, TransactionOptions } from './transactions/types.js'
 
 export type { Entry, RawOptions }
 
@@ -393,7 +395,8 @@ export interface Holdfast {
    *
    * @returns The version of the write.
    * @throws ConditionFailedError if a condition does not hold.
-   * @throws HoldfastError `INVALID_ARGUMENT` if the codec cannot represent the value. `TOO_LARGE` if it exceeds 1 MiB.
+   * @throws HoldfastError `INVALID_ARGUMENT` if the codec cannot represent the value. `TOO_LARGE` if it exceeds 1 MiB;
+   * a {@link Holdfast.bucket | bucket} holds larger values.
    * @example
    * ```ts
    * const { version } = await db.put(['user', 7], { name: 'Ann' }, { ifAbsent: true })
@@ -539,6 +542,36 @@ export interface Holdfast {
     run: (view: Snapshot) => T | Promise<T>,
     options?: CallOptions,
   ): Promise<T>
+  /**
+   * Like `snapshot`, but returns a view that stays open until you close it. A view that is not read for an hour stops
+   * holding back garbage collection, and its later reads may fail with `COMPACTED`.
+   *
+   * @example
+   * ```ts
+   * const view = await db.openSnapshot({ prefix: 'account/' }) // or: await using view = …
+   * try {
+   *   console.log(await view.get('account/ann'))
+   * } finally {
+   *   await view.close()
+   * }
+   * ```
+   */
+  openSnapshot(spans: SpanOptions | readonly SpanOptions[], options?: CallOptions): Promise<SnapshotHandle>
+  /**
+   * Returns the bucket under a key prefix, which holds values of any size and can stream them. This call sends no request.
+   *
+   * All its rows are under `prefix`, which must hold nothing else. For `['files']`, readers need the permission
+   * `read:["files",*]`, and writers also `write:["files",*]`. A prefix that is a key group is extended, so that the bucket
+   * can still be split: `[['files']]` needs `[["files",*]]`.
+   *
+   * @example
+   * ```ts
+   * const reports = db.bucket(['reports'])
+   * await reports.put('2026-q4', { rows: new Array(500_000).fill('total') }, { ttl: '90d' })
+   * const report = await reports.get<{ rows: string[] }>('2026-q4')
+   * ```
+   */
+  bucket(prefix: readonly TupleElement[]): Bucket
   /**
    * Follows the changes to a span of keys until you leave the loop. Every committed change is delivered exactly once, and
    * a write's changes to one range arrive in one batch, across splits and node failures.

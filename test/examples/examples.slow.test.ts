@@ -55,6 +55,7 @@ describe('the examples', () => {
   it.each([
     ['first', ["[ 'user', 42, 'cart' ] { items: [ 'book' ] }", 'hello 1']],
     ['conditions', ['order 1']],
+    ['buckets', ['the report has 2600000 characters', 'found script', 'found report,2026']],
     ['locks', ['expires in 30 minutes', 'allowed', 'the leader is 10.0.0.7:8080', 'no longer the leader']],
     ['tables', ['refused by byEmail', '31', 'ann@example.com']],
     ['transactions', ['ann has 70', 'the total is 100', "[ 'account', 'bob' ] null", 'deleted 2 accounts']],

@@ -8,6 +8,7 @@ import { type SuiteName, suites } from '../sim/entities/seeds.js'
 const SIMULATIONS = [
   ['transactions', /^src\/(client|store)\/.*\btransactions\b/],
   ['ttl', /^src\/(client\/locks|store\/.*\bttl|server\/backup\/chunks)\b/],
+  ['buckets', /^src\/client\/buckets\b/],
   ['tables', /^src\/client\/tables\b/],
   ['serverless', /^src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/],
   ['workflows', /^src\/app\/(workflow|consumer|host\/runs|host\/consumers|entity\/shard-summary)\b/],

@@ -18,6 +18,8 @@ export interface CodecCapabilities {
   readonly hasExtendedTypes: boolean
   /** Replacement for -0, which the encoders would turn into 0. */
   readonly negativeZero: unknown
+  /** Raises the limit on the number of nested values, for a value that need not fit into one row. */
+  readonly partsMax?: number
 }
 
 /** A proxy that returns an object for this key is encoded as that object. */
@@ -91,9 +93,9 @@ class EncodableVisitor {
   }
 
   visit(value: unknown): unknown {
-    const { hasExtendedTypes, negativeZero } = this.#capabilities
+    const { hasExtendedTypes, negativeZero, partsMax = PARTS_MAX } = this.#capabilities
     this.#parts++
-    if (this.#parts > PARTS_MAX) this.#reject(`more than ${PARTS_MAX} parts`, 'TOO_LARGE')
+    if (this.#parts > partsMax) this.#reject(`more than ${partsMax} parts`, 'TOO_LARGE')
     switch (typeof value) {
       case 'boolean':
         return value

@@ -21,6 +21,9 @@ const packr = new Packr({
   useToJSON: false,
 })
 
+const LARGE_PARTS_MAX = 8_000_000
+const KEPT_BUFFER_BYTES_MAX = 1024 * 1024
+
 class NegativeZero {}
 /**
  * msgpackr would write -0 as the integer 0. So -0 is replaced with a `NegativeZero`, for which this hook writes a plain
@@ -54,7 +57,7 @@ export function encodeValue(value: unknown, codec: Codec): Uint8Array {
     case 'msgpack':
       return plain(packr.pack(toEncodable(value, MSGPACK)))
     case 'json':
-      return encodeJson(value)
+      return encodeJson(value, JSON_CAPABILITIES)
     case 'utf8':
       if (typeof value === 'string' && !hasLoneSurrogate(value)) return plain(Buffer.from(value, 'utf8'))
       throw notEncodable('utf8', typeof value === 'string' ? 'a string with a lone surrogate' : nameOf(value))
@@ -64,6 +67,16 @@ export function encodeValue(value: unknown, codec: Codec): Uint8Array {
     default:
       throw unknownCodec(codec)
   }
+}
+
+/** Like `encodeValue`, for a value that may be far larger than a row. */
+export function encodeLargeValue(value: unknown, codec: Codec): Uint8Array {
+  if (codec === 'json') return encodeJson(value, { ...JSON_CAPABILITIES, partsMax: LARGE_PARTS_MAX })
+  if (codec !== 'msgpack') return encodeValue(value, codec)
+  const bytes = plain(packr.pack(toEncodable(value, { ...MSGPACK, partsMax: LARGE_PARTS_MAX })))
+  // The encoder would otherwise keep its grown buffer, and so would every small value that is later cut from it.
+  if (bytes.length > KEPT_BUFFER_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(Buffer.poolSize))
+  return bytes
 }
 
 /**
@@ -109,8 +122,8 @@ export function unknownCodec(codec: unknown): HoldfastError {
   return invalidArgument('codec', codec, 'msgpack, json, utf8 or bytes')
 }
 
-function encodeJson(value: unknown): Uint8Array {
-  const encodable = toEncodable(value, JSON_CAPABILITIES)
+function encodeJson(value: unknown, capabilities: CodecCapabilities): Uint8Array {
+  const encodable = toEncodable(value, capabilities)
   const text = JSON.stringify(encodable)
   return plain(Buffer.from(encodable === value ? text : text.replaceAll(JSON.stringify(JSON_ZERO), '-0'), 'utf8'))
 }

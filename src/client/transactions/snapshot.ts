@@ -8,12 +8,12 @@ import type { ClientCore, CoreCallOptions } from '../core.js'
 import { type RowScan, scanRows } from '../scans/scan.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
 import { RowReader } from './row-reader.js'
-import type { Snapshot } from './types.js'
+import type { SnapshotHandle } from './types.js'
 
 const PROBE_CONCURRENCY = 64
 
 /**
- * Implements `Holdfast.snapshot`. Each range has its own clock, so opening a snapshot takes two rounds:
+ * Implements `Holdfast.openSnapshot`. Each range has its own clock, so opening a snapshot takes two rounds:
  *
  * 1. A linearizable read of every range raises the client's `seen` above all writes that were acknowledged before the
  *    call. That is the snapshot's version.
@@ -21,25 +21,19 @@ const PROBE_CONCURRENCY = 64
  *
  * A transaction that is already prepared may still commit below the version. Reads wait for its locks.
  */
-export async function withSnapshot<T>(
+export async function openSnapshot(
   core: ClientCore,
   { spans, call }: { readonly spans: readonly Span[]; readonly call: CoreCallOptions },
-  run: (snapshot: Snapshot) => T | Promise<T>,
-): Promise<T> {
+): Promise<SnapshotHandle> {
   const merged = mergeSpans(spans.filter(isValid))
   const ranges = await probeRanges(core, merged, null, call)
   const version = core.seen
   const behind = ranges.filter(({ clock }) => clock < version)
   await probeRanges(core, behind, version, { ...call, weak: { kind: 'follower' } })
-  const snapshot = new SnapshotReader(core, { spans: merged, version, call })
-  try {
-    return await run(snapshot)
-  } finally {
-    snapshot.end()
-  }
+  return new SnapshotReader(core, { spans: merged, version, call })
 }
 
-class SnapshotReader extends RowReader implements Snapshot {
+class SnapshotReader extends RowReader implements SnapshotHandle {
   readonly version: Version
   readonly #core: ClientCore
   readonly #spans: readonly Span[]
@@ -58,8 +52,12 @@ class SnapshotReader extends RowReader implements Snapshot {
     this.#keepPinned().catch(() => {})
   }
 
-  end(): void {
+  async close(): Promise<void> {
     this.#ended.abort()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
   }
 
   protected override getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
@@ -78,7 +76,10 @@ class SnapshotReader extends RowReader implements Snapshot {
   /** `outside` is a key of the read that the snapshot does not cover. */
   #beforeRead(outside?: Key): void {
     if (this.#ended.signal.aborted) {
-      throw new HoldfastError('INVALID_ARGUMENT', 'the snapshot has ended; await all its reads inside the callback')
+      throw new HoldfastError(
+        'INVALID_ARGUMENT',
+        'the snapshot has ended; await all its reads inside the callback, or before close()',
+      )
     }
     if (outside !== undefined) {
       const message = `${formatKey(outside)} is outside the snapshot; add it to the spans passed to snapshot()`
@@ -89,7 +90,7 @@ class SnapshotReader extends RowReader implements Snapshot {
 
   /**
    * Protects the version from garbage collection by reading every range periodically. This stops after a long pause, so
-   * that a callback that never returns cannot block GC. A failed renewal is ignored, because reads report its effect.
+   * that a forgotten snapshot cannot block GC. A failed renewal is ignored, because reads report its effect.
    */
   async #keepPinned(): Promise<void> {
     const core = this.#core

@@ -1,3 +1,6 @@
+// This reference lets the declarations compile in projects whose `lib` setting lacks Symbol.asyncDispose.
+/// <reference lib="esnext.disposable" preserve="true" />
+
 import type { Duration } from '../../common/base/duration.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { ConditionOptions } from '../data/conditions.js'
@@ -25,6 +28,14 @@ export interface Reader {
 export interface Snapshot extends Reader {
   /** The snapshot contains exactly the writes up to this version. */
   readonly version: number
+}
+
+/** A snapshot that stays open until it is closed. See {@link Holdfast.openSnapshot}. */
+export interface SnapshotHandle extends Snapshot {
+  /** Ends the snapshot, so that the cluster can discard its version. Closing it again does nothing. */
+  close(): Promise<void>
+  /** Calls `close`, for `await using`. */
+  [Symbol.asyncDispose](): Promise<void>
 }
 
 /** A condition on the key in `check`, for {@link Transaction.check} or {@link Holdfast.batch}. */

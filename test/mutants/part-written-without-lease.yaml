@@ -1,0 +1,8 @@
+breaks: every later part of an upload requires its lease
+standsFor: a stalled upload that goes on after a sweep, and publishes a value without its first parts
+edits:
+  - file: src/client/buckets/upload.ts
+    text: |-
+      [{ ...lease, ifValue: true }]
+    replacement: |-
+      [lease]

@@ -1,0 +1,8 @@
+breaks: a reader gets the parts from the snapshot that has their head
+standsFor: a download that fails because the value was replaced
+edits:
+  - file: src/client/buckets/download.ts
+    text: |-
+      this.#snapshot!.getMany
+    replacement: |-
+      this.#context.db.getMany

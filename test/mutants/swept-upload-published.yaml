@@ -1,0 +1,8 @@
+breaks: an upload publishes its value only while it has its lease
+standsFor: a value whose parts were deleted before it appeared
+edits:
+  - file: src/client/buckets/upload.ts
+    text: |-
+      { delete: layout.lease(this.#id), ifValue: true }
+    replacement: |-
+      { delete: layout.lease(this.#id) }

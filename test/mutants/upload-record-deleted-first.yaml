@@ -1,0 +1,8 @@
+breaks: a sweep deletes the record of an upload after its parts
+standsFor: parts that stay forever after a sweep is interrupted
+edits:
+  - file: src/client/buckets/sweep.ts
+    text: |-
+      await db.deleteRange({ ...layout.parts(id), ...call })
+    replacement: |-
+      await db.delete(row, call).then(() => db.deleteRange({ ...layout.parts(id), ...call }))
