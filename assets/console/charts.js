@@ -1,4 +1,4 @@
-// Draws the charts. Each version of a page carries one sample per chart, and the browser tab keeps the history.
+// Draws the charts. A page opens with the console's recent samples, and each refresh brings one more.
 import { valuesOf } from './series.js'
 
 const HISTORY_MS = 600_000
@@ -40,20 +40,27 @@ export async function updateCharts() {
   }
 }
 
-/** Adds a sample to the history of its chart, and returns the points to draw. */
-function record(sample) {
-  const { previous, points = [] } = JSON.parse(sessionStorage.getItem(sample.key)) ?? {}
-  const kept = points.filter(({ time }) => time > sample.time - HISTORY_MS && time < sample.time)
-  const isContinuous = previous?.time < sample.time && sample.time - previous.time < GAP_MS
-  if (!isContinuous) kept.push({ time: sample.time - 1, values: {} })
-  kept.push({ time: sample.time, values: valuesOf(sample, isContinuous ? previous : undefined) })
+/**
+ * Adds samples to the history of their chart, and returns the points to draw. The tab keeps the history too, because a
+ * console that lacks the permission `monitor` has none.
+ */
+function record({ key, samples }) {
+  const stored = samples.length > 1 ? null : JSON.parse(sessionStorage.getItem(key))
+  let { previous, points = [] } = stored ?? {}
+  for (const sample of samples) {
+    points = points.filter(({ time }) => time > sample.time - HISTORY_MS && time < sample.time)
+    const isContinuous = previous?.time < sample.time && sample.time - previous.time < GAP_MS
+    if (!isContinuous) points.push({ time: sample.time - 1, values: {} })
+    points.push({ time: sample.time, values: valuesOf(sample, isContinuous ? previous : undefined) })
+    previous = sample
+  }
   try {
-    sessionStorage.setItem(sample.key, JSON.stringify({ previous: sample, points: kept }))
+    sessionStorage.setItem(key, JSON.stringify({ previous, points }))
   } catch {
     // The storage is full, so the history starts again.
     sessionStorage.clear()
   }
-  return kept
+  return points
 }
 
 function optionsOf(labels, width) {

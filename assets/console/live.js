@@ -9,7 +9,9 @@ const IDLE_RATIO = 4
 let isPaused = false
 
 async function refresh() {
-  const url = location.origin + location.pathname + location.search
+  const url = new URL(location.origin + location.pathname + location.search)
+  // This leaves out the history of the charts, which the page has already.
+  url.searchParams.set('refresh', 'true')
   const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) })
   const next = new DOMParser().parseFromString(await response.text(), 'text/html')
   if (!response.ok) throw new Error(next.querySelector('#content')?.textContent ?? response.statusText)

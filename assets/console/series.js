@@ -5,12 +5,21 @@ const PERCENTILES = { p50: 0.5, p99: 0.99 }
 /** Returns the value of each series at `sample`, or null where it is unknown. `previous` may be undefined. */
 export function valuesOf(sample, previous) {
   if (sample.kind === 'gauge') return sample.values
+  if (sample.kind === 'counter') return ratesOf(sample, previous)
   const increases = increasesOf(sample.counters, previous?.counters ?? {})
   const entries =
     sample.kind === 'rate'
       ? sample.labels.map((label, at) => [label, increases && (1_000 * increases[at]) / (sample.time - previous.time)])
       : Object.entries(PERCENTILES).map(([label, q]) => [label, increases && quantile(q, increases, sample.bounds)])
   return Object.fromEntries(entries)
+}
+
+function ratesOf({ values, time }, previous) {
+  const rates = Object.entries(values).map(([label, count]) => {
+    const increase = count - previous?.values[label]
+    return [label, increase >= 0 ? (1_000 * increase) / (time - previous.time) : null]
+  })
+  return Object.fromEntries(rates)
 }
 
 /** Sums the increases over the nodes, except those that have restarted or are missing from either sample. */

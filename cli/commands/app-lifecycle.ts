@@ -1,5 +1,6 @@
 /** The subcommands of `holdfast app` that apply only to deployed apps. */
 import type { Command } from 'commander'
+import { readAppHealth, readPermissionOf } from '../../src/app/deploy/health.js'
 import { setStopped } from '../../src/app/deploy/operations.js'
 import { readAppStatus } from '../../src/app/deploy/status.js'
 import type { AppStatus } from '../../src/app/deploy/types.js'
@@ -9,6 +10,7 @@ import type { Context } from '../context.js'
 import { appArgument } from '../input/apps.js'
 import type { ClusterOptions } from '../input/arguments.js'
 import { printable } from '../output/printable.js'
+import { problemsText } from '../output/problems.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
@@ -21,7 +23,14 @@ export function lifecycleCommands(context: Context): Command[] {
     .action((app: string, options: ClusterOptions) =>
       withDeployment(context, options, { app, permission: 'inspect' }, async ({ db }) => {
         const found = await readAppStatus(db, app, Date.now())
-        await writeResult(context.terminal, options, found, describeStatus(found))
+        const health = await readAppHealth({ db, nowMs: Date.now(), mayRead: readPermissionOf(db) }, app)
+        const problems = health.problems.filter(({ kind }) => kind !== 'deployment')
+        await writeResult(
+          context.terminal,
+          options,
+          { ...found, problems },
+          describeStatus(found) + problemsText(problems),
+        )
       }),
     )
 

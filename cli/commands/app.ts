@@ -1,18 +1,19 @@
 import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
-import { readAppStatus } from '../../src/app/deploy/status.js'
+import { readAppHealth, readPermissionOf } from '../../src/app/deploy/health.js'
 import { messageOf } from '../../src/app/entity/outcome.js'
 import { keys } from '../../src/app/entity/rows.js'
 import { check } from '../../src/app/host/inspect/check.js'
 import { readApps } from '../../src/app/host/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
-import { deployKeys, type RestoredRow } from '../../src/common/base/app-keys.js'
+import { deployKeys } from '../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
 import { printable } from '../output/printable.js'
+import { problemsText } from '../output/problems.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 import { lifecycleCommands } from './app-lifecycle.js'
@@ -30,42 +31,42 @@ export function appCommand(context: Context): Command {
 
 function listCommand(context: Context): Command {
   return clusterCommand('list', {
-    summary: 'list the apps and their states',
-    details: 'An app whose hosts you run yourself is "active". Any app is "paused" after a restore.',
+    summary: 'list the apps with their states, and what needs attention',
+    details: `
+An app whose hosts you run yourself is "active", or has "no host". Any app is "paused" after a restore.
+Below the table are the problems that the console's overview shows, such as failing timers, dead
+letters and stuck runs. Finding them takes no longer with more entities.`,
     examples: ['holdfast app list'],
   }).action((options: ClusterOptions) =>
     withCluster(context, options, async (db) => {
-      const apps = await Promise.all((await readApps(db)).map((app) => summarize(db, app)))
-      const rows = apps.map(({ app, state, release, hosts, restoredTo, restoredFrom }) =>
-        [app, state, release, hosts, restoredTo, restoredFrom].map((cell) => cell ?? '-'),
+      const apps = await summarizeApps(db)
+      const rows = apps.map(({ app, state, release, hosts, problems, restoredTo, restoredFrom }) =>
+        [app, state, release, hosts, problems?.length, restoredTo, restoredFrom].map((cell) => cell ?? '-'),
       )
-      const headings = ['APP', 'STATE', 'RELEASE', 'HOSTS', 'RESTORED TO', 'FROM CLUSTER']
-      await writeResult(context.terminal, options, apps, table(headings, rows))
+      const headings = ['APP', 'STATE', 'RELEASE', 'HOSTS', 'PROBLEMS', 'RESTORED TO', 'FROM CLUSTER']
+      const text = table(headings, rows) + problemsText(apps.flatMap(({ problems }) => problems ?? []))
+      await writeResult(context.terminal, options, apps, text)
     }),
   )
 }
 
-async function summarize(db: Holdfast, app: string) {
-  const restore = await ifPermitted(db.get<RestoredRow>(keys.restored(app)))
-  const deployed = await ifPermitted(
-    db.get(deployKeys.spec(app)).then((spec) => (spec ? readAppStatus(db, app, Date.now()) : null)),
-  )
-  return {
-    app,
-    state: restore ? 'paused' : deployed === undefined ? 'unknown' : (deployed?.state ?? 'active'),
-    release: deployed?.release,
-    hosts: deployed?.hosts.length,
-    restoredTo: restore && new Date(restore.atMs).toISOString(),
-    restoredFrom: restore?.cluster,
-  }
-}
-
-/** A user of one app may list the names of all apps, but not read their state. */
-function ifPermitted<T>(read: Promise<T>): Promise<T | undefined> {
-  return read.catch((error: unknown) => {
-    if (error instanceof HoldfastError && error.code === 'PERMISSION_DENIED') return undefined
-    throw error
+async function summarizeApps(db: Holdfast) {
+  const query = { db, nowMs: Date.now(), mayRead: readPermissionOf(db) }
+  const summaries = (await readApps(db)).map(async (app) => {
+    // A user of one app may list the names of all apps, but not read their state.
+    const health = (await query.mayRead(keys.entityTypes(app))) ? await readAppHealth(query, app) : undefined
+    const { state = 'unknown', deployment, hosts, problems, restored } = health ?? {}
+    return {
+      app,
+      state: restored ? 'paused' : state,
+      release: deployment?.release,
+      hosts,
+      problems: problems?.length || (await query.mayRead(deployKeys.spec(app))) ? problems : undefined,
+      restoredTo: restored && new Date(restored.atMs).toISOString(),
+      restoredFrom: restored?.cluster,
+    }
   })
+  return Promise.all(summaries)
 }
 
 function resumeCommand(context: Context): Command {

@@ -20,12 +20,9 @@ entities in its memory.`,
       const hosts = await withCluster(context, options, async (db) =>
         readHosts(db, await selectApps(db, options.app), Date.now()),
       )
-      const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, entityTypes, tasks }) => {
-        const types = entityTypes.map(({ type, schemaVersion }) =>
-          schemaVersion === 1 ? type : `${type}@${schemaVersion}`,
-        )
-        const serves = [...types, ...Object.keys(tasks)].join(',')
-        return [app, host, address, up ? 'up' : 'down', `${Math.round(seenMs / 1_000)}s`, shards, entities, serves]
+      const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, serves, tasks }) => {
+        const names = [...serves, ...Object.keys(tasks)].join(',')
+        return [app, host, address, up ? 'up' : 'down', `${Math.round(seenMs / 1_000)}s`, shards, entities, names]
       })
       const headings = ['APP', 'HOST', 'ADDRESS', 'STATE', 'LAST SEEN', 'SHARDS', 'ENTITIES', 'SERVES']
       await writeResult(context.terminal, options, hosts, table(headings, rows))

@@ -228,6 +228,7 @@ export async function startApp(
   limits: AppLimits,
   deployment?: {
     readonly generation: number
+    readonly hostName: string
     readonly memoryMb: number
     readonly metrics: HostMetrics | undefined
     readonly advertisedHost: string
@@ -274,6 +275,7 @@ export async function startApp(
     limits,
     isolation,
     generation: deployment?.generation,
+    hostName: deployment?.hostName,
   }
   const app = await openApp(ports, {
     name: options.name,

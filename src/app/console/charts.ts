@@ -1,7 +1,4 @@
-/**
- * Embeds the current sample of each chart in a page. The browser keeps the history (assets/console/charts.js), so every
- * sample is read with the viewer's own permissions, and a console that nobody looks at costs nothing.
- */
+/** Embeds the samples of each chart in a page. The browser draws them, and adds those of later refreshes. */
 import type { NodeReport } from '../../client/status.js'
 import { LATENCY_BOUNDS_MS, type RequestTotals } from '../../common/base/request-counter.js'
 import { type Html, html } from './html.js'
@@ -10,26 +7,48 @@ import { type Html, html } from './html.js'
 type Counters = Readonly<Record<string, readonly number[]>>
 
 type Sample =
-  | { readonly kind: 'gauge'; readonly values: Readonly<Record<string, number>> }
+  | { readonly kind: 'gauge' | 'counter'; readonly values: Readonly<Record<string, number>> }
   | { readonly kind: 'rate'; readonly labels: readonly string[]; readonly counters: Counters }
   | { readonly kind: 'latency'; readonly bounds: readonly number[]; readonly counters: Counters }
 
 export type Chart = Sample & { readonly title: string; readonly unit: string }
 
-/** Renders charts whose samples were taken at `time`. Each `scope` has its own history. */
-export function charts(scope: string, time: number, all: readonly Chart[]): Html {
-  const figures = all.map(({ title, unit, ...sample }) => {
-    const data = JSON.stringify({ key: `${scope} ${title}`, time, ...sample })
+/** Renders the charts that `chartsOf` makes of each sample, which are ordered by time. Each `scope` has its own history. */
+export function charts<T extends { readonly time: number }>(
+  scope: string,
+  samples: readonly T[],
+  chartsOf: (sample: T) => readonly Chart[],
+): Html {
+  const all = samples.map(chartsOf)
+  const figures = all.at(-1)!.map(({ title, unit }, column) => {
+    const series = all.map((row, at) => ({
+      ...row[column],
+      time: samples[at]!.time,
+      title: undefined,
+      unit: undefined,
+    }))
+    const data = JSON.stringify({ key: `${scope} ${title}`, samples: series })
     return html`<figure class="card"><figcaption>${title}<small class="dim">${unit}</small></figcaption><div class="plot" data-chart="${data}"></div></figure>`
   })
   return html`<div class="charts" id="charts">${figures}</div>`
 }
 
+type Entries = readonly (readonly [label: string, value: number])[]
+
 /** A chart of current values. Values with the same label are added up. */
-export function gauge(title: string, unit: string, entries: readonly (readonly [string, number])[]): Chart {
+export function gauge(title: string, unit: string, entries: Entries): Chart {
+  return { title, unit, kind: 'gauge', values: sumByLabel(entries) }
+}
+
+/** A chart of how fast counts grow. Counts with the same label are added up. */
+export function counter(title: string, unit: string, entries: Entries): Chart {
+  return { title, unit, kind: 'counter', values: sumByLabel(entries) }
+}
+
+function sumByLabel(entries: Entries): Record<string, number> {
   const sums = new Map<string, number>()
   for (const [label, value] of entries) sums.set(label, (sums.get(label) ?? 0) + value)
-  return { title, unit, kind: 'gauge', values: Object.fromEntries(sums) }
+  return Object.fromEntries(sums)
 }
 
 /** The requests and conflicts of the given nodes together, and the free disk space and oldest lock of each. */

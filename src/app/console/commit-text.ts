@@ -1,13 +1,16 @@
 /** Formats entity commits and run history as text, for the console and the CLI. */
 import { valueToJson } from '../../client/data/value-json.js'
 import { formatDuration } from '../../common/base/duration.js'
+import { hostLabel } from '../entity/host-name.js'
 import type { Commit, HeartbeatRow, HostRow } from '../entity/rows.js'
+import { timerLabel } from '../host/inspect/failures.js'
 import { isFinished } from '../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
 export function causeOf({ call, fired, settled, deleted, rebuilt, sends }: Commit): string {
+  if (call?.name === ':cancel') return 'call cancelled by its caller'
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
-  if (fired !== undefined) return `timer ${fired}`
+  if (fired !== undefined) return timerLabel(fired)
   if ((deleted || rebuilt || sends?.[0]?.isResent) && settled === undefined) return 'operator'
   return settled === undefined ? 'maintenance' : `reply to ${settled}`
 }
@@ -21,14 +24,20 @@ export function* effectsOf({
   rebuilt,
 }: Commit): Generator<string> {
   for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
-  for (const [name, dueMs] of timers) yield `timer ${name} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
-  for (const { type, to, name, args } of sends) yield `send ${name} ${jsonOf(args)} to ${type}/${to}`
+  for (const [name, dueMs] of timers)
+    yield `${timerLabel(name)} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
+  for (const { type, to, name, args } of sends) yield `send ${messageLabel(name)} ${jsonOf(args)} to ${type}/${to}`
   if (deleted) yield 'entity deleted'
   if (rebuilt) yield 'state rebuilt'
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
   if ('rejected' in outcome)
     yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
   if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
+}
+
+/** Only the library's own messages start with a colon. */
+export function messageLabel(name: string): string {
+  return name === ':release' ? 'acknowledgement' : name
 }
 
 export function jsonOf(value: unknown): string {
@@ -48,7 +57,7 @@ export function describeAttempt({ host, durationMs, execution, attempt }: Histor
   const parts = [
     execution && `execution ${execution}`,
     attempt && `attempt ${attempt}`,
-    host && `${durationMs} ms on ${host}`,
+    host && `${durationMs} ms on ${hostLabel(host)}`,
   ]
   return parts.filter(Boolean).join(', ')
 }

@@ -15,6 +15,7 @@ import { gatewayLimits } from '../http/limits.js'
 import { rejectCrossOrigin } from '../http/request.js'
 import { createHonoServer, listenOn } from '../http/server.js'
 import { readAssets } from './assets.js'
+import { FigureHistory } from './figures.js'
 import type { Content, Html } from './html.js'
 import { note, PATHS, type Page, renderDocument, type Section } from './layout.js'
 import { appPage, appsPage, logsPage } from './pages/apps.js'
@@ -22,7 +23,8 @@ import { clusterPage, hostsPage, nodePage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
 import { deadLettersPage, repairDeadLetter } from './pages/dead-letters.js'
-import { entitiesPage, entityPage, entityTypesPage, repairEntity } from './pages/entities.js'
+import { entitiesPage, entityTypesPage, resumeEntity } from './pages/entities.js'
+import { entityPage, repairEntity } from './pages/entity.js'
 import { callCommand, callPage, startPage, startRun } from './pages/forms.js'
 import { overviewPage } from './pages/overview.js'
 import { placementPage, rangePage } from './pages/placement.js'
@@ -62,11 +64,11 @@ export const routes = new Map<string, Route>([
   [PATHS.start, { section: 'workflows', get: startPage, post: startRun }],
   [PATHS.run, { section: 'workflows', get: runPage, post: repairRun, isLive: true }],
   [PATHS.graph, { section: 'workflows', get: graphFile }],
-  ['/entities', { section: 'entities', get: entityTypesPage }],
-  [PATHS.entities, { section: 'entities', get: entitiesPage }],
-  [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity }],
+  ['/entities', { section: 'entities', get: entityTypesPage, isLive: true }],
+  [PATHS.entities, { section: 'entities', get: entitiesPage, post: resumeEntity, isLive: true }],
+  [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity, isLive: true }],
   [PATHS.call, { section: 'entities', get: callPage, post: callCommand }],
-  [PATHS.deadLetters, { section: 'entities', get: deadLettersPage, post: repairDeadLetter }],
+  [PATHS.deadLetters, { section: 'entities', get: deadLettersPage, post: repairDeadLetter, isLive: true }],
   ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer, isLive: true }],
   ['/data', { section: 'data', get: dataPage }],
 ])
@@ -121,15 +123,19 @@ export async function startConsole(
     )
   }
   const sessions = security && new ConsoleSessions(security.connect)
-  const { router } = new ConsoleHandler(ports, sessions)
+  const history = new FigureHistory(ports.db)
+  const { router } = new ConsoleHandler(ports, sessions, history)
   // Assets are the same for everyone, so they need no login.
   for (const { path, type, text } of await readAssets())
     router.get(path, () => new Response(text, { headers: { ...HEADERS, 'Content-Type': `${type}; charset=utf-8` } }))
   const server = createHonoServer(router.fetch, { ...gatewayLimits, connectionsMax: CONNECTIONS_MAX })
   const tlsAcceptor = withTls(server, security?.tls)
+  const listening = await listenOn(server, address, 'the console')
+  history.start()
   return {
-    url: `${tlsAcceptor ? 'https' : 'http'}://${await listenOn(server, address, 'the console')}`,
+    url: `${tlsAcceptor ? 'https' : 'http'}://${listening}`,
     close() {
+      history.close()
       server.close().closeAllConnections()
       tlsAcceptor?.close()
       sessions?.close()
@@ -142,11 +148,13 @@ class ConsoleHandler {
   readonly router = new Hono<{ Bindings: HttpBindings }>()
   readonly #ports: ConsolePorts
   readonly #sessions: ConsoleSessions | undefined
+  readonly #history: FigureHistory
   /** The outcomes of recent actions, each shown once. URLs carry only a random key, so a link cannot forge a notice. */
   readonly #notices = new Map<string, { readonly notice: Html; readonly form: Form }>()
   #activeRequests = 0
 
-  constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined) {
+  constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined, history: FigureHistory) {
+    this.#history = history
     this.#ports = ports
     this.#sessions = sessions
     for (const [path, route] of routes) this.router.all(path, (context) => this.#handle(context, route))
@@ -210,7 +218,8 @@ class ConsoleHandler {
   ): Promise<T> {
     const run = async (db: Holdfast) => {
       const form = req.method === 'POST' ? await readForm(req) : submitted
-      return handler(new ConsoleRequest({ ...this.#ports, db }, { ...form, ...req.query(), ...req.param() }), form)
+      const params = { ...form, ...req.query(), ...req.param() }
+      return handler(new ConsoleRequest({ ...this.#ports, db }, params, this.#history.samples), form)
     }
     return this.#sessions?.withClient(req.header('authorization'), run) ?? run(this.#ports.db)
   }

@@ -56,6 +56,8 @@ const TONES = {
     'restored',
     'incomplete',
     'no release',
+    'no host',
+    'unknown',
     'cancelRequested',
     'terminated',
     'discarded',
@@ -81,6 +83,10 @@ const TONES = {
     'error',
     'crashing',
     'no runner',
+    'needs attention',
+    'suspended',
+    'failing',
+    'blocked',
     'no memory',
   ],
 }
@@ -164,12 +170,18 @@ export function toneOf(status: string): string {
   return Object.entries(TONES).find(([, statuses]) => statuses.includes(status))?.[0] ?? ''
 }
 
-export function badge(status: string, text = status): Html {
+/** Renders a status. One such as `noWorker` is shown as separate words. */
+export function badge(status: string, text = status.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)): Html {
   return html`<span class="badge ${toneOf(status)}">${text}</span>`
 }
 
 export function note(tone: string, text: Content): Html {
   return html`<div class="note ${tone}" role="${tone === 'bad' ? 'alert' : 'status'}">${text}</div>`
+}
+
+/** Renders the parts of a text that are between backticks as code. */
+export function withCode(text: string): Content {
+  return text.split('`').map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part))
 }
 
 export function duration(ms: number): Html {

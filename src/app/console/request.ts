@@ -1,17 +1,21 @@
-import { connectionOf } from '../../client/connections.js'
-import { encodeKey } from '../../client/data/keys.js'
+import { setMaxListeners } from 'node:events'
 import { valueFromJson } from '../../client/data/value-json.js'
 import type { Holdfast } from '../../client/types.js'
-import { Permissions } from '../../common/access/permissions.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { parseJson } from '../../common/json/text.js'
+import { type AppHealth, type HealthQuery, readAppHealth, readPermissionOf } from '../deploy/health.js'
 import { type EntityCategory, expectId } from '../entity/definition.js'
 import { type EntityKey, type EntityTypeRow, keys, type RowKey, shardNumber } from '../entity/rows.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../host/inspect/lists.js'
+import type { Problem } from '../host/inspect/problems.js'
 import type { App } from '../host/types.js'
+import type { Figures } from './figures.js'
 
 export const PAGE_ROWS = 50
+export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler']
+/** Problems matter most while ranges are unavailable, so a page does not wait for those. */
+const CHECK_TIMEOUT_MS = 3_000
 
 export interface ConsolePorts {
   readonly db: Holdfast
@@ -25,12 +29,17 @@ export interface ConsolePorts {
  */
 export class ConsoleRequest {
   readonly db: Holdfast
+  /** Whether the user may read a row. */
+  readonly mayRead: HealthQuery['mayRead']
+  readonly #history: readonly Figures[]
   readonly #ports: ConsolePorts
   readonly #params: Readonly<Record<string, string>>
-  #permissions: Promise<Permissions> | undefined
+  #query: HealthQuery | undefined
 
-  constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>) {
+  constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>, history: readonly Figures[] = []) {
     this.db = ports.db
+    this.mayRead = readPermissionOf(ports.db)
+    this.#history = history
     this.#ports = ports
     this.#params = params
   }
@@ -63,14 +72,32 @@ export class ConsoleRequest {
     }
   }
 
-  /**
-   * Whether the user may read a row. The nodes enforce this; asking first lets a page show the part that is allowed,
-   * without a denial in the audit log at every refresh.
-   */
-  async mayRead(key: RowKey): Promise<boolean> {
-    if (connectionOf(this.db).credentials.certs === undefined) return true
-    this.#permissions ??= this.db.auth.whoAmI().then(({ permissions }) => new Permissions(permissions))
-    return (await this.#permissions).allowsKey('read', encodeKey(key))
+  /** The earlier samples of the charts. A page that is being refreshed has them already. */
+  get history(): readonly Figures[] {
+    return this.optional('refresh') === undefined ? this.#history : []
+  }
+
+  /** How this request looks for problems. All checks share one deadline, which starts at the first. */
+  get query(): HealthQuery {
+    if (this.#query === undefined) {
+      const signal = AbortSignal.timeout(CHECK_TIMEOUT_MS)
+      setMaxListeners(0, signal)
+      this.#query = { db: this.db, nowMs: Date.now(), signal, mayRead: this.mayRead }
+    }
+    return this.#query
+  }
+
+  health(app: string): Promise<AppHealth> {
+    return readAppHealth(this.query, app)
+  }
+
+  /** Returns the problems of these types, and of their apps as a whole. */
+  async problemsOf(types: readonly StoredEntityType[]): Promise<Problem[]> {
+    const ofApps = [...new Set(types.map(({ app }) => app))].map((app) => {
+      const names = types.filter((each) => each.app === app).map(({ type }) => type)
+      return readAppHealth(this.query, app, names)
+    })
+    return (await Promise.all(ofApps)).flatMap(({ problems }) => problems)
   }
 
   /** Lists the apps of which the user may read the row `keyOf(app)`, by default the registry. */

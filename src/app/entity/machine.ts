@@ -34,7 +34,7 @@ import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectS
 
 const NO_REPLY = encode({}).slice()
 /** The built-in timer behind `expireAfter`. A user's timer cannot start with a colon. */
-const EXPIRY_TIMER = ':expiry'
+export const EXPIRY_TIMER = ':expiry'
 /** A snapshot is due after this many reducer operations. They bound the work of a load, which the watchdog limits. */
 const REPLAY_OPERATIONS_MAX = 500_000
 

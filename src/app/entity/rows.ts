@@ -15,6 +15,7 @@
  * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
+ * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
  * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
  * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
@@ -76,6 +77,8 @@ export interface StoredShardSummary {
   readonly changes?: number
   /** The number of runs with each status and each tag. */
   readonly counts?: Readonly<Record<string, number>>
+  /** The number of entities with each kind of `EntityFailure`. */
+  readonly failures?: Readonly<Partial<Record<FailureKind, number>>> | undefined
   /** Index entries that have not been written as rows yet. Read these before scanning an index. */
   readonly bufferedEntries?: readonly RunIndexEntry[]
 }
@@ -212,6 +215,22 @@ export interface Suspension {
   readonly quarantined?: readonly QuarantinedInput[]
 }
 
+/** A timer whose handler throws, a receiver that does not take messages, or a state that the code cannot load. */
+export type FailureKind = 'timer' | 'outbox' | 'load'
+
+/** Why an entity cannot make progress. See `FailureIndex`. */
+export interface EntityFailure {
+  readonly kind: FailureKind
+  /** The name of the timer, or the receiver as `type/id`. It is empty for a load. */
+  readonly subject: string
+  /** The oldest message that waits for the receiver. */
+  readonly messageId?: string
+  /** When the timer was due, the message was sent, or the first load failed. */
+  readonly since: number
+  readonly error: string
+  readonly stack?: string
+}
+
 /** An invocation that has blocked a host: its handler, and a hash of its input. */
 export interface QuarantinedInput {
   readonly handler: string
@@ -292,6 +311,7 @@ export interface RowWrite {
 export type ShardIndex =
   | 'all'
   | 'deadLetters'
+  | 'failures'
   | 'idempotency'
   | 'outbox'
   | 'receipts'

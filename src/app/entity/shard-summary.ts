@@ -37,6 +37,7 @@ export class ShardSummary {
   purgedRevision: number
   expireAfterMs: number
   hasDeltas: boolean
+  failures: StoredShardSummary['failures']
   readonly overrunConsumers: Set<string>
   #changes: number
   #batches = 0
@@ -54,6 +55,7 @@ export class ShardSummary {
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
       hasDeltas = false,
+      failures,
       overrunConsumers = [],
       counts = {},
       bufferedEntries = [],
@@ -64,6 +66,7 @@ export class ShardSummary {
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
     this.hasDeltas = hasDeltas
+    this.failures = failures
     this.overrunConsumers = new Set(overrunConsumers)
     this.#changes = changes
     this.#shard = shard
@@ -79,6 +82,7 @@ export class ShardSummary {
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(this.hasDeltas && { hasDeltas: true }),
+      ...(this.failures && { failures: this.failures }),
       ...(overrunConsumers.size > 0 && { overrunConsumers: [...overrunConsumers] }),
     }
     if (this.#counts.size + this.#buffered.size === 0) return common

@@ -11,6 +11,7 @@ import {
   expectName,
   listedDefinitions,
 } from '../entity/definition.js'
+import { newHostId } from '../entity/host-name.js'
 import { messageOf } from '../entity/outcome.js'
 import { keys } from '../entity/rows.js'
 import { schedulesIn } from '../schedule/schedule.js'
@@ -188,7 +189,7 @@ class AppImpl implements App {
       await rejectIfRestored(ports, router.directory.app)
       await Promise.all([...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each)))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
-      const name = `h-${randomName(ports.random, 12)}`
+      const name = newHostId(ports.hostName, randomName(ports.random, 12))
       const worker = new Worker(ports, router, name, tasks, this)
       const onReleased = () => inbound.announce('released')
       const owner = new ShardOwner(ports, router, { name, definitions, worker, onReleased })

@@ -93,5 +93,7 @@ export interface AppPorts {
   readonly isolation?: TaskIsolation | undefined
   /** The generation of the deploy that a runner started this host for. Undefined on a self-managed host. */
   readonly generation?: number | undefined
+  /** The name that a runner has given this host. Undefined on a self-managed host. */
+  readonly hostName?: string | undefined
   readonly limits: AppLimits
 }

@@ -1,4 +1,5 @@
 /** Explains to an operator why a step has failed or cannot go on. */
+import { hostLabel } from '../entity/host-name.js'
 import { isRefused, type NodeState } from './run.js'
 
 export function problemOf(node: NodeState): string | undefined {
@@ -16,7 +17,7 @@ function refusalMessage({ name, spec, children }: NodeState): string {
 }
 
 function overdueMessage({ name, overdueOn }: NodeState): string {
-  const problem = `the attempt has timed out or failed, but its handler ignores ctx.signal and is still running on ${overdueOn}`
+  const problem = `the attempt has timed out or failed, but its handler ignores ctx.signal and is still running on ${hostLabel(overdueOn!)}`
   return `${problem}; the run continues once it ends or its host stops, or if you retry or complete ${name} by name`
 }
 

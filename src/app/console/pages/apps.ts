@@ -1,11 +1,14 @@
-/** The pages of deployed apps. They only read rows, so looking at a sleeping app does not wake it. */
+/** The pages of apps. They only read rows, so looking at a sleeping app does not wake it. */
 
 import { deployKeys } from '../../../common/base/app-keys.js'
+import type { AppHealth } from '../../deploy/health.js'
 import { type LogLine, readLogs } from '../../deploy/logs.js'
 import { listReleases } from '../../deploy/releases.js'
 import { isRunning, reservedMb } from '../../deploy/rows.js'
 import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
 import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
+import { RejectedError } from '../../entity/outcome.js'
+import { keys } from '../../entity/rows.js'
 import { readSchedules } from '../../host/inspect/schedules.js'
 import { field, search } from '../form-controls.js'
 import { type Content, type Html, html } from '../html.js'
@@ -24,31 +27,37 @@ import {
   table,
   time,
   toneOf,
+  withCode,
 } from '../layout.js'
+import { problemBadges, problemList } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { hostsTable } from './cluster.js'
 import { schedulesTable } from './schedules.js'
 
 const LOG_LINES = { recent: 20, page: 500 }
 const HEALTHY_STATES: readonly AppStatus['state'][] = ['awake', 'starting', 'asleep']
 
-/** Lists the deployed apps with the reason for each one's state, and the runners. */
+/** Lists all apps with their states and problems, and the runners. */
 export async function appsPage(request: ConsoleRequest): Promise<Page> {
   const apps = await request.readableApps(deployKeys.spec)
-  const [statuses, runners] = await Promise.all([
-    Promise.all(apps.map((app) => readDeployment(request, app))),
+  const [healths, runners] = await Promise.all([
+    Promise.all(apps.map((app) => request.health(app))),
     readRunners(request.db, Date.now()),
   ])
-  const rows = statuses
-    .filter((status) => status !== null)
-    .map((status) => [
-      link(PATHS.app, { app: status.app }, status.app),
-      badge(status.state),
-      status.release,
-      status.hosts.length,
-      reasonOf(status),
-    ])
+  const rows = healths.map((health) => [
+    link(PATHS.app, { app: health.app }, health.app),
+    badge(statusOf(health)),
+    problemBadges(health.problems.filter(({ title }) => title !== health.state)),
+    health.deployment?.release,
+    health.hosts,
+    reasonOf(health),
+  ])
   const body = [
-    table(['App', 'State', 'Release', 'Hosts', 'Why'], rows, 'No app is deployed. Deploy one with "holdfast deploy".'),
+    table(
+      ['App', 'State', 'Problems', 'Release', 'Hosts', 'Why'],
+      rows,
+      'There is no app yet. Deploy one with "holdfast deploy".',
+    ),
     section('Runners', runnersTable(runners)),
   ]
   return { title: 'Apps', body }
@@ -57,25 +66,40 @@ export async function appsPage(request: ConsoleRequest): Promise<Page> {
 export async function appPage(request: ConsoleRequest): Promise<Page> {
   const { db } = request
   const app = request.text('app')
-  const status = await readAppStatus(db, app, Date.now())
-  const [releases, schedules, logs] = await Promise.all([
-    listReleases({ db, app }),
+  const isDeployed = (await db.get(deployKeys.spec(app))) !== undefined
+  if (!isDeployed && (await db.getEntry(keys.apps(app))) === undefined)
+    throw new RejectedError('NOT_FOUND', `there is no app ${app}`)
+  const [health, schedules, releases, logs] = await Promise.all([
+    request.health(app),
     readSchedules(db, app),
-    readLogs(db, app, { limit: LOG_LINES.recent }),
+    isDeployed && listReleases({ db, app }),
+    isDeployed && readLogs(db, app, { limit: LOG_LINES.recent }),
   ])
+  const { state, deployment, problems } = health
+  const others = problems.filter(({ title }) => title !== state)
+  const tone = others.length > 0 && toneOf(state) === 'good' ? '' : toneOf(state)
   return {
     title: app,
-    status: status.state,
+    status: statusOf(health),
     trail: [link('/apps', {}, 'Apps')],
-    tools: [buttonLink(PATHS.allRuns, { app }, 'Show runs'), buttonLink(PATHS.logs, { app }, 'Show logs')],
+    tools: [
+      buttonLink(PATHS.allRuns, { app }, 'Show runs'),
+      isDeployed && buttonLink(PATHS.logs, { app }, 'Show logs'),
+    ],
     body: [
-      note(toneOf(status.state), html`<b>Why:</b> ${reasonOf(status)}`),
-      section('Hosts', hostsTable(status)),
-      section('Releases', releasesTable(releases)),
+      note(tone, html`<b class="sentence">${state}:</b> ${reasonOf(health)}`),
+      others.length > 0 && section('Needs attention', problemList(others)),
+      section('Hosts', deployment ? plannedHostsTable(deployment) : await hostsTable(request, [app])),
+      releases && section('Releases', releasesTable(releases)),
       schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),
-      section('Recent logs', logsTable(app, logs)),
+      logs && section('Recent logs', logsTable(app, logs)),
     ],
   }
+}
+
+/** An app with problems must not look healthy, even though its hosts are. */
+function statusOf({ state, problems }: AppHealth): string {
+  return problems.length > 0 && !['bad', 'warn'].includes(toneOf(state)) ? 'needs attention' : state
 }
 
 export async function logsPage(request: ConsoleRequest): Promise<Page> {
@@ -111,12 +135,16 @@ export function startsOnDemand(deployment: AppStatus | null): boolean {
   return deployment !== null && HEALTHY_STATES.includes(deployment.state)
 }
 
-function reasonOf({ reason, wakeAt }: AppStatus): Content {
-  const parts = reason.split('`').map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part))
-  return [parts, wakeAt !== null && html` (wakes at ${time(wakeAt)})`]
+function reasonOf({ state, deployment, problems }: AppHealth): Content {
+  if (deployment !== null)
+    return [withCode(deployment.reason), deployment.wakeAt !== null && html` (wakes at ${time(deployment.wakeAt)})`]
+  if (state === 'active') return 'it has hosts that you run yourself'
+  return state === 'no host'
+    ? 'it is not deployed, and none of your own hosts is running'
+    : withCode(problems[0]?.cause ?? '')
 }
 
-function hostsTable({ hosts }: AppStatus): Html {
+function plannedHostsTable({ hosts }: AppStatus): Html {
   const total = (byTask: Readonly<Record<string, number>>) => count(Object.values(byTask).reduce((a, b) => a + b, 0))
   const rows = hosts.map(({ id, phase, release, tasks, runner, createdAt, load }) => [
     `host-${id}`,

@@ -3,7 +3,7 @@ import { RejectedError } from '../../entity/outcome.js'
 import { readHosts } from '../../host/inspect/lists.js'
 import { charts, nodeCharts } from '../charts.js'
 import { type Content, type Html, html } from '../html.js'
-import { badge, count, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'
+import { badge, count, dim, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { nodeLink, rangeLink } from './placement.js'
 
@@ -89,6 +89,8 @@ export async function nodePage(request: ConsoleRequest): Promise<Page> {
       : [badge(node.up ? 'no state' : 'unreachable'), '', '', '']
     return [rangeLink(range.id), ...boundsOf(range), ...progress]
   })
+  const earlier = request.history.map(({ time, cluster }) => ({ time, nodes: cluster?.nodes ?? [] }))
+  const samples = [...earlier, { time: Date.now(), nodes }]
   const body = [
     facts({
       'Client address': node.address,
@@ -100,7 +102,10 @@ export async function nodePage(request: ConsoleRequest): Promise<Page> {
       Replicas: count(node.replicas),
       Leaders: count(node.leaders),
     }),
-    section('Load', charts(`${cluster}/${id}`, Date.now(), nodeCharts([node]))),
+    section(
+      'Load',
+      charts(`${cluster}/${id}`, samples, (sample) => nodeCharts(sample.nodes.filter((each) => each.id === id))),
+    ),
     section('Replicas', table(['Range', 'Start', 'End', 'Role', 'Term', 'Applied index', 'Entries behind'], rows)),
     to < own.length && html`<p>${link(PATHS.node, { id, from: to }, 'More replicas')}</p>`,
   ]
@@ -114,19 +119,19 @@ function boundsOf({ start, end }: RangeReport): Content[] {
 
 /** Shows the hosts of all apps, with the shards and tasks that each one has. */
 export async function hostsPage(request: ConsoleRequest): Promise<Page> {
-  const hosts = await readHosts(request.db, await request.readableApps(), Date.now())
+  return { title: 'Hosts', body: await hostsTable(request, await request.readableApps()) }
+}
+
+export async function hostsTable({ db }: ConsoleRequest, apps: readonly string[]): Promise<Html> {
+  const hosts = await readHosts(db, apps, Date.now())
   const rows = hosts
     .sort((a, b) => Number(b.up) - Number(a.up))
     .map((host) =>
       [
         host.app,
-        lines([host.host, html`<span class="dim">${host.address}</span>`]),
-        [badge(host.up ? 'up' : 'down'), !host.up && ` for ${count(Math.round(host.seenMs / 1_000))} s`],
-        lines(
-          host.entityTypes.map(({ type, schemaVersion }) =>
-            schemaVersion === 1 ? type : `${type}, schema ${schemaVersion}`,
-          ),
-        ),
+        html`<div class="nowrap">${lines([host.host, dim(host.address)])}</div>`,
+        [badge(host.up ? 'up' : 'down'), !host.up && [' for ', duration(host.seenMs)]],
+        lines(host.serves.map((name) => name.replace(/@(\d+)$/, ' (version $1)'))),
         count(host.shards),
         count(host.entities),
         lines(
@@ -147,12 +152,9 @@ export async function hostsPage(request: ConsoleRequest): Promise<Page> {
     'Tasks running',
     'Tasks queued',
   ]
-  return {
-    title: 'Hosts',
-    body: table(
-      headings,
-      rows,
-      'No hosts. A process becomes a host by passing entities, workflows, tasks or consumers to createApp.',
-    ),
-  }
+  return table(
+    headings,
+    rows,
+    'No hosts. A process becomes a host by passing entities, workflows, tasks or consumers to createApp.',
+  )
 }

@@ -3,28 +3,28 @@ import { describeRetentionHold } from '../commit-text.js'
 import { action } from '../form-controls.js'
 import { html } from '../html.js'
 import { count, link, PATHS, type Page, table, urlOf } from '../layout.js'
+import { problemBadges, problemsOfType } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
 
 /** Shows the lag and dead letters of every consumer. */
 export async function consumersPage(request: ConsoleRequest): Promise<Page> {
   const consumers = await request.inspectableTypes('consumer')
   const all = await Promise.all(consumers.map(async (type) => ({ ...type, ...(await readConsumer(request.db, type)) })))
-  const rows = all.map(({ app, type, source, partitions, lag, deadLetters, missed, retentionHoldMs }) => {
-    const failed = deadLetters.reduce((sum, { commits }) => sum + commits, 0)
+  const problems = await request.problemsOf(consumers)
+  const rows = all.map(({ app, type, source, partitions, lag, missed, retentionHoldMs }) => {
     return [
       app,
       type,
       link(PATHS.entities, { app, type: source }, source),
+      problemBadges(problemsOfType(problems, { app, type })),
       partitions,
       count(lag),
-      count(failed),
       [
         count(missed),
         missed > 0 &&
           action(urlOf('/consumers', { app, type, action: 'acknowledge' }), 'Acknowledge', { isIrreversible: true }),
       ],
       describeRetentionHold(retentionHoldMs),
-      link(PATHS.deadLetters, { app, type }, 'Show dead-lettered messages'),
     ]
   })
   const deadLetterSections = all.map(({ app, type, source, deadLetters }) => {
@@ -39,19 +39,18 @@ export async function consumersPage(request: ConsoleRequest): Promise<Page> {
     const retry = action(urlOf('/consumers', { app, type }), 'Retry all now')
     return (
       failed.length > 0 &&
-      html`<h2>Dead letters of ${type}</h2>${retry}${table(['Entity', 'Error', 'Later commits waiting', ''], failed)}`
+      html`<h2>Commits that ${type} cannot consume</h2>${retry}${table(['Entity', 'Error', 'Later commits waiting', ''], failed)}`
     )
   })
   const headings = [
     'App',
     'Consumer',
     'Source',
+    'Problems',
     'Partitions',
     'Lag (commits)',
-    'Dead letters',
     'Missed commits',
     'Retention hold',
-    '',
   ]
   return { title: 'Consumers', body: [table(headings, rows, 'No consumers are registered yet.'), deadLetterSections] }
 }

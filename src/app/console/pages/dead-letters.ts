@@ -2,7 +2,8 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { readDeadLetters } from '../../host/inspect/dead-letters.js'
 import { action } from '../form-controls.js'
 import { html } from '../html.js'
-import { link, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
+import { dim, lines, link, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
+import { entityLink } from '../problems.js'
 import { type ConsoleRequest, firstPage } from '../request.js'
 
 /** Lists the dead-lettered messages that an entity type or a consumer has sent. */
@@ -16,20 +17,17 @@ export async function deadLettersPage(request: ConsoleRequest): Promise<Page> {
     const warning = 'It may have run already, and would then run twice'
     return action(urlOf(PATHS.deadLetters, { ...fields, force: 'true' }), 'Resend', { isIrreversible: true, warning })
   }
-  const rows = page.rows.map(({ id, sentAt, name, type, to, args, code, reason }) => [
-    id,
+  const rows = page.rows.map(({ id, from, sentAt, name, type, to, args, code, reason }) => [
+    lines([entityLink(stored, from), dim(id)]),
     time(sentAt),
     `${name} to ${type}/${to}`,
     value(args),
     reason,
-    [
-      resend(id, code),
-      action(urlOf(PATHS.deadLetters, { ...params, id, action: 'discard' }), 'Discard', { isIrreversible: true }),
-    ],
+    html`<div class="actions">${resend(id, code)}${action(urlOf(PATHS.deadLetters, { ...params, id, action: 'discard' }), 'Discard', { isIrreversible: true })}</div>`,
   ])
-  const body = html`${table(['ID', 'Sent', 'Message', 'Arguments', 'Reason', ''], rows, 'No dead letters.')}
+  const body = html`${table(['Sender', 'Sent', 'Message', 'Arguments', 'Reason', ''], rows, 'No dead letters.')}
 <p>${page.last && link(PATHS.deadLetters, { ...params, after: page.last.id }, 'More dead letters')}</p>`
-  return { title: `Dead-lettered messages from ${stored.type}`, body }
+  return { title: `Dead letters of ${stored.type}`, trail: [link('/', {}, 'Overview'), stored.app], body }
 }
 
 /** Resends or discards the dead letter `id`, as the `action` parameter says. */

@@ -1,134 +1,126 @@
-import { messageOf, RejectedError } from '../../entity/outcome.js'
-import { PendingWork } from '../../entity/pending-work.js'
-import { type Commit, entityName } from '../../entity/rows.js'
-import { decode } from '../../entity/values.js'
-import { entityIds, readHosts } from '../../host/inspect/lists.js'
-import { entityExists, readEntity, rowsNewestFirst } from '../../host/log.js'
-import { causeOf, effectsOf } from '../commit-text.js'
+/** The lists of entity types and of their entities. */
+import { invalidArgument } from '../../../common/base/arguments.js'
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
+import { type FailureKind, keys, type Suspension, shardNumber } from '../../entity/rows.js'
+import { describeEntityFailure, listFailures } from '../../host/inspect/failures.js'
+import { entityIds, type StoredEntityType, typeLabel } from '../../host/inspect/lists.js'
 import { action, field, search } from '../form-controls.js'
-import { type Content, html } from '../html.js'
-import { buttonLink, count, lines, link, note, PATHS, type Page, table, time, urlOf, value } from '../layout.js'
-import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
-import { readDeployment, startsOnDemand } from './apps.js'
+import { html } from '../html.js'
+import { buttonLink, dim, link, PATHS, type Page, table, time, urlOf } from '../layout.js'
+import { entityLink, problemBadges, problemList, problemsOfType } from '../problems.js'
+import { type ConsoleRequest, ENTITY_CATEGORIES, firstPage } from '../request.js'
 
-const LINE_LENGTH_MAX = 300
-/** The number of effects shown per commit. A single commit can have a hundred thousand events. */
-const LINES_MAX = 50
+/** The lists of entities that have a problem, by the value of the parameter `only`. */
+const PROBLEM_LISTS = {
+  timer: {
+    title: 'Failing timers',
+    advice: 'Timers are retried until they succeed. Deploy a fix, or correct the state with a command.',
+    button: 'Retry now',
+  },
+  load: {
+    title: 'Failed loads',
+    advice: 'The stored state is unchanged. Deploy code that can load it.',
+    button: 'Retry now',
+  },
+  outbox: {
+    title: 'Blocked outboxes',
+    advice: 'Messages are retried until they are delivered. Repair the receiver, or discard them.',
+    button: null,
+  },
+  suspended: {
+    title: 'Suspensions',
+    advice: 'Nothing runs in a suspended entity. Deploy a fix, and then resume it.',
+    button: 'Resume',
+  },
+} as const
 
-/** Lists the entity types of all apps. */
+/** Lists the entity types of all apps, with the counts of their problems. */
 export async function entityTypesPage(request: ConsoleRequest): Promise<Page> {
-  const rows = (await request.storedTypes('entity')).map(({ app, type, shards, schemaVersion }) => [
+  const types = await request.storedTypes('entity')
+  const problems = await request.problemsOf(types)
+  const rows = types.map(async ({ app, type, shards, schemaVersion }) => [
     app,
     link(PATHS.entities, { app, type }, type),
+    (await request.mayRead(keys.shardRecord([app, type, 0])))
+      ? problemBadges(problemsOfType(problems, { app, type }))
+      : dim('you may not inspect this type'),
     shards,
     schemaVersion,
-    link(PATHS.entities, { app, type, only: 'suspended' }, 'Show suspended'),
-    link(PATHS.deadLetters, { app, type }, 'Show dead letters'),
   ])
-  const headings = ['App', 'Type', 'Shards', 'Version', '', '']
-  return { title: 'Entities', body: table(headings, rows, 'No entity types are registered yet.') }
+  const headings = ['App', 'Type', 'Problems', 'Shards', 'Version']
+  return { title: 'Entities', body: table(headings, await Promise.all(rows), 'No entity types are registered yet.') }
 }
 
-/** Lists the ids of one entity type. */
+/** Lists the ids of one entity type, or only those with one kind of problem. */
 export async function entitiesPage(request: ConsoleRequest): Promise<Page> {
+  if (request.optional('only') !== undefined) return problemEntitiesPage(request)
   const stored = await request.storedType('entity')
   const { app, type } = stored
-  const only = request.optional('only')
-  const { rows, last } = await firstPage(
-    entityIds(request.db, stored, only ? 'suspended' : 'all', request.optional('after')),
-  )
-  const body = html`${search(PATHS.entity, { app, type }, field('ID', 'id', ''), 'Open')}
-${table(
-  ['ID'],
-  rows.map((id) => [link(PATHS.entity, { app, type, id }, id)]),
-)}
-<p>${last && link(PATHS.entities, { app, type, only, after: last }, 'More entities')}</p>`
+  const [{ rows, last }, problems] = await Promise.all([
+    firstPage(entityIds(request.db, stored, 'all', request.optional('after'))),
+    request.problemsOf([stored]),
+  ])
+  const ids = rows.map((id) => [link(PATHS.entity, { app, type, id }, id)])
   return {
-    title: `${only ? 'Suspended entities' : 'Entities'} of ${type}`,
+    title: `Entities of ${type}`,
     trail: [link('/entities', {}, 'Entities'), app],
     tools: buttonLink(PATHS.call, { app, type }, 'Call a command', 'primary'),
-    body,
+    body: [
+      problemList(problemsOfType(problems, stored)),
+      search(PATHS.entity, { app, type }, field('ID', 'id', ''), 'Open'),
+      table(['ID'], ids),
+      last && html`<p>${link(PATHS.entities, { app, type, after: last }, 'More entities')}</p>`,
+    ],
   }
 }
 
-/** Shows an entity's state at a chosen revision, its pending work and its history. */
-export async function entityPage(request: ConsoleRequest): Promise<Page> {
-  const key = await request.entityKey('entity')
-  const params = { app: key.shard[0], type: key.shard[1], id: key.id }
-  const { tail, suspension } = await readEntity(request.db, key)
-  if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist`)
-  const last = tail?.revision ?? 0
-  const revision = Math.min(last, request.number('revision') ?? last)
-  const revisionLink = (at: number, text: Content) => link(PATHS.entity, { ...params, revision: at }, text)
-  const pending = new PendingWork(tail?.snapshot)
-  for (const commit of tail?.commits ?? []) pending.apply(commit)
-  const pendingRows = [
-    ...[...pending.timers].map(([name, dueMs]) => [`timer ${name}`, time(dueMs)]),
-    ...[...pending.messages.values()]
-      .slice(0, PAGE_ROWS)
-      .map(({ name, type, to, issuedAt }) => [`message ${name} to ${type}/${to}`, time(issuedAt)]),
-  ]
-  if (pending.messages.size > PAGE_ROWS)
-    pendingRows.push([`${count(pending.messages.size - PAGE_ROWS)} more messages`, ''])
-  const history = await firstPage(rowsNewestFirst(request.db, key, revision))
-  const logRows = history.rows
-    .filter((row) => row.rowType === 'commit')
-    .map((row) => {
-      const commit = decode<Commit>(row.bytes)
-      const truncate = (line: string) => (line.length > LINE_LENGTH_MAX ? `${line.slice(0, LINE_LENGTH_MAX)}…` : line)
-      const effects: Content[] = []
-      for (const line of effectsOf(commit)) {
-        const isFull = effects.length === LINES_MAX
-        effects.push(isFull ? '… (truncated; use the CLI to see everything)' : html`<code>${truncate(line)}</code>`)
-        if (isFull) break
-      }
-      return [revisionLink(row.revision, row.revision), time(commit.timeMs), causeOf(commit), lines(effects)]
-    })
-  const deletion =
-    entityExists(tail) || suspension !== null
-      ? action(urlOf(PATHS.entity, { ...params, action: 'delete' }), 'Delete entity', { isIrreversible: true })
-      : html`<p>This entity was deleted or never created. Its history is kept until the retention has passed.</p>`
-  const body = html`${suspension && [note('bad', `${suspension.quarantined ? 'Has quarantined inputs' : 'Suspended'}: ${suspension.reason}`), action(urlOf(PATHS.entity, params), 'Resume entity')]}
-${deletion}
-<h2>State at revision ${count(revision)} of ${count(last)}</h2>
-${search(PATHS.entity, params, [revision > 0 && revisionLink(revision - 1, '← Previous'), revision < last && revisionLink(revision + 1, 'Next →'), field('Revision', 'revision', revision, 'number')], 'Show')}
-<div class="card" id="state">${await stateAt(request, params, revision)}</div>
-<h2>Pending timers and messages</h2>${table(['Timer or message', 'Due'], pendingRows)}
-<h2>History</h2>${table(['Revision', 'Time', 'Cause', 'Effects'], logRows)}
-<p>${history.last && revisionLink(history.last.revision - 1, 'Older history')}</p>`
+/** Runs, consumer partitions and the scheduler are entities too, and can have these problems. */
+async function problemEntitiesPage(request: ConsoleRequest): Promise<Page> {
+  const only = request.text('only') as keyof typeof PROBLEM_LISTS
+  if (!Object.hasOwn(PROBLEM_LISTS, only)) throw invalidArgument('only', only, Object.keys(PROBLEM_LISTS).join(', '))
+  const stored = await request.storedType(...ENTITY_CATEGORIES)
+  const { title, advice, button } = PROBLEM_LISTS[only]
+  const params = { app: stored.app, type: stored.type, only, after: request.optional('after') }
+  const page = await (only === 'suspended' ? readSuspended(request, stored) : readFailing(request, stored, only))
+  const rows = page.rows.map(({ id, since, cause }) => [
+    entityLink(stored, id),
+    time(since),
+    cause,
+    button !== null && action(urlOf(PATHS.entities, { ...params, id }), button),
+  ])
   return {
-    title: entityName(key),
-    trail: [params.app, link(PATHS.entities, { ...params, id: undefined }, params.type)],
-    tools: buttonLink(PATHS.call, params, 'Call a command', 'primary'),
-    body,
+    title: `${title} of ${typeLabel(stored.type)}`,
+    trail: [link('/', {}, 'Overview'), stored.app],
+    body: [
+      html`<p class="dim">${advice}</p>`,
+      table(['ID', 'Since', 'Cause', ''], rows),
+      page.last && html`<p>${link(PATHS.entities, { ...params, after: page.last }, 'More entities')}</p>`,
+    ],
   }
 }
 
-async function stateAt(
-  request: ConsoleRequest,
-  { app, type, id }: { app: string; type: string; id: string },
-  revision: number,
-) {
-  const hosts = await readHosts(request.db, [app], Date.now())
-  const isHosted = hosts.some(({ entityTypes }) => entityTypes.some((each) => each.type === type))
-  if (!isHosted && !startsOnDemand(await readDeployment(request, app))) {
-    return note('bad', `Cannot compute the state: no running host has the code of ${type}.`)
-  }
-  return request
-    .withApp((opened) => opened.entity(type, id).stateAt(revision))
-    .then(
-      ({ state }) => value(state, { isOpen: true }),
-      (error) => note('bad', messageOf(error)),
+async function readFailing(request: ConsoleRequest, stored: StoredEntityType, kind: FailureKind) {
+  const page = await firstPage(listFailures(request.db, stored, kind, request.optional('after')))
+  const rows = page.rows.map(({ id, failure }) => ({ id, since: failure.since, cause: describeEntityFailure(failure) }))
+  return { rows, last: page.last?.id }
+}
+
+async function readSuspended(request: ConsoleRequest, stored: StoredEntityType) {
+  const { app, type, shards } = stored
+  const page = await firstPage(entityIds(request.db, stored, 'suspended', request.optional('after')))
+  const rows = page.rows.map(async (id) => {
+    const entry = await request.db.getEntry<Suspension>(
+      keys.entity({ shard: [app, type, shardNumber(id, shards)], id }),
     )
+    return entry === undefined ? [] : [{ id, since: versionMs(entry.version as Version), cause: entry.value.reason }]
+  })
+  return { rows: (await Promise.all(rows)).flat(), last: page.last }
 }
 
-/** Deletes the entity if the `action` parameter says so, and otherwise resumes it. */
-export async function repairEntity(request: ConsoleRequest): Promise<string> {
-  const { shard, id } = await request.entityKey('entity')
-  if (request.optional('action') === 'delete')
-    return (await request.withApp((app) => app.deleteEntity(shard[1], id)))
-      ? 'Entity deleted.'
-      : 'The entity does not exist.'
-  await request.withApp((app) => app.resumeEntity(shard[1], id))
-  return 'Entity resumed.'
+/** Loads an entity again. That ends its suspension, and retries its timers at once. */
+export async function resumeEntity(request: ConsoleRequest): Promise<string> {
+  const { type } = await request.storedType(...ENTITY_CATEGORIES)
+  await request.withApp((app) => app.resumeEntity(type, request.text('id')))
+  return 'Resumed. If the cause remains, the problem is shown again.'
 }

@@ -1,36 +1,87 @@
+import type { ClusterStatus } from '../../../client/status.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { messageOf } from '../../entity/outcome.js'
 import { keys } from '../../entity/rows.js'
-import { readConsumer } from '../../host/inspect/consumers.js'
-import { readHosts } from '../../host/inspect/lists.js'
-import { countRuns } from '../../host/inspect/runs.js'
-import { charts, gauge, nodeCharts } from '../charts.js'
+import { orUnchecked, unlessAborted } from '../../host/inspect/problems.js'
+import { charts } from '../charts.js'
+import {
+  clusterFigures,
+  countOpenRuns,
+  type Figures,
+  overviewCharts,
+  readAppFigures,
+  restrictedTo,
+} from '../figures.js'
+import type { Content } from '../html.js'
 import { count, note, PATHS, type Page, section, tiles, urlOf } from '../layout.js'
+import { type AttentionItem, attentionItem, attentionList, clusterItems } from '../problems.js'
 import type { ConsoleRequest } from '../request.js'
 import { nodesTable } from './cluster.js'
 
-/** The figures of apps are read from ranges. The page matters most when those are unavailable, so it does not wait. */
-const APPS_TIMEOUT_MS = 2_000
-
-type AppFigures = Awaited<ReturnType<typeof readAppFigures>>
-
-/** Shows the health and load of the cluster, and of the apps that the user may inspect. */
+/**
+ * Shows what needs attention, and the load of the cluster and of the apps that the user may inspect. The page matters
+ * most during an outage, so each part is shown whether or not the others can be read.
+ */
 export async function overviewPage(request: ConsoleRequest): Promise<Page> {
-  const { cluster, nodes, ranges, replication } = await request.db.cluster.status()
-  const sampledAt = Date.now()
-  const { apps, problem } = await tryAppFigures(request)
-  const up = nodes.filter((node) => node.up).length
-  const leaderless = ranges.filter(({ leader }) => leader === null).length
-  const underReplicated = replication?.underReplicated.length ?? 0
-  const runTiles = (apps?.runs ?? []).map(([status, runs]) => ({
-    label: `${status} runs`,
+  const { query } = request
+  const [{ status, time, items: ofCluster }, ofApps, apps] = await Promise.all([
+    readCluster(request),
+    readAppItems(request),
+    unlessAborted(readAppFigures(query.db, query.mayRead), query.signal).catch(() => null),
+  ])
+  const items = [...ofCluster, ...(ofApps ?? [])]
+  const figures: Figures = { time, cluster: status && clusterFigures(status), apps }
+  const history = request.history.map((earlier) => restrictedTo(apps, earlier))
+  const allClear =
+    ofApps === null ? 'The cluster is healthy. You may not inspect its apps.' : 'Nothing needs attention.'
+  const body = [
+    items.length === 0 ? note('good', allClear) : section('Needs attention', attentionList(items)),
+    summaryTiles(status, figures),
+    charts(status?.cluster ?? '', [...history, figures], overviewCharts),
+    status && section('Nodes', nodesTable(status.nodes)),
+  ]
+  return { title: 'Overview', body }
+}
+
+async function readCluster({ db }: ConsoleRequest) {
+  try {
+    const status = await db.cluster.status()
+    return { status, time: Date.now(), items: clusterItems(status) }
+  } catch (error) {
+    if (error instanceof HoldfastError && ['PERMISSION_DENIED', 'UNAUTHENTICATED'].includes(error.code)) throw error
+    const item: AttentionItem = {
+      tone: 'bad',
+      title: 'could not be checked',
+      place: 'the cluster',
+      cause: messageOf(error),
+    }
+    return { status: null, time: Date.now(), items: [item] }
+  }
+}
+
+/** Returns null if the user may inspect no app. */
+async function readAppItems(request: ConsoleRequest): Promise<AttentionItem[] | null> {
+  if (!(await request.mayRead(keys.apps('')).catch(() => true))) return null
+  const apps = await orUnchecked(request.query, () => request.readableApps())
+  const ofApps = apps.map(async (app) =>
+    typeof app === 'string' ? (await request.health(app)).problems : [{ ...app, app: 'all apps' }],
+  )
+  return (await Promise.all(ofApps)).flat().map(attentionItem)
+}
+
+function summaryTiles(status: ClusterStatus | null, { cluster, apps }: Figures): Content {
+  const runTiles = (apps === null ? [] : countOpenRuns(apps)).map(([name, runs]) => ({
+    label: `${name} runs`,
     value: count(runs),
-    tone: status === 'stuck' && runs > 0 && 'bad',
-    url: urlOf(PATHS.allRuns, { status }),
+    tone: name === 'stuck' && runs > 0 && 'bad',
+    url: urlOf(PATHS.allRuns, { status: name }),
   }))
-  const summary = tiles([
+  if (status === null || cluster === null) return tiles(runTiles)
+  const { nodes, underReplicated, leaderless } = cluster
+  const up = nodes.filter((node) => node.up).length
+  return tiles([
     { label: 'Nodes up', value: `${up} of ${nodes.length}`, tone: up < nodes.length ? 'bad' : 'good', url: '/cluster' },
-    { label: 'Ranges', value: count(ranges.length), url: '/cluster' },
+    { label: 'Ranges', value: count(status.ranges.length), url: '/cluster' },
     {
       label: 'Under-replicated',
       value: count(underReplicated),
@@ -40,50 +91,4 @@ export async function overviewPage(request: ConsoleRequest): Promise<Page> {
     { label: 'Without a leader', value: count(leaderless), tone: leaderless > 0 && 'bad', url: '/cluster' },
     ...runTiles,
   ])
-  const figures = charts(cluster, sampledAt, [
-    ...nodeCharts(nodes),
-    gauge(
-      'Replication',
-      'ranges at risk',
-      Object.entries({ 'under-replicated': underReplicated, 'no leader': leaderless }),
-    ),
-    gauge('Open runs', 'runs of all workflows', apps?.runs ?? []),
-    gauge('Backlog', 'tasks waiting for a worker, by app', apps?.backlog ?? []),
-    gauge('Consumer lag', 'commits not yet consumed, by app', apps?.lag ?? []),
-  ])
-  const warning = problem && note('warn', `The figures of apps are missing: ${problem}.`)
-  return { title: 'Overview', body: [warning, summary, figures, section('Nodes', nodesTable(nodes))] }
-}
-
-async function tryAppFigures(request: ConsoleRequest): Promise<{ apps?: AppFigures; problem?: string }> {
-  let timer: NodeJS.Timeout | undefined
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(reject, APPS_TIMEOUT_MS, new HoldfastError('DEADLINE_EXCEEDED', 'reading them takes too long'))
-  })
-  try {
-    return { apps: await Promise.race([readAppFigures(request), timeout]) }
-  } catch (error) {
-    return { problem: error instanceof HoldfastError ? error.message : messageOf(error) }
-  } finally {
-    clearTimeout(timer)
-  }
-}
-
-async function readAppFigures(request: ConsoleRequest) {
-  const { db } = request
-  if (!(await request.mayRead(keys.apps('')))) throw new HoldfastError('PERMISSION_DENIED', 'you may not inspect any')
-  const types = await request.inspectableTypes('workflow', 'consumer')
-  const workflows = types.filter(({ category }) => category === 'workflow')
-  const consumers = types.filter(({ category }) => category === 'consumer')
-  const [hosts, counts, lag] = await Promise.all([
-    readHosts(db, [...new Set(workflows.map(({ app }) => app))], Date.now()),
-    Promise.all(workflows.map((workflow) => countRuns(db, workflow))),
-    Promise.all(consumers.map(async (consumer) => [consumer.app, (await readConsumer(db, consumer)).lag] as const)),
-  ])
-  const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
-  return {
-    runs: (['running', 'stuck'] as const).map((status) => [status, sum(counts.map((each) => each[status]))] as const),
-    backlog: hosts.filter(({ up }) => up).map(({ app, queued }) => [app, sum(Object.values(queued))] as const),
-    lag,
-  }
 }

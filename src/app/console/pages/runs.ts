@@ -1,9 +1,7 @@
-import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { RejectedError } from '../../entity/outcome.js'
-import { compareIds, shardNumber } from '../../entity/rows.js'
+import { compareIds } from '../../entity/rows.js'
 import { readHosts, type StoredEntityType } from '../../host/inspect/lists.js'
-import { countRuns, RUN_STATUSES, readGraph, searchRuns } from '../../host/inspect/runs.js'
+import { countRuns, RUN_STATUSES, searchRuns } from '../../host/inspect/runs.js'
 import type { RunCounts, RunSummary } from '../../host/run-types.js'
 import type { RunStatus } from '../../workflow/types.js'
 import { action, field, search } from '../form-controls.js'
@@ -13,7 +11,6 @@ import {
   buttonLink,
   count,
   dim,
-  duration,
   link,
   note,
   PATHS,
@@ -22,14 +19,13 @@ import {
   section,
   table,
   tiles,
-  time,
   toneOf,
   urlOf,
 } from '../layout.js'
+import { problemBadges, problemsOfType } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
-import { runDurationMs } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
-import { problemsOf } from './run.js'
+import { findRunsById, runTree } from './run-tree.js'
 
 type ListedRun = RunSummary & StoredEntityType
 
@@ -40,6 +36,7 @@ export async function allRunsPage(request: ConsoleRequest): Promise<Page> {
   const counts = await Promise.all(workflows.map((workflow) => countRuns(request.db, workflow)))
   return {
     title: app === undefined ? 'Runs' : `Runs in ${app}`,
+    isStatic: request.optional('find') !== undefined,
     body: [statusTiles(counts, PATHS.allRuns, { app }), await runList(request, workflows, PATHS.allRuns, { app })],
   }
 }
@@ -68,11 +65,11 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     title: `Runs of ${type}`,
     trail: [link('/workflows', {}, 'Workflows'), app],
     tools: buttonLink(PATHS.start, { app, type }, 'Start a run', 'primary'),
+    isStatic: request.optional('find') !== undefined,
     body: [
       missing.length > 0 &&
         note('bad', `No worker for ${missing.join(', ')}. Runs that need these tasks continue once a worker starts.`),
       statusTiles([counts], PATHS.runs, { app, type }),
-      search(PATHS.run, { app, type }, field('Run ID', 'id', ''), 'Open'),
       filter.status === 'stuck' &&
         counts.stuck > 0 &&
         action(urlOf(PATHS.runs, { app, type, ...filter }), `Retry the failed tasks of ${which}`),
@@ -103,8 +100,14 @@ async function runList(
   params: Params,
 ): Promise<Content> {
   const filter = filterOf(request)
+  const text = request.optional('find')?.trim()
+  const idForm = search(path, params, field('Run ID', 'find', text, 'search'), 'Find')
+  if (text) {
+    const found = await findRunsById(request, workflows, text)
+    const hint = html`<p class="dim">Up to ${PAGE_ROWS} runs whose ID starts with this text, with their relatives. ${link(path, params, 'Show all runs')}</p>`
+    return [idForm, hint, await runTree(request, found, { withChildren: true })]
+  }
   const { runs, last } = await findRuns(request, workflows)
-  const rows = await Promise.all(runs.map((run) => runRow(request.db, run)))
   const options = RUN_STATUSES.map((each) => html`<option${each === filter.status && ' selected'}>${each}</option>`)
   const fields = [
     html`<label>Status <select name="status"><option value="">any</option>${options}</select></label>`,
@@ -112,8 +115,8 @@ async function runList(
     field('until', 'until', filter.until, 'datetime-local'),
   ]
   return [
-    search(path, params, fields, 'Search'),
-    table(['Status', 'Run', 'Workflow', 'Started', 'Duration', 'Problem'], rows, 'No matching runs.'),
+    html`<div class="filters">${idForm}${search(path, params, fields, 'Search')}</div>`,
+    await runTree(request, runs),
     last && html`<p>${link(path, { ...params, ...filter, after: last.id, afterMs: last.updatedAt }, 'Older runs')}</p>`,
   ]
 }
@@ -136,25 +139,11 @@ async function findRuns(request: ConsoleRequest, workflows: readonly StoredEntit
   return { runs, last: runs.length < found.length ? last : undefined }
 }
 
-async function runRow(db: Holdfast, { app, type, shards, id, status }: ListedRun): Promise<Content[]> {
-  const graph = await readGraph(db, { shard: [app, type, shardNumber(id, shards)], id }).catch((error) => {
-    // Retention has deleted the run since it was listed.
-    if (error instanceof RejectedError) return null
-    throw error
-  })
-  return [
-    badge(graph?.status ?? status),
-    link(PATHS.run, { app, type, id }, id),
-    html`<span class="nowrap">${dim(`${app} / `)}${link(PATHS.runs, { app, type }, type)}</span>`,
-    graph && time(graph.startedAt),
-    graph && duration(runDurationMs(graph)),
-    graph && problemsOf(graph)[0]?.text,
-  ]
-}
-
-/** Lists the workflows of all apps, with their run counts by status. */
+/** Lists the workflows of all apps, with their run counts by status, and their other problems. */
 export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
-  const rows = (await request.inspectableTypes('workflow')).map(async (stored) => {
+  const workflows = await request.inspectableTypes('workflow')
+  const problems = await request.problemsOf(workflows)
+  const rows = workflows.map(async (stored) => {
     const { app, type } = stored
     const counts = await countRuns(request.db, stored)
     const cell = (status: RunStatus) =>
@@ -162,11 +151,13 @@ export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
     return [
       app,
       link(PATHS.runs, { app, type }, type),
+      problemBadges(problemsOfType(problems, stored)),
       ...RUN_STATUSES.map(cell),
-      link(PATHS.start, { app, type }, 'Start a run'),
+      html`<span class="nowrap">${link(PATHS.start, { app, type }, 'Start a run')}</span>`,
     ]
   })
-  const headings = ['App', 'Workflow', ...RUN_STATUSES.map((status) => status[0]!.toUpperCase() + status.slice(1)), '']
+  const statuses = RUN_STATUSES.map((status) => status[0]!.toUpperCase() + status.slice(1))
+  const headings = ['App', 'Workflow', 'Problems', ...statuses, '']
   return { title: 'Workflows', body: table(headings, await Promise.all(rows), 'No workflows are registered yet.') }
 }
 

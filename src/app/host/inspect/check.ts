@@ -12,6 +12,7 @@ import { messageOf } from '../../entity/outcome.js'
 import {
   type Commit,
   type DeadLetterMessage,
+  type EntityFailure,
   entityName,
   type PendingMessage,
   type RowKey,
@@ -32,6 +33,7 @@ import type { AppDefinitions } from '../types.js'
 import { LogCheck } from './check-log.js'
 import { RunIndexCheck } from './check-run-index.js'
 import { RunLinkCheck } from './check-run-links.js'
+import { timerLabel } from './failures.js'
 
 /**
  * The options of {@link check}. For each listed definition, snapshots are also compared with a replay of the events.
@@ -156,6 +158,7 @@ class ShardCheck {
   readonly #inRetentionIndex = new Set<string>()
   readonly #timerIndex = new Map<string, number>()
   readonly #overflowRows = new Map<string, PendingMessage[][]>()
+  readonly #failures = new Map<string, readonly EntityFailure[]>()
   readonly #runIndexes = new RunIndexCheck()
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
@@ -195,14 +198,20 @@ class ShardCheck {
 
   #checkTimers(id: string, timers: Iterable<[name: string, dueMs: number]>): void {
     const [name] = [...timers].find(([, dueMs]) => this.#context.nowMs - dueMs > STUCK_MS) ?? []
-    if (name !== undefined)
-      this.#report('warnings', id, `the timer ${name} is overdue: its handler fails, or no host runs the entity`)
+    if (name === undefined) return
+    const cause = this.#errorOf(id, 'timer', name) ?? 'its handler fails, or no host runs the entity'
+    this.#report('warnings', id, `the ${timerLabel(name)} is overdue: ${cause}`)
+  }
+
+  #errorOf(id: string, kind: EntityFailure['kind'], subject: string): string | undefined {
+    return this.#failures.get(id)?.find((each) => each.kind === kind && each.subject === subject)?.error
   }
 
   #addIndexRow(index: ShardIndex, rest: RowKey, value: unknown): void {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
     else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
+    else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
     else if (index === 'timers') {
@@ -256,8 +265,11 @@ class ShardCheck {
     if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
     const [oldest] = messages
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
-      this.#report('warnings', id, `${describe(oldest)} is not delivered yet; the log of its host says why`)
+      const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'
+      this.#report('warnings', id, `${describe(oldest)} is not delivered yet; ${cause}`)
     }
+    const loadError = this.#errorOf(id, 'load', '')
+    if (loadError !== undefined) this.#report('warnings', id, loadError)
     if (log.exists) result.entities++
     onEntity?.({
       type: this.key[1],

@@ -1,15 +1,22 @@
 import type { Holdfast } from '../../../client/types.js'
+import { hostLabel } from '../../entity/host-name.js'
 import {
   type EntityTypeRow,
+  type HostRow,
   keys,
   type RowKey,
+  type ShardIndex,
   type ShardKey,
   type ShardRecord,
   shardNumber,
 } from '../../entity/rows.js'
+import { SCHEDULER } from '../../schedule/scheduler.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { HOST_EXPIRY_MS } from '../routing/failure-detector.js'
 import { readRegistry } from '../routing/registry.js'
+
+/** Counting the rows of an index stops here, which bounds its cost. */
+export const COUNTED_ROWS_MAX = 1_000
 
 export interface StoredEntityType {
   readonly app: string
@@ -30,19 +37,19 @@ export async function readEntityTypes(
 /** Lists the hosts of the given apps. `seenMs` is the age of a host's last heartbeat at `nowMs`. */
 export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: number) {
   const ofApp = async (app: string) => {
-    return [...(await readAppRegistry(db, app)).hosts].map(
-      ([host, { writtenMs, silentSinceMs, activations, ...row }]) => {
-        const seenMs = Math.max(0, nowMs - writtenMs)
-        return {
-          app,
-          host,
-          up: silentSinceMs === null && seenMs <= HOST_EXPIRY_MS,
-          seenMs,
-          entities: activations,
-          ...row,
-        }
-      },
-    )
+    const { hosts, entityTypes } = await readAppRegistry(db, app)
+    return [...hosts].map(([host, { writtenMs, silentSinceMs, activations, ...row }]) => {
+      const seenMs = Math.max(0, nowMs - writtenMs)
+      return {
+        app,
+        host: hostLabel(host),
+        up: silentSinceMs === null && seenMs <= HOST_EXPIRY_MS,
+        seenMs,
+        entities: activations,
+        serves: hostedTypeLabels(row, entityTypes),
+        ...row,
+      }
+    })
   }
   return (await Promise.all(apps.map(ofApp))).flat()
 }
@@ -53,6 +60,37 @@ export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
 
 export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
   return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
+}
+
+/** Reads the first keys of one of a shard's indexes. */
+export async function readIndexKeys(
+  db: Holdfast,
+  shard: ShardKey,
+  index: ShardIndex,
+  limit = COUNTED_ROWS_MAX,
+): Promise<RowKey[]> {
+  const found: RowKey[] = []
+  for await (const { key } of db.scan({ prefix: keys.index(shard, index), limit, keysOnly: true }))
+    found.push(key as RowKey)
+  return found
+}
+
+/**
+ * Lists what a host serves, as a user has defined it. Only entity types have a version of the user's; that of a built-in
+ * type belongs to its stored format.
+ */
+function hostedTypeLabels(
+  { entityTypes }: Pick<HostRow, 'entityTypes'>,
+  registered: ReadonlyMap<string, EntityTypeRow>,
+) {
+  return entityTypes.map(({ type, schemaVersion }) => {
+    const isVersioned = registered.get(type)?.category === 'entity' && schemaVersion > 1
+    return isVersioned ? `${type}@${schemaVersion}` : typeLabel(type)
+  })
+}
+
+export function typeLabel(type: string): string {
+  return type === SCHEDULER.type ? 'schedules' : type
 }
 
 /** Lists the names of all apps that have ever had a host. */

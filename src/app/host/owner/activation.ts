@@ -37,6 +37,7 @@ import { withTraceparent } from '../tracing.js'
 import { Backpressure, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'
 import { DeadLetterRepairs } from './dead-letters.js'
+import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
 import { EntityOutbox } from './outbox.js'
@@ -83,6 +84,7 @@ export interface ParentShard extends ShardServices {
   readonly host: HostServices & { readonly memory: { onUnpacked(activation: Activation): void } }
   readonly driver: ShardDriver | null
   readonly activations: ReadonlyMap<string, Activation>
+  readonly failures: FailureIndex
   readonly justCommitted: Set<Activation>
   readonly storedIds: { onEmptyLoad(): void }
   evict(activation: Activation, createdByMs?: number): void
@@ -269,7 +271,9 @@ export class Activation implements ActiveEntity {
   }
 
   onUndelivered(message: PendingMessage, reason: Failure): void {
-    if (this.#machine?.pending.messages.has(message.id)) this.shard.driver?.onUndelivered?.(this, message, reason)
+    if (!this.#machine?.pending.messages.has(message.id)) return
+    this.shard.failures.onUndelivered(this.key.id, message, reason.message)
+    this.shard.driver?.onUndelivered?.(this, message, reason)
   }
 
   /** Sends a dead letter again, atomically with the `deletion` of its row. Returns null, or why that is impossible. */
@@ -377,11 +381,12 @@ export class Activation implements ActiveEntity {
       if (dueMs > nowMs) continue
       // Later timers wait too, to keep their order. The commit that settles a message brings the entity back here.
       if (this.#backpressure?.blocksTimer(machine, name)) break
-      const postpone = () => {
+      const postpone = (error: HoldfastError) => {
         // Stay in memory, because an eviction would reset the backoff and hide the timer from the metrics.
         this.usedMs = Number.POSITIVE_INFINITY
         this.#timerRetries ??= new TimerRetries()
         this.#timerRetries.onFailure(name, dueMs, retryAtMs)
+        this.shard.failures.onTimerFailed(this.key.id, name, dueMs, error)
       }
       const invocation = { handler: `the timer ${name.split(':', 1)[0]}`, input: name }
       if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs), invocation, postpone)) return nowMs
@@ -429,6 +434,7 @@ export class Activation implements ActiveEntity {
       this.shard.commits.add(suspensionRows(this.key, null))
     else if (suspension?.quarantined !== undefined) this.#quarantine = suspension
     else if (suspension !== null) {
+      this.shard.failures.onProgress(this.key.id, null)
       this.#isProvisionallySuspended = Number.isFinite(suspension.untilMs)
       const name = entityName(this.key)
       const advice = `Fix the cause, then run: holdfast entity resume ${name} --app ${this.key.shard[0]}`
@@ -437,6 +443,7 @@ export class Activation implements ActiveEntity {
     try {
       this.#machine = this.#machineAt(tail)
     } catch (error) {
+      this.shard.failures.onLoadFailed(this.key.id, error as HoldfastError)
       // The shard has already warned about entities of a newer version.
       if ((error as HoldfastError).code === 'UNAVAILABLE') return failureOf(error)
       // Confirm ownership before logging: a host with a newer version may have claimed the shard and written these
@@ -448,6 +455,7 @@ export class Activation implements ActiveEntity {
     if (this.#recent !== null && this.#machine.revision !== this.committed) throw new FencedError(undefined)
     if (tail === null) this.#machine.startLogAfter(this.shard.fence.summary)
     this.committed = this.#machine.revision
+    this.shard.failures.onProgress(this.key.id, this.#machine.pending)
     // Store the result of replaying a log of Holdfast 0.2.0, so that no later deploy has to replay it again.
     if (this.shard.definition.category === 'entity' && tail?.commits.some(needsReducers)) {
       const snapshot = this.#machine.snapshotRow()
@@ -737,6 +745,7 @@ export class Activation implements ActiveEntity {
     }
     this.usedMs = Number.POSITIVE_INFINITY
     shard.commits.addStep(step)
+    shard.failures.onProgress(this.key.id, machine.pending)
     shard.commits.afterCommit(() => {
       this.committed = revision
       shard.justCommitted.add(this)

@@ -1,11 +1,9 @@
 import { keys, type ShardIndex, type ShardKey, type ShardRecord } from '../../entity/rows.js'
 import { readConsumer } from '../inspect/consumers.js'
-import { shardsOf } from '../inspect/lists.js'
+import { readIndexKeys, shardsOf } from '../inspect/lists.js'
 import type { GaugeSource, MemoryGauge, Sample, StoredGauge } from '../metrics.js'
 import type { ShardOwner } from './owner.js'
 
-/** Counting stops at this many rows per shard, which bounds the cost of a scrape. */
-const COUNTED_ROWS_MAX = 1_000
 const CONCURRENT_SHARDS = 8
 
 /**
@@ -76,9 +74,6 @@ export class HostGauges implements GaugeSource {
   }
 
   async #count(shard: ShardKey, index: ShardIndex): Promise<number> {
-    const prefix = keys.index(shard, index)
-    let count = 0
-    for await (const _ of this.#owner.ports.db.scan({ prefix, limit: COUNTED_ROWS_MAX, keysOnly: true })) count++
-    return count
+    return (await readIndexKeys(this.#owner.ports.db, shard, index)).length
   }
 }

@@ -231,7 +231,9 @@ export class ShardOwner implements LocalHost, ShardHost {
     const isMine = () => this.router.hostOf(type, index) === this
     // Drivers have work even without calls or timers: a consumer's always, and a workflow's once it has runs.
     const isDriven = slot.definition.category === 'consumer' || record?.counts !== undefined
-    if (isDriven && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
+    // A new owner may have the code that ends a failure, and finds that out by trying.
+    const hasWork = isDriven || record?.failures !== undefined
+    if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
     if (record === undefined) return
     this.router.raiseMinVersion(type, index, record.schemaVersion)
     const { shard } = slot

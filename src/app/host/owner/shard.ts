@@ -6,6 +6,7 @@ import { type HostReply, type HostRequest, overloaded, type Respond, requestByte
 import { retryTransient } from '../timing.js'
 import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
+import { FailureIndex } from './failures.js'
 import { Fence } from './fence.js'
 import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
@@ -35,6 +36,7 @@ export class Shard implements ParentShard {
   readonly commits: CommitBatcher
   readonly driver: ShardDriver | null
   readonly storedIds: StoredIds
+  readonly failures: FailureIndex = new FailureIndex(this)
   readonly activations = new Map<string, Activation>()
   /** Entities take steps only in the phase 'owned'. */
   phase: ParentShard['phase'] = 'claiming'
@@ -92,6 +94,7 @@ export class Shard implements ParentShard {
       this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
       this.#startReads()
       this.scheduleFromTimerIndex()
+      this.failures.load((id) => this.#recheckFailures(id))
       if (this.definition.category !== 'workflow') this.#stopLogCleaner = startLogCleaner(this)
       this.driver?.start()
     }
@@ -301,6 +304,13 @@ export class Shard implements ParentShard {
     if (call === undefined || call.issuedAt <= this.#claimedAtMs || this.activations.has(request.id)) return 'soon'
     const isGenerated = call.createsEntity && call.issuedAt > this.#unloadedCreatedByMs
     return isGenerated || this.storedIds.isAbsent(request.id) ? 'none' : 'soon'
+  }
+
+  /** An entity that is not in memory checks its failures when the alarm loads it. */
+  #recheckFailures(id: string): void {
+    const activation = this.activations.get(id)
+    if (activation === undefined) this.setAlarm(id, 0)
+    else if (activation.machine !== null) this.failures.onProgress(id, activation.machine.pending)
   }
 
   #mayTakeOverFrom(claimedVersion: number): boolean {

@@ -1,3 +1,4 @@
+import { hostLabel } from '../../entity/host-name.js'
 import type { Job, WorkerRequest } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { FairQueue } from './fair-queue.js'
@@ -79,7 +80,7 @@ export class TaskQueue {
       this.#assigned.set(worker, this.#jobsAt(worker) - 1)
       queued.workers = queued.workers.filter((holder) => holder !== worker)
       if (!queued.isOpen) return
-      if (reply.type !== 'failure') queued.reassignReason = `host ${worker.name} dropped the task`
+      if (reply.type !== 'failure') queued.reassignReason = `host ${hostLabel(worker.name)} dropped the task`
       else if (reply.code !== 'OVERLOADED') {
         queued.reassignReason = `the task was lost: ${reply.message}`
         queued.wasLost = true

@@ -107,9 +107,8 @@ export class NodeProcesses implements Processes {
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
     const { app, generation, tasks, graceMs, memoryMb } = launch
-    const { listen, advertise = listen, insecure, logger, hasMetrics } = this.#deps
+    const { listen, advertise = listen, insecure, logger, hasMetrics = false } = this.#deps
     const name = `host-${launch.id}`
-    const metricsLabel = hasMetrics ? name : null
     const network = { listen, advertise, insecure }
     let readyChild: Child | undefined
     let isStopping = false
@@ -118,7 +117,7 @@ export class NodeProcesses implements Processes {
       controller: new AbortController(),
       logs: this.#collectorFor(launch, name),
       memoryMb,
-      request: (load) => ({ kind: 'host', ...load, ...network, app, generation, tasks, graceMs, metricsLabel }),
+      request: (load) => ({ kind: 'host', ...load, ...network, app, generation, tasks, graceMs, name, hasMetrics }),
       onMessage: (message, child) => {
         if (message.kind === 'load') events.onLoad(message.load)
         else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })

@@ -21,8 +21,9 @@ export interface HostRequest extends LoadRequest {
   /** The host name or IP address that others dial. */
   readonly advertise: string
   readonly insecure: boolean
-  /** The `host` label of its metrics, or null if the runner serves none. */
-  readonly metricsLabel: string | null
+  /** Names the host in logs, metrics and lists. */
+  readonly name: string
+  readonly hasMetrics: boolean
 }
 
 /** A child gets exactly one `inspect` or `host` message. */

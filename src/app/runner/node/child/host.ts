@@ -49,7 +49,13 @@ export async function runHost(
       logger: toLeveledLogger(hostLogger(send)),
     },
     limitsFor(settings.memoryMb),
-    { generation: request.generation, memoryMb: settings.memoryMb, metrics, advertisedHost: advertise },
+    {
+      generation: request.generation,
+      hostName: request.name,
+      memoryMb: settings.memoryMb,
+      metrics,
+      advertisedHost: advertise,
+    },
   )
   const traffic = httpServer && new HttpTraffic(httpServer)
   const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })

@@ -44,7 +44,7 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
     const manifest = await inspectRelease(request.file, () => send({ kind: 'migrating' }))
     return send({ kind: 'manifest', manifest })
   }
-  if (request.metricsLabel !== null) metrics = new LazyHostMetrics(request.app, request.metricsLabel)
+  if (request.hasMetrics) metrics = new LazyHostMetrics(request.app, request.name)
   await runHost(request, send, stopped, metrics)
   // The app's own timers and connections would keep the process alive.
   process.stdout.write('', () => process.exit(0))

@@ -1,0 +1,157 @@
+/** The table of runs, in which each child is nested under its parent. */
+import { RejectedError } from '../../entity/outcome.js'
+import { keys, type RowKey, type ShardKey, shardNumber } from '../../entity/rows.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from '../../host/inspect/lists.js'
+import { readGraph } from '../../host/inspect/runs.js'
+import { CHILD_ID_PREFIX } from '../../workflow/child-protocol.js'
+import type { RunGraph } from '../../workflow/types.js'
+import { type Content, html } from '../html.js'
+import { badge, dim, duration, link, PATHS, table, time } from '../layout.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { runDurationMs } from '../timeline.js'
+import { problemsOf } from './run.js'
+
+const CHILDREN_PER_STEP_MAX = 10
+/** Loading stops at this many runs, however deep or wide their families are. */
+const RUNS_MAX = 4 * PAGE_ROWS
+
+export interface RunName {
+  readonly app: string
+  readonly type: string
+  readonly id: string
+}
+
+interface TreeNode extends RunName {
+  readonly graph: RunGraph
+  readonly children: TreeNode[]
+}
+
+/**
+ * Renders runs in the given order, except that a family stays together. Ancestors are added for context, and with
+ * `withChildren` also the children that a run is waiting for, that have failed, or that have completed last.
+ */
+export async function runTree(
+  request: ConsoleRequest,
+  runs: readonly RunName[],
+  { withChildren = false } = {},
+): Promise<Content> {
+  const nodes = await loadFamilies(request, runs, withChildren)
+  const roots = new Set<TreeNode>()
+  const parentOf = ({ app, graph }: TreeNode) => graph.parent && nodes.get(nameOf({ app, ...graph.parent }))
+  for (const node of nodes.values()) {
+    parentOf(node)?.children.push(node)
+    let root = node
+    // An id can be used again after its run was deleted, so stored parents can form a cycle.
+    for (let depth = 0; parentOf(root) && depth < nodes.size; depth++) root = parentOf(root)!
+    roots.add(root)
+  }
+  const shown = new Set<TreeNode>()
+  const rowsOf = (node: TreeNode, depth: number): Content[][] => {
+    if (shown.has(node)) return []
+    shown.add(node)
+    const children = node.children.sort((a, b) => a.graph.startedAt - b.graph.startedAt || itemOf(a.id) - itemOf(b.id))
+    return [row(node, depth, parentOf(node)), ...children.flatMap((child) => rowsOf(child, depth + 1))]
+  }
+  const rows = [...roots].flatMap((root) => rowsOf(root, 0))
+  return table(['Status', 'Run', 'Workflow', 'Started', 'Duration', 'Problem'], rows, 'No matching runs.')
+}
+
+/** Finds one page of the runs whose id starts with `text`. A workflow can be named too, as in `checkout/order-1`. */
+export async function findRunsById(
+  { db }: ConsoleRequest,
+  workflows: readonly StoredEntityType[],
+  text: string,
+): Promise<RunName[]> {
+  const found: RunName[] = []
+  const searchShard = async (shard: ShardKey, prefix: string) => {
+    const end = keys.entity({ shard, id: `${prefix}\u{10ffff}` })
+    // A run has many rows, so each scan takes one and the next skips the others. Numbers sort after its revisions.
+    for (let start = keys.entity({ shard, id: prefix }); found.length <= PAGE_ROWS; ) {
+      let id: string | undefined
+      for await (const { key } of db.scan({ start, end, limit: 1, keysOnly: true })) id = (key as RowKey)[1] as string
+      if (id === undefined) return
+      found.push({ app: shard[0], type: shard[1], id })
+      start = keys.commit({ shard, id }, 0)
+    }
+  }
+  const exact: RunName[] = []
+  for (const workflow of workflows) {
+    const { app, type } = workflow
+    const records = await readShardRecords(db, workflow)
+    const shards = shardsOf(workflow).filter((shard) => records[shard[2]]?.counts !== undefined)
+    const prefixes = text.startsWith(`${type}/`) ? [text, text.slice(type.length + 1)] : [text]
+    for (const prefix of prefixes.filter(Boolean)) {
+      exact.push({ app, type, id: prefix })
+      await Promise.all(shards.map((shard) => searchShard(shard, prefix)))
+    }
+  }
+  // An exact match must not be crowded out by longer ids. Those that do not exist are dropped when they are loaded.
+  return [...exact, ...found.sort((a, b) => (a.id < b.id ? -1 : 1)).slice(0, PAGE_ROWS)]
+}
+
+async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], withChildren: boolean) {
+  const workflows = await request.inspectableTypes('workflow')
+  const nodes = new Map<string, TreeNode>()
+  const requested = new Set<string>()
+  const load = async (run: RunName): Promise<TreeNode[]> => {
+    const { app, type, id } = run
+    const workflow = workflows.find((each) => each.app === app && each.type === type)
+    if (workflow === undefined || requested.has(nameOf(run))) return []
+    requested.add(nameOf(run))
+    try {
+      const graph = await readGraph(request.db, { shard: [app, type, shardNumber(id, workflow.shards)], id })
+      return [{ app, type, id, graph, children: [] }]
+    } catch (error) {
+      // Retention may have deleted the run since it was listed.
+      if (error instanceof RejectedError) return []
+      throw error
+    }
+  }
+  const loadAll = async (first: readonly RunName[], relativesOf: (node: TreeNode) => RunName[]) => {
+    for (let next = first; next.length > 0; ) {
+      const loaded = (await Promise.all(next.map(load))).flat()
+      for (const node of loaded) nodes.set(nameOf(node), node)
+      next = loaded.flatMap(relativesOf).slice(0, Math.max(0, RUNS_MAX - nodes.size))
+    }
+  }
+  const parentsOf = ({ app, graph }: TreeNode) => (graph.parent ? [{ app, ...graph.parent }] : [])
+  await loadAll(runs, withChildren ? childrenOf : () => [])
+  await loadAll([...nodes.values()].flatMap(parentsOf), parentsOf)
+  return nodes
+}
+
+function childrenOf({ app, graph }: TreeNode): RunName[] {
+  return graph.nodes.flatMap(({ children }) => {
+    if (children === undefined) return []
+    const { workflow, failed, open, lastCompleted } = children
+    const ids = [...failed, ...open, ...(lastCompleted === undefined ? [] : [lastCompleted])]
+    return ids.slice(0, CHILDREN_PER_STEP_MAX).map((id) => ({ app, type: workflow, id }))
+  })
+}
+
+function row({ app, type, id, graph }: TreeNode, depth: number, parent: TreeNode | undefined): Content[] {
+  const name = link(PATHS.run, { app, type, id }, parent === undefined ? id : childLabel(graph, parent.graph))
+  return [
+    badge(graph.status),
+    depth === 0 ? name : html`<span class="child" style="--depth: ${depth}" title="${id}">${name}</span>`,
+    html`<span class="nowrap">${dim(`${app} / `)}${link(PATHS.runs, { app, type }, type)}</span>`,
+    time(graph.startedAt),
+    duration(runDurationMs(graph)),
+    problemsOf(graph)[0]?.text,
+  ]
+}
+
+/** The id of a child is a hash. Its workflow and its position in a map or loop say more. */
+function childLabel({ workflow, id }: RunGraph, parent: RunGraph): string {
+  if (!id.startsWith(CHILD_ID_PREFIX)) return id
+  const isOneOfMany = parent.nodes.some(({ type, children }) => children?.workflow === workflow && type !== 'child')
+  return isOneOfMany ? `${workflow} #${itemOf(id)}` : workflow
+}
+
+function itemOf(childId: string): number {
+  return Number(childId.slice(childId.lastIndexOf('.') + 1)) || 0
+}
+
+function nameOf({ app, type, id }: RunName): string {
+  return `${app}/${type}/${id}`
+}
