@@ -79,6 +79,7 @@ const TONES = {
     'dead',
     'failed',
     'childFailed',
+    'childStuck',
     'timedOut',
     'error',
     'crashing',

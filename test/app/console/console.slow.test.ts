@@ -20,6 +20,7 @@ import { type LocalCluster, startLocalCluster } from '../../../src/testing/index
 import { CliHarness } from '../../cli/harness.js'
 import { eventually } from '../../support/eventually.js'
 import { errorOf, List, take, upTo } from '../host/fixtures.js'
+import * as chat from './chat.js'
 import * as orders from './checkout.js'
 import * as trips from './trip.js'
 
@@ -34,6 +35,7 @@ const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1
 
 let cluster: LocalCluster
 let shop: App
+let chatHost: App
 let running: RunningConsole
 const ports = () => ({
   db: cluster.db,
@@ -47,11 +49,12 @@ beforeAll(async () => {
     modules: [sellers, orders, trips, Counter, totals, picky, List],
     ...settings,
   })
+  chatHost = await createApp(cluster.db, { name: 'chat', modules: chat.modules, ...settings })
   running = await startConsole(ports(), '127.0.0.1:0')
 })
 afterAll(async () => {
   running.close()
-  await shop.close()
+  await Promise.all([shop.close(), chatHost.close()])
   await cluster.stop()
 })
 
@@ -113,12 +116,20 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await click('button', `${how} run`)
   }
 
+  it('says when nothing needs attention', async () => {
+    await live().toContain('Nothing needs attention.')
+    // An outbox counts as blocked only after a while, so the problems are caused now and examined later.
+    await chatHost.entity(chat.Room, 'lobby').post('Welcome')
+    for (const cause of Object.values(chat.causes)) await cause(chatHost)
+  })
+
   it('shows nodes, ranges and hosts', async () => {
     await follow('cluster')
     expect(await text()).toMatch(/nodes are up.*the meta range/s)
     await follow('Node 1')
     expect(await text()).toMatch(/Node 1\s+up.*Peer address.*Throughput.*the meta range\s+(leader|follower)/s)
     await follow('hosts')
+    expect(await text()).not.toMatch(/schema|holdfast\.scheduler/)
     expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
   })
 
@@ -218,7 +229,6 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     expect(await text('#state')).toBe('{"count":35}')
     await follow('Previous')
     expect(await text('#state')).toBe('{"count":15}')
-    await screenshot('entity')
     await expect.poll(() => shop.entity(Counter, 'all').query('count'), LONG_WAIT).toBe(35)
   })
 
@@ -337,11 +347,77 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       if (SCREENSHOTS) await page.waitForTimeout(2_000)
     }
     await live('#charts').toMatch(
-      /writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0.*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d/s,
+      /Entity commits.*shop:?\s*\d.*in memory.*shop:?\s*[1-9].*Backlog.*shop:?\s*4.*lag.*shop:?\s*\d.*writes:?\s*[1-9].*p99:?\s*\d.*errors:?\s*\d.*n1:?\s*\d.*under-replicated:?\s*0/s,
     )
-    expect(await page.locator('canvas').count()).toBe(10)
+    expect(await page.locator('canvas').count()).toBe(12)
     await screenshot('overview')
     await shop.listRuns({ workflow: orders.checkout }).terminate()
+  })
+
+  it('opens the charts with their history in a tab that has none', async () => {
+    await page.evaluate('sessionStorage.clear()')
+    // A rate needs two samples, and no refresh may supply the second.
+    await page.route(/refresh=true/, (route) => route.abort())
+    await page.reload()
+    await live('#charts').toMatch(/reads:?\s*\d/)
+    await page.unrouteAll()
+  })
+
+  // Each test continues on the page where the one before it ended.
+  describe('an app with problems', () => {
+    it.each([
+      /1 entity with a failing timer\s+chat \/ room\s+lobby: .*the digest has no author/,
+      /1 blocked outbox\s+chat \/ room\s+sales: messages to analytics\/daily are waiting/,
+      /4 dead letters\s+chat \/ room\s+lobby: .*INBOX_FULL/,
+      /1 stuck run\s+chat \/ export-room\s+export-7: upload: .*the bucket does not exist/,
+      /1 commit that cannot be consumed\s+chat \/ search/,
+      /1 failing schedule\s+chat \/ schedules\s+nightly/,
+    ])('begins the overview with %s', async (problem) => {
+      await live('#content > :first-child').toMatch(problem)
+    })
+
+    it('is not green, and its counts are in the lists', async () => {
+      await follow('apps')
+      expect(await text()).toMatch(/chat\s+needs attention.*4 dead letters/s)
+      await follow('entities')
+      expect(await text()).toMatch(/room\s+1 entity with a failing timer\s+1 blocked outbox\s+4 dead letters/)
+    })
+
+    it("shows an entity's error and its repair first, and no internal names", async () => {
+      await follow('1 entity with a failing timer', 'lobby')
+      await screenshot('entity')
+      expect(await text()).toMatch(/timer digest keeps failing: TypeError: the digest has no author.*expiry timer/s)
+      expect(await text()).not.toContain(':expiry')
+      expect(await page.locator('#content button').allInnerTexts()).toEqual(['Retry now', 'Show', 'Delete entity'])
+    })
+
+    it('shows the repair of a timer, and a later error, without a reload', async () => {
+      chat.bugs.isFixed = true
+      onTestFinished(() => {
+        chat.bugs.isFixed = false
+      })
+      await click('button', 'Retry now')
+      await errorOf(chatHost.entity(chat.Room, 'lobby').pin(9))
+      await live().toMatch(/Last error\s+the command "pin".*"digest"/s)
+      expect(await text()).not.toContain('keeps failing')
+    })
+
+    it.each(['all-rooms', 'all-r', 'export-all/all-rooms'])('finds a run by %s, with its children', async (query) => {
+      await chatHost.start(chat.exportAll, ['sales', 'lobby'], { id: 'all-rooms' })
+      await errorOf(chatHost.getRun(chat.exportAll, 'all-rooms').result())
+      await follow('runs')
+      await submit('Run ID', query, 'Find')
+      expect(await text('tbody')).toMatch(/^stuck\s+all-rooms\t.*\nstuck\s+export-room #1\t[^\n]*$/s)
+    })
+
+    it('nests the children of a run under it in the list', async () => {
+      await follow('runs')
+      expect(await text('tbody')).toMatch(/all-rooms\t.*\n\w+\s+export-room #0\t.*\n\w+\s+export-room #1\t/)
+    })
+
+    it('has the same problems, and its host, in holdfast app list', async () => {
+      expect((await holdfast('app list')).out).toMatch(/^chat +active +- +1 +6 .*chat\/room: 4 dead letters/ms)
+    })
   })
 
   it('shows the releases, hosts, schedules and logs of an app, and why it is awake, asleep or crashing', async () => {
@@ -363,8 +439,10 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await click('button', 'Pause')
     expect(await text('#content')).toMatch(/annual.*paused/s)
     await follow('apps', 'reports')
-    await live().toMatch(/awake.*Why: \w.*host-\d+\s+ready\s+1.*completed.*sent to <sales@example.com>/s)
+    await live().toMatch(/awake.*awake: \w.*host-\d+\s+ready\s+1.*completed.*sent to <sales@example.com>/s)
     await screenshot('app')
+    const [name] = /host-\d+/.exec(await text('#section-hosts'))!
+    expect(await (await fetch(`${running.url}/hosts`)).text()).toContain(`>${name}<`)
     await follow('completed')
     expect(await text()).toMatch(/Parent\s+A schedule/)
     await follow('Show logs')

@@ -1,12 +1,13 @@
 import { setMaxListeners } from 'node:events'
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { clusterItems } from '../../../src/app/console/problems.js'
 import { readAppHealth } from '../../../src/app/deploy/health.js'
 import { keys, shardNumber } from '../../../src/app/entity/rows.js'
 import { readFailures } from '../../../src/app/host/inspect/failures.js'
 import { problemTitle } from '../../../src/app/host/inspect/problems.js'
 import { check, consumer, entity } from '../../../src/app/index.js'
 import { HoldfastError } from '../../../src/client/index.js'
-import type { SimulatedCluster } from '../../../src/testing/index.js'
+import { type SimulatedCluster, simulate } from '../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, suspend, take, upTo } from '../host/fixtures.js'
 import { Analytics, bugs, causes, exportRoom, modules, nightly, Room, search } from './chat.js'
 
@@ -240,3 +241,18 @@ it.each([
     ])
   }),
 )
+
+it.each([
+  [[3], /^Node 3 is unreachable, \d+ ranges at risk$/],
+  [[2, 3], /^Node 2 is unreachable, Node 3 is unreachable, \d+ ranges without a leader$/],
+])('with the nodes %j down, the overview names them and the ranges', async (down, titles) => {
+  const cluster = simulate({ seed: 1, nodes: 3 })
+  const titlesNow = async () => clusterItems(await cluster.db.cluster.status()).map(({ title }) => title)
+  await cluster.run(async () => {
+    await cluster.clock.sleep(10_000)
+    expect(await titlesNow()).toEqual([])
+    for (const node of down) cluster.crash(node)
+    await cluster.clock.sleep(20_000)
+    expect((await titlesNow()).join(', ')).toMatch(titles)
+  })
+})

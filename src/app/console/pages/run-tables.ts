@@ -57,15 +57,19 @@ function mapProgress({ completed, total }: ChildRuns): Html {
   return html`<progress max="${total}" value="${completed}"></progress> ${count(completed)} of ${count(total)} completed`
 }
 
-/** Renders links to a step's child runs: first the failed ones, then the open ones, then the rest. */
-function childLinks(app: string, { workflow, failed, open }: ChildRuns, events: readonly HistoryEvent[]): Content {
-  const ids = [...new Set([...failed, ...open, ...events.flatMap(({ child }) => child ?? [])])]
+/** Renders links to a step's child runs: first the stuck and failed ones, then the open ones, then the rest. */
+function childLinks(
+  app: string,
+  { workflow, failed, open, stuck = [] }: ChildRuns,
+  events: readonly HistoryEvent[],
+): Content {
+  const ids = [...new Set([...stuck, ...failed, ...open, ...events.flatMap(({ child }) => child ?? [])])]
   const shown = ids
     .slice(0, CHILDREN_SHOWN)
     .map((id) => [
       link(PATHS.run, { app, type: workflow, id }, id),
       failed.includes(id) && [' ', badge('failed', 'no result')],
-      open.includes(id) && [' ', badge('running', 'open')],
+      open.includes(id) && [' ', stuck.includes(id) ? badge('stuck') : badge('running', 'open')],
     ])
   return lines([
     ...shown,

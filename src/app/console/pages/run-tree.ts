@@ -123,8 +123,8 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
 function childrenOf({ app, graph }: TreeNode): RunName[] {
   return graph.nodes.flatMap(({ children }) => {
     if (children === undefined) return []
-    const { workflow, failed, open, lastCompleted } = children
-    const ids = [...failed, ...open, ...(lastCompleted === undefined ? [] : [lastCompleted])]
+    const { workflow, stuck = [], failed, open, lastCompleted } = children
+    const ids = [...stuck, ...failed, ...open, ...(lastCompleted === undefined ? [] : [lastCompleted])]
     return ids.slice(0, CHILDREN_PER_STEP_MAX).map((id) => ({ app, type: workflow, id }))
   })
 }

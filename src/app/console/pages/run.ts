@@ -67,6 +67,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     problemsOf(graph)
       .slice(0, PROBLEMS_SHOWN)
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
+    stuckDescendantNote(app, graph),
     graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
     facts({
       Started: time(graph.startedAt),
@@ -107,11 +108,25 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
 /** Explains why a run is stuck or has failed. */
 export function problemsOf({ nodes, error }: RunGraph): { text: string; failure: TaskFailure | undefined }[] {
   const problems = nodes
-    .filter((node) => node.status === 'sidelined' || node.hasNoWorker || node.isOverdue || node.hasLateResult)
+    .filter(
+      (node) =>
+        node.status === 'sidelined' || node.hasNoWorker || node.isOverdue || node.hasLateResult || hasStuckChild(node),
+    )
     .map((node) => ({ text: `${node.name}: ${node.error}`, failure: node.failure }))
   if (error === undefined) return problems
   const text = [error.step, error.name, error.message].filter(Boolean).join(': ')
   return [...problems, { text, failure: nodes.find(({ name }) => name === error.step)?.failure }]
+}
+
+function hasStuckChild({ children }: GraphNode): boolean {
+  return (children?.stuck?.length ?? 0) > 0
+}
+
+/** Links to the descendant whose own step is the cause, where that step can be completed or overridden. */
+function stuckDescendantNote(app: string, { workflow, id, stuckOn }: RunGraph): Content {
+  if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id)) return null
+  const descendant = link(PATHS.run, { app, type: stuckOn.workflow, id: stuckOn.id }, `a run of ${stuckOn.workflow}`)
+  return note('warn', ['The cause is in a descendant, ', descendant, '. Retrying from here retries that run too.'])
 }
 
 async function parentLink(
@@ -161,7 +176,7 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   if (node.retryWarning !== undefined) {
     const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })
     yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${node.retryWarning}` })
-  } else if (hasFailed(node) || node.isOverdue) yield button('retry', `Retry ${name}`)
+  } else if (hasFailed(node) || node.isOverdue || hasStuckChild(node)) yield button('retry', `Retry ${name}`)
   if (hasFailed(node) || node.isOverdue || node.hasNoWorker)
     yield button('complete', `Complete ${name} manually`, 'Result')
   if (type !== 'rerunInput' && 'value' in node && failed.length > 0) {
