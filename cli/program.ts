@@ -45,6 +45,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     workflow: async () => (await import('./commands/workflow.js')).workflowCommand,
     invoke: async () => (await import('./commands/invoke.js')).invokeCommand,
     schedule: async () => (await import('./commands/schedule.js')).scheduleCommand,
+    limit: async () => (await import('./commands/limit.js')).limitCommand,
     consumer: async () => (await import('./commands/consumer.js')).consumerCommand,
     'dead-letter': async () => (await import('./commands/dead-letter.js')).deadLetterCommand,
   },

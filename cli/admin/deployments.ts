@@ -48,7 +48,9 @@ export async function deployFile(
 }
 
 export function describeActivation(app: string, { release, manifest }: Activated): string {
-  const types = manifest.types.filter(({ category }) => category !== 'scheduler').map(({ type }) => type)
+  const types = manifest.types
+    .filter(({ category }) => category !== 'scheduler' && category !== 'limiter')
+    .map(({ type }) => type)
   const names = new Set([...types, ...manifest.tasks.map(({ id }) => id.replace(/@1$/, ''))])
   return `release ${release} of ${app} is active: ${[...names].join(', ')}`
 }

@@ -1,14 +1,21 @@
 import type { Command } from 'commander'
 import { RejectedError } from '../../src/app/entity/outcome.js'
-import type { RunGraph } from '../../src/app/workflow/types.js'
+import type { RunGraph, SchedulingOptions } from '../../src/app/workflow/types.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
-import { type AppCommandOptions, appOption, parseValue, resultTimeout, withAppOf } from '../admin/apps.js'
+import {
+  type AppCommandOptions,
+  appOption,
+  parseValue,
+  resultTimeout,
+  withAppOf,
+  withSchedulingOptions,
+} from '../admin/apps.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { printable } from '../output/printable.js'
 import { writeJson, writeResult } from '../output/terminal.js'
 
-interface InvokeOptions extends AppCommandOptions {
+interface InvokeOptions extends AppCommandOptions, SchedulingOptions {
   readonly id?: string
   readonly async?: true
 }
@@ -16,13 +23,14 @@ interface InvokeOptions extends AppCommandOptions {
 /** `holdfast invoke`. */
 export function invokeCommand(context: Context): Command {
   const { terminal } = context
-  return clusterCommand('invoke', {
+  const invoke = clusterCommand('invoke', {
     summary: 'call a function or workflow, and print its result',
     details: `
 Waits until the run ends, and exits with 5 if it fails or is stuck. If you pass --timeout, it exits
 with 3 after that time. Neither a timeout nor Ctrl-C stops the run.`,
     examples: [`holdfast invoke greet '"Ada"' --app shop`, 'holdfast invoke report --id june --async'],
   })
+  return withSchedulingOptions(invoke)
     .argument('<name>', 'the function or workflow')
     .argument('[input]', 'the input, as JSON')
     .option('--id <id>', 'the id of the run, which makes the command safe to repeat')
@@ -31,7 +39,8 @@ with 3 after that time. Neither a timeout nor Ctrl-C stops the run.`,
     .action((workflow: string, text: string | undefined, options: InvokeOptions, command: Command) => {
       const input = parseValue('the input', text)
       return withAppOf(context, options, ['workflow', workflow], async (app) => {
-        const run = await app.start(workflow, input, { id: options.id })
+        const { id, fairnessKey, priority } = options
+        const run = await app.start(workflow, input, { id, fairnessKey, priority })
         if (options.async)
           return writeResult(terminal, options, { workflow, id: run.id }, `${workflow}/${printable(run.id)}`)
         const result = await run

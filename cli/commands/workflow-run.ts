@@ -9,7 +9,14 @@ import {
 } from '../../src/app/console/commit-text.js'
 import { toMermaid, toSvg } from '../../src/app/console/drawing.js'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
-import { type App, type HistoryEvent, RejectedError, type Run, type RunGraph } from '../../src/app/index.js'
+import {
+  type App,
+  type HistoryEvent,
+  RejectedError,
+  type Run,
+  type RunGraph,
+  type SchedulingOptions,
+} from '../../src/app/index.js'
 import { failureLines } from '../../src/app/workflow/failure.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {
@@ -20,6 +27,7 @@ import {
   parseValue,
   resultTimeout,
   withAppOf,
+  withSchedulingOptions,
 } from '../admin/apps.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
@@ -93,11 +101,14 @@ export function changeRunCommands(context: Context): Command[] {
       return showRun(context, name, options, (run) => change(run, step, value, options))
     }
   const commands = [
-    runCommand('start', 'start a run', `'"s-1"'`)
+    withSchedulingOptions(runCommand('start', 'start a run', `'"s-1"'`))
       .argument('[input]', 'the input, as JSON')
-      .action((name: EntityName, text: string | undefined, options: ChangeOptions) => {
+      .action((name: EntityName, text: string | undefined, options: ChangeOptions & SchedulingOptions) => {
         const input = parseValue('the input', text)
-        return showRun(context, name, options, (_, app) => app.start(name.type, input, { id: name.id }))
+        const { fairnessKey, priority } = options
+        return showRun(context, name, options, (_, app) =>
+          app.start(name.type, input, { id: name.id, fairnessKey, priority }),
+        )
       }),
     runCommand('signal', 'send a signal to a run', `verdict '{"ok":true}' --wait`)
       .argument('<signal>', 'the name of the signal')
@@ -186,10 +197,12 @@ function formatRun({
   parent,
   error,
   endingAs,
+  waitingFor,
 }: RunGraph): string {
   const rows = nodes.map((node) => {
     const details = [
       'value' in node && jsonOf(node.value),
+      node.waitingFor && `waiting for the limit ${node.waitingFor}`,
       node.error,
       node.compensates && `compensates ${node.compensates}`,
       node.progress && `progress ${jsonOf(node.progress.value)}`,
@@ -209,6 +222,7 @@ function formatRun({
     value === undefined ? [] : `${name}: ${jsonOf(value)}`,
   )
   if (parent) values.push(`parent: ${parent.type}/${parent.id}`)
+  if (waitingFor) values.push(`waiting for the limit ${waitingFor}`)
   if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   const traces = nodes.map(({ name, failure }) =>
@@ -232,7 +246,14 @@ function formatChildren(nodes: RunGraph['nodes']): string {
 
 function formatEvent(event: HistoryEvent): string {
   const { revision, timestamp, type, node = '', error = '', child = '', failure } = event
-  const details = [child, describeAttempt(event), error, 'value' in event ? jsonOf(event.value) : '', changesOf(event)]
+  const details = [
+    child,
+    event.limit ?? '',
+    describeAttempt(event),
+    error,
+    'value' in event ? jsonOf(event.value) : '',
+    changesOf(event),
+  ]
   return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)]
     .map(oneLine)
     .concat(failure ? failureLines(failure).map(printable) : [])

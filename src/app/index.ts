@@ -70,6 +70,8 @@ export {
 } from './http/expose.js'
 export type { HttpHandler } from './http/handler.js'
 export type { Authentication, CorsOptions, HttpHandlerOptions, HttpOptions } from './http/options.js'
+export { limit } from './limit/limit.js'
+export type { Limit, LimitOptions, Limits, Priority } from './limit/types.js'
 export { schedule } from './schedule/schedule.js'
 export type {
   Occurrence,
@@ -102,6 +104,7 @@ export type {
   HistoryEvent,
   RunGraph,
   RunStatus,
+  SchedulingOptions,
   SignalStatus,
   StepError,
   StepOutcome,

@@ -35,15 +35,20 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   },
 
   'src/app/entity': { imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts'] },
-  'src/app/workflow': { imports: ['src/app/entity'], types: ['src/client/types.ts', 'src/app/host/types.ts'] },
+  'src/app/limit': { imports: ['src/app/entity'] },
+  'src/app/workflow': {
+    imports: ['src/app/entity', 'src/app/limit'],
+    types: ['src/client/types.ts', 'src/app/host/types.ts'],
+  },
   'src/app/consumer': { imports: ['src/app/entity'] },
-  'src/app/schedule': { imports: ['src/app/entity', 'src/app/workflow'] },
+  'src/app/schedule': { imports: ['src/app/entity', 'src/app/limit', 'src/app/workflow'] },
   'src/app/host': {
     imports: [
       'src/app/entity',
       'src/app/workflow',
       'src/app/consumer',
       'src/app/schedule',
+      'src/app/limit',
       'src/client/transactions/callback-scope.ts',
     ],
     types: ['src/client', 'src/common/access'],

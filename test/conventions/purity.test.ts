@@ -11,6 +11,7 @@ const PURE_MODULES = [
   'src/common/range',
   'src/app/entity',
   'src/app/workflow',
+  'src/app/limit',
   'src/app/consumer',
 ]
 /** Deterministic except for their ports, but they may use await and Buffers. */

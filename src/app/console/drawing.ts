@@ -6,6 +6,7 @@ import { html } from './html.js'
 /** The fill and stroke colour of each status. */
 const COLORS: Readonly<Record<GraphNode['status'], readonly [string, string]>> = {
   pending: ['#ffffff', '#8c959f'],
+  waiting: ['#ffffff', '#0969da'],
   running: ['#ddf4ff', '#0969da'],
   completed: ['#dafbe1', '#1a7f37'],
   triggered: ['#dafbe1', '#1a7f37'],

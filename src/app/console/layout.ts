@@ -46,7 +46,7 @@ const VALUE_LENGTH_MAX = 20_000
 
 const TONES = {
   good: ['up', 'completed', 'triggered', 'childCompleted', 'awake', 'ready', 'active', 'leader'],
-  busy: ['running', 'joining', 'starting'],
+  busy: ['running', 'waiting', 'joining', 'starting'],
   warn: [
     'retrying',
     'warn',

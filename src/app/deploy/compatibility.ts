@@ -1,5 +1,6 @@
 import type { EntityTypeRow } from '../entity/rows.js'
 import { missingMigration } from '../host/register.js'
+import { LIMITER } from '../limit/protocol.js'
 import { SCHEDULER } from '../schedule/scheduler.js'
 import type { Manifest, ManifestType } from './manifest.js'
 import type { AppSpec, RunnerRow } from './rows.js'
@@ -21,7 +22,7 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
   const { registered, active } = baseline
   const { drop = [] } = options
   const omitted = (active?.types.map(({ type }) => type) ?? [...registered.keys()])
-    .filter((name) => name !== SCHEDULER.type)
+    .filter((name) => name !== SCHEDULER.type && name !== LIMITER.type)
     .filter((name) => !manifest.types.some(({ type }) => type === name) && drop !== 'any' && !drop.includes(name))
   const changed = manifest.types.flatMap((next) => {
     const known = [registered.get(next.type), active?.types.find(({ type }) => type === next.type)].filter(

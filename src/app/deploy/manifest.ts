@@ -1,7 +1,9 @@
 import { isConsumer } from '../consumer/consumer.js'
 import { definitionsIn, type EntityDefinition } from '../entity/definition.js'
+import { appLimits } from '../entity/limits.js'
 import { commitLifetimeMs } from '../entity/retention.js'
 import type { EntityTypeRow } from '../entity/rows.js'
+import { withLimiter } from '../host/limits/hosted.js'
 import { entityTypeRow } from '../host/register.js'
 import { schedulesIn } from '../schedule/schedule.js'
 import { scheduler } from '../schedule/scheduler.js'
@@ -40,7 +42,7 @@ export function manifestOf(
   warnings: readonly string[] = [],
   cores?: number,
 ): Manifest {
-  const definitions = definitionsIn(modules)
+  const definitions = withLimiter(definitionsIn(modules), modules, appLimits)
   const missingSources = [...definitions.values()]
     .filter(isConsumer)
     .filter(({ source }) => !definitions.has(source.type))

@@ -9,8 +9,8 @@ import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
 
-/** Who implements an entity type. The code of workflow runs, consumer partitions and the scheduler is built in. */
-export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler'
+/** Who implements an entity type. The code of workflow runs, consumer partitions, the scheduler and limiters is built in. */
+export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler' | 'limiter'
 
 /** The properties by which a shard indexes and counts an entity. Only workflow runs have a listing. */
 export interface Listing {
@@ -74,6 +74,7 @@ export const INTERNAL_CALLER = '/'
 
 export const TASK_BRAND = Symbol.for('holdfast.task')
 export const SCHEDULE_BRAND = Symbol.for('holdfast.schedule')
+export const LIMIT_BRAND = Symbol.for('holdfast.limit')
 const BRAND = Symbol.for('holdfast.entity')
 const SHARDS_DEFAULT = 64
 const SHARDS_MAX = 65_536
@@ -249,7 +250,7 @@ export function workflowsIn(modules: readonly object[]): EntityDefinition[] {
 }
 
 export function isRunnable(value: unknown): boolean {
-  return isDefinition(value) || hasBrand(value, TASK_BRAND) || hasBrand(value, SCHEDULE_BRAND)
+  return isDefinition(value) || [TASK_BRAND, SCHEDULE_BRAND, LIMIT_BRAND].some((brand) => hasBrand(value, brand))
 }
 
 /** Collects the definitions that match a predicate from a list of definitions and modules, keyed by name. */

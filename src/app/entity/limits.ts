@@ -81,6 +81,8 @@ const defaults = {
    * Maximum number of undelivered results on a worker. Above it, or above `hostBytesMax`, the worker takes no tasks.
    */
   reportsMax: 10_000,
+  /** Maximum number of waiters in a limiter's state. Further ones are stored in rows of their own. */
+  inlineWaitersMax: 128,
   /** If no host has offered to execute a task for this long, the runs that wait for the task become stuck. */
   noWorkerMs: 10_000,
   /**

@@ -19,6 +19,7 @@
  * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
  * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
+ * | `[S, ['waiters'], id, ...position, permit]` | `Waiter`: a request in the overflow of a limiter's queue |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
@@ -315,6 +316,7 @@ export type ShardIndex =
   | 'idempotency'
   | 'outbox'
   | 'receipts'
+  | 'waiters'
   | 'suspended'
   | 'timers'
   | 'retention'

@@ -29,6 +29,7 @@ import { invokeRun, RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
 import { registerSchedules, scheduleHandle } from './caller/schedule.js'
 import { readSchedules } from './inspect/schedules.js'
+import { withLimiter } from './limits/hosted.js'
 import type { HostLoad } from './load.js'
 import type { EntityAddress } from './messages.js'
 import { HostGauges } from './owner/gauges.js'
@@ -105,7 +106,8 @@ export async function openApp(ports: AppPorts, options: AppOptions): Promise<App
     workerTimeouts(options),
   )
   try {
-    const hosted = withHostedVersions(definitions, modules, () => app.workerTaskIds())
+    const versioned = withHostedVersions(definitions, modules, () => app.workerTaskIds())
+    const hosted = withLimiter(versioned, modules, ports.limits)
     await app.open(await withScheduler(ports, name, hosted, schedules.length > 0), tasks, schedules)
   } catch (error) {
     await app.close()

@@ -88,6 +88,8 @@ export interface Job extends EntityAddress {
   readonly deferrals?: number
   /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
   readonly isSuspect: boolean
+  /** The job counts toward a rate, so the worker tells the run once the handler has been called. */
+  readonly reportsStart?: true
   /** See `RunState.hashesKeys`. */
   readonly hashesKeys?: true
   /** See `RunState.keyOrigin`. */

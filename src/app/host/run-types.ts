@@ -1,19 +1,14 @@
 import type { Duration } from '../../common/base/duration.js'
-import type { AnySignals, HistoryEvent, RunGraph, RunStatus, Workflow } from '../workflow/types.js'
+import type { AnySignals, HistoryEvent, RunGraph, RunStatus, SchedulingOptions, Workflow } from '../workflow/types.js'
 
 /** The options of `app.start`. */
-export interface StartOptions {
+export interface StartOptions extends SchedulingOptions {
   /**
    * The run id, 1 to 256 characters, of which the first is not `$`.
    * Choosing the id makes `start` safe to repeat.
    * @defaultValue a new unique id
    */
   readonly id?: string | undefined
-  /**
-   * When all workers are busy, queued tasks are dispatched round-robin by this key, for example a tenant id.
-   * @defaultValue one key shared by all runs
-   */
-  readonly fairnessKey?: string | undefined
 }
 
 /** The options of `app.invoke`. */

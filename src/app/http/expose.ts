@@ -1,6 +1,8 @@
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { definitionOf, expectName, handlerOf } from '../entity/definition.js'
 import type { Entity } from '../entity/types.js'
+import { expectPriority } from '../limit/priority.js'
+import type { Priority } from '../limit/types.js'
 import type { AnySignals, Workflow } from '../workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
@@ -86,6 +88,11 @@ export interface ExposeWorkflowOptions<Signals = AnySignals> extends ExposeOptio
    * @defaultValue none
    */
   readonly signals?: readonly (keyof Signals & string)[] | undefined
+  /**
+   * The priority of the runs that clients start. Clients cannot choose it, and their fairness key is their name.
+   * @defaultValue 3
+   */
+  readonly priority?: Priority | undefined
 }
 
 /** An item of the `expose` option, as returned by {@link expose}. */
@@ -113,11 +120,13 @@ export function expose(target: Entity, options: Omit<Exposure, 'definition'> = {
   const definition = definitionOf(target, 'the first argument of expose')
   const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const
   const { commands = [], views = [], signals = [], operations = [] } = options
-  if (definition.category === 'workflow') expectOptions(options, { operations: names, signals: names, authorize })
+  if (definition.category === 'workflow')
+    expectOptions(options, { operations: names, signals: names, authorize, priority: 'a number or undefined' })
   else if (definition.category === 'entity') expectOptions(options, { commands: names, views: names, authorize })
   else throw invalidArgument('the first argument of expose', definition.type, 'an entity type, workflow or function')
   if (definition.category === 'entity' && commands.length + views.length === 0)
     throw invalidArgument(`the exposure of ${definition.type}`, options, 'a list of commands or views to serve')
+  expectPriority(options.priority)
   for (const name of commands) handlerOf(definition, 'commands', name)
   for (const name of views) handlerOf(definition, 'views', name)
   for (const name of [...commands, ...views, ...signals]) expectName('an exposed name', name)

@@ -26,6 +26,7 @@ const RETRY_BODY = {
 interface RunContext extends RouteContext {
   readonly workflow: WorkflowDefinition
   readonly operations: readonly RunOperation[]
+  readonly priority: Exposure['priority']
 }
 
 interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
@@ -33,7 +34,7 @@ interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
 }
 
 export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Route[] {
-  const { operations = ['start', 'result'], signals = [] } = exposure
+  const { operations = ['start', 'result'], signals = [], priority } = exposure
   const { type } = workflow
   const toRoute = ({ method, path, serve, ...description }: RunRoute, permission: Route['permission']): Route => ({
     method,
@@ -42,7 +43,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
     permission,
     description: { ...description, operationId: `${type}.${description.operationId}` },
     serve: (context) =>
-      serve({ ...context, workflow, operations }).catch((error: unknown) => {
+      serve({ ...context, workflow, operations, priority }).catch((error: unknown) => {
         if (!(error instanceof RejectedError && error.code === 'NOT_FOUND')) throw error
         return context.exchange.sendJson(404, toErrorResponse(error).body)
       }),
@@ -147,7 +148,8 @@ async function serveStart(context: RunContext): Promise<void> {
     await access.expectValid('view')
     await access.authorize({ operation: 'result', id })
   }
-  const run = await access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, { id }))
+  const options = { id, fairnessKey: access.caller ?? undefined, priority: context.priority }
+  const run = await access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, options))
   exchange.headers.Location = `${context.basePath}/-/runs/${workflow.type}/${encodeURIComponent(id)}/result`
   if (waitMs === 0) return exchange.sendJson(202, { id })
   // The run has started, so an error in waiting for it must not tell the client that nothing has happened.

@@ -5,6 +5,7 @@ import { definitionsIn, type EntityDefinition, expectName, exportedBy, SCHEDULE_
 import { appLimits } from '../entity/limits.js'
 import { validate } from '../entity/schema.js'
 import { cloneValue, encodeChecked } from '../entity/values.js'
+import { expectPriority } from '../limit/priority.js'
 import type { Workflow } from '../workflow/types.js'
 import { workflowOf } from '../workflow/workflow.js'
 import { expectTiming } from './cron.js'
@@ -36,7 +37,8 @@ export function schedule<Input>(
 export function schedule(name: string, options: ScheduleOptions & { input?: unknown }, workflow: unknown): Schedule {
   expectName('the name of the schedule', name)
   expectArgument('the options', options, 'an object')
-  const { input, ...others } = options
+  const { input, priority, ...others } = options
+  expectPriority(priority)
   const optional = 'a string or undefined'
   expectOptions(others, { cron: 'a string', timeZone: optional, overlap: optional, catchUp: optional })
   const { cron, timeZone = 'UTC', overlap = 'skip', catchUp = 'latest' } = options
@@ -60,6 +62,7 @@ export function schedule(name: string, options: ScheduleOptions & { input?: unkn
     timeZone,
     overlap,
     catchUp,
+    ...(priority && { priority }),
     ...(input !== undefined && { input: cloneValue(input) }),
   }
   // The brand is not enumerable, so that a copy is plain data.

@@ -42,7 +42,7 @@ export const reducers = {
     state.generation = generation
   },
   defined({ schedules }: SchedulerState, definition: Schedule) {
-    const { input: _, ...kept } = { ...INITIAL, ...schedules.get(definition.name) }
+    const { input: _, priority: __, ...kept } = { ...INITIAL, ...schedules.get(definition.name) }
     schedules.set(definition.name, { ...kept, ...definition })
   },
   deleted: ({ schedules }: SchedulerState, name: string) => void schedules.delete(name),

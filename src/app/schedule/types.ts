@@ -1,3 +1,4 @@
+import type { Priority } from '../limit/types.js'
 import type { RunStatus } from '../workflow/types.js'
 
 /** The options of {@link schedule}. */
@@ -22,6 +23,11 @@ export interface ScheduleOptions {
    * @defaultValue `'latest'`
    */
   readonly catchUp?: 'latest' | 'all' | 'none'
+  /**
+   * The priority of its runs, from 1 (first) to 5 (last).
+   * @defaultValue 3
+   */
+  readonly priority?: Priority
 }
 
 /** The input of a scheduled run, unless its schedule has an `input`. */
@@ -33,7 +39,7 @@ export interface Occurrence {
 }
 
 /** A schedule definition, as returned by {@link schedule}. */
-export interface Schedule extends Required<ScheduleOptions> {
+export interface Schedule extends Required<Omit<ScheduleOptions, 'priority'>>, Pick<ScheduleOptions, 'priority'> {
   /** The name, which is unique among the app's schedules. */
   readonly name: string
   /** The name of the workflow or function that it starts. */

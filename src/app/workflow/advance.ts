@@ -29,6 +29,7 @@ export const NO_VALUE = { value: undefined, bytes: 0 }
 /** One pass is enough, because nodes are in topological order. */
 export function advance(run: RunState, at: number): void {
   if (run.stop !== undefined) return advanceStop(run, run.stop, at)
+  if (run.isWaiting) return setRunStatus(run, 'running', at)
   let isOpen = false
   let isStuck = false
   for (const node of nodesOf(run)) {
@@ -47,23 +48,30 @@ export function advance(run: RunState, at: number): void {
 
 export function stop(run: RunState, reason: Stop, at: number): void {
   run.stop = reason
+  delete run.isWaiting
   // Running tasks need not be awaited unless this run or its parent may compensate afterwards.
   const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0
   for (const node of nodesOf(run)) {
     if (node.children) node.children.toStop = [...node.children.open]
-    if (isRunningTask(node) && !awaitsTasks) setStatus(node, 'cancelled', at)
+    // A permit must not be released while its handler is still running.
+    if (isRunningTask(node) && !awaitsTasks && node.spec.limits === undefined) setStatus(node, 'cancelled', at)
   }
   advanceStop(run, reason, at)
 }
 
 export function startAction(run: RunState, node: NodeState, at: number): void {
-  setStatus(node, 'running', at)
-  node.startedAt ??= at
-  node.jobNumber++
+  if (node.spec.limits === undefined) beginAttempt(node, at)
+  else setStatus(node, 'waiting', at)
   node.crashes = 0
   delete node.isSent
   delete node.awaitsDecision
   if (hasChildren(node.spec)) prepareChildren(run, node)
+}
+
+export function beginAttempt(node: NodeState, at: number): void {
+  setStatus(node, 'running', at)
+  node.startedAt ??= at
+  node.jobNumber++
 }
 
 function advancePending(run: RunState, node: NodeState, at: number): void {

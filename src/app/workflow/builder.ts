@@ -134,7 +134,7 @@ function stepBuilder(add: AddNode) {
   return {
     run(task: unknown, ...inputs: unknown[]) {
       if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
-      return add({ type: 'task', target: task.id }, ...inputs)
+      return add({ type: 'task', target: task.id, ...(task.limits && { limits: task.limits }) }, ...inputs)
     },
     call(entity: unknown, id: unknown) {
       const { category, type: target, commands } = definitionOf(entity, 'the first argument of w.call')

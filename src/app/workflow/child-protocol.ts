@@ -17,6 +17,7 @@
  */
 import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
+import type { Priority } from '../limit/types.js'
 import type { StepError, StuckCause } from './types.js'
 import type { VersionPins, Versions } from './versions.js'
 
@@ -83,6 +84,9 @@ export interface ChildOptions {
   readonly pins?: VersionPins
   /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
   readonly keyOrigin?: KeyOrigin | undefined
+  readonly priority?: Priority
+  /** The ids of the limits that the child's ancestors hold while they wait for it. The child must not wait for those. */
+  readonly ancestorLimits?: readonly string[]
 }
 
 export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'tag'> {

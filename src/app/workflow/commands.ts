@@ -14,9 +14,11 @@ import { appLimits } from '../entity/limits.js'
 import { RejectedError } from '../entity/outcome.js'
 import type { Context } from '../entity/types.js'
 import { encode, encodeChecked } from '../entity/values.js'
+import { expectPriority } from '../limit/priority.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
+import { inAcquisitionOrder, permitPlaceholders, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,
@@ -43,6 +45,8 @@ export interface BuiltGraph {
   readonly graph: Graph
   readonly versions: RunState['versions']
   readonly keyOrigin?: RunState['keyOrigin']
+  readonly priority?: RunState['priority']
+  readonly ancestorLimits?: RunState['ancestorLimits']
 }
 
 const RERUNS_MAX = 5
@@ -74,8 +78,15 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const { graph, versions, keyOrigin } = build()
-  const bytes = sizeOf('the graph and input', versions ? [graph, input, versions] : [graph, input])
+  const { graph, versions, keyOrigin, priority, ancestorLimits } = build()
+  expectPriority(priority)
+  const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
+  if (blocked !== undefined) {
+    const { code, message } = selfDeadlock('the child run', blocked.id)
+    throw rejection(code, message)
+  }
+  const stored = [graph, input, ...(versions ? [versions] : []), ...permitPlaceholders(graph, fairnessKey)]
+  const bytes = sizeOf('the graph and input', ancestorLimits ? [...stored, ancestorLimits] : stored)
   const traceparent = HandlerContext.traceparentOf(ctx)
   ctx.emit('started', {
     at: ctx.nowMs,
@@ -86,6 +97,8 @@ export function start(
     hashesKeys: true,
     ...(versions && { versions }),
     ...(keyOrigin && { keyOrigin }),
+    ...(priority && { priority }),
+    ...(ancestorLimits && { ancestorLimits }),
     ...(parent && { parent }),
     ...(traceparent && { traceparent }),
   })
@@ -136,7 +149,7 @@ export const commands = {
     // A pending node that has a value is a scheduled signal, which nothing has used yet.
     if (
       node.status !== 'pending' &&
-      !dependents.some((dependent) => dependent.status === 'pending' || hasFailed(dependent))
+      !dependents.some((dependent) => ['pending', 'waiting'].includes(dependent.status) || hasFailed(dependent))
     ) {
       throw rejection(
         'INVALID_STATE',

@@ -1,6 +1,7 @@
 /** Brings a run's timer and outbox in line with its state, in the same commit that changes the state. */
 import { type RunContext, requireRun } from './commands.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
+import { maybeResolveWaiter, syncPermits } from './permits.js'
 import { findNumber, isFinished, nodesOf, type RunEntityState } from './run.js'
 
 /** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
@@ -9,7 +10,10 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   const result = handler()
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return result
-  sendDueMessages(ctx, run)
+  // Each can give the other more to do: a step that fails in either may stop the run, or start the steps after a catch.
+  do sendDueMessages(ctx, run)
+  while (maybeResolveWaiter(ctx, run))
+  syncPermits(ctx, run)
   maybeReportStuck(ctx, run)
   if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)
   const dueMs = nextDueMs(ctx)

@@ -8,7 +8,7 @@ import { workflow } from './workflow.js'
  * The options of {@link fn}: those of a task and those of a workflow. Three defaults differ: `maxAttempts` is 1,
  * `onFailure` is `'fail'`, and `retention` is `'1d'`.
  */
-export interface FnOptions<Input = unknown> extends TaskOptions, Omit<WorkflowOptions<Input>, 'signals'> {}
+export interface FnOptions<Input = unknown> extends TaskOptions, Omit<WorkflowOptions<Input>, 'signals' | 'limit'> {}
 
 /** A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can. */
 export interface Fn<Input = never, Result = unknown> extends Task<[Input], Result>, Workflow<Input, Result> {}

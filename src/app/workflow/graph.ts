@@ -2,6 +2,7 @@
 
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectName } from '../entity/definition.js'
+import type { LimitSpec } from '../limit/protocol.js'
 import type { StepType } from './types.js'
 
 export const NODES_MAX = 1_000
@@ -52,6 +53,8 @@ export interface NodeSpec {
   readonly maxRounds?: number
   /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
   readonly compensates?: number
+  /** The limits of which each attempt needs a permit. */
+  readonly limits?: readonly LimitSpec[]
   /** See `CompensationOptions`. */
   readonly onUnknown?: 'wait' | 'run' | 'skip'
 }
@@ -61,6 +64,7 @@ export interface RunSettings {
   readonly version: number
   readonly onFailure?: 'fail'
   readonly timeoutMs?: number
+  readonly limits?: readonly LimitSpec[]
 }
 
 export interface Graph extends RunSettings {

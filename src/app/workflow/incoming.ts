@@ -4,15 +4,18 @@ import { HandlerContext } from '../entity/context.js'
 import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
 import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
 import type { PendingMessage } from '../entity/rows.js'
+import { LIMITER } from '../limit/protocol.js'
 import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
 import { type ChildResult, childId } from './children.js'
 import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } from './commands.js'
 import { describeFailure } from './failure.js'
 import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
+import { onLimiterResponse } from './permits.js'
 import { errorKindOf, isRefused, isStopping, type NodeState, type RunEntityState, type RunState } from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
+  if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
   const run = requireRun(ctx)
   const { node } = message
   const step = run.nodes[node ?? -1]

@@ -9,6 +9,7 @@ import { type RunContext, requireRun, sizeLimitError } from './commands.js'
 import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
 import { reportLateResult } from './outgoing.js'
+import { recordStart, unreportedStarts } from './permits.js'
 import {
   type AttemptFailure,
   inputValues,
@@ -46,6 +47,8 @@ export type JobOutcome = (
   | ({ readonly type: 'failed'; readonly maxAttempts: number; readonly delayMs?: number } & AttemptFailure)
   /** Notices that leave the job open: it is about to start as a suspect, has progressed, or was aborted by a shutdown. */
   | { readonly type: 'suspected' }
+  /** See `Job.reportsStart`. */
+  | { readonly type: 'started' }
   /** See `NodeState.overdueOn`. This is not a type of its own, which an owner of release 0.2.0 would take for a result. */
   | { readonly type: 'progressed'; readonly isOverdue?: true }
   | { readonly type: 'interrupted' }
@@ -68,7 +71,7 @@ export interface JobReport {
 }
 
 export function isNotice({ type }: JobOutcome): boolean {
-  return type === 'suspected' || type === 'progressed' || type === 'interrupted'
+  return type === 'started' || type === 'suspected' || type === 'progressed' || type === 'interrupted'
 }
 
 /** Whether the run is still waiting for this job. */
@@ -100,6 +103,7 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
   // A worker repeats its report if the reply is lost.
   if (node.resultIds?.includes(resultIdOf(report))) return null
   if (outcome.type === 'late') return report
+  if (outcome.type === 'started' && unreportedStarts(run!, jobId.node).length === 0) return null
   // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
   const affectsCopy = isSuperseded && outcome.type !== 'completed' && outcome.type !== 'skipped'
   if (isCurrentJob(run, jobId) && !affectsCopy) return report
@@ -139,6 +143,8 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
   switch (outcome.type) {
     case 'late':
       return
+    case 'started':
+      return recordStart(ctx, requireRun(ctx), jobId.node)
     case 'progressed':
       if (outcome.isOverdue && node.overdueOn === undefined) ctx.emit('overdue', baseEvent)
       return
@@ -198,7 +204,13 @@ export function abortJob(ctx: RunContext, node: number, mayHaveStarted: boolean)
   withEffects(ctx, () => ctx.emit('aborted', { at: ctx.nowMs, node, ...(!mayHaveStarted && { isDefinite: true }) }))
 }
 
-export function markNoWorker(ctx: RunContext, node: number, reason?: string): void {
+export function markNoWorker(
+  ctx: RunContext,
+  node: number,
+  { reason, mayHaveStarted = true }: { reason?: string; mayHaveStarted?: boolean },
+): void {
   const error = reason ?? noWorkerMessage(requireRun(ctx).nodes[node]!)
-  withEffects(ctx, () => ctx.emit('noWorker', { at: ctx.nowMs, node, error }))
+  withEffects(ctx, () =>
+    ctx.emit('noWorker', { at: ctx.nowMs, node, error, ...(!mayHaveStarted && { isDefinite: true }) }),
+  )
 }

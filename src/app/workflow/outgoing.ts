@@ -7,6 +7,7 @@ import { HandlerContext, type Sender } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
 import { isEqualValue } from '../entity/equality.js'
 import {
+  type ChildOptions,
   type ChildOutcome,
   type KeyOrigin,
   type LateResultNotice,
@@ -16,6 +17,7 @@ import {
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
+import { heldLimitsOf } from './permit-state.js'
 import {
   type Children,
   findNumber,
@@ -150,11 +152,21 @@ function maybeStartChild(ctx: RunContext, sender: Sender, run: RunState, index: 
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
     const depth = (run.parent?.depth ?? 0) + 1
-    const options = { pins: pinsOf(run, node), keyOrigin: keyOriginOf(sender.name, run, index, item) }
+    const options = {
+      pins: pinsOf(run, node),
+      keyOrigin: keyOriginOf(sender.name, run, index, item),
+      ...inheritedFrom(run),
+    }
     const start = { workflow: node.spec.target, id, input, fairnessKey: run.fairnessKey, depth, tag: index, ...options }
     sender.send({ node: index, ...startChildMessage(start) })
   }
   return true
+}
+
+function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'ancestorLimits'> {
+  const { priority } = run
+  const ancestorLimits = heldLimitsOf(run)
+  return { ...(priority && { priority }), ...(ancestorLimits.length > 0 && { ancestorLimits }) }
 }
 
 function pinsOf(run: RunState, { spec, children }: NodeState): VersionPins {

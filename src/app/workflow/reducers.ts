@@ -12,6 +12,8 @@ import {
 } from './children.js'
 import { noteLateResult } from './compensation.js'
 import { type Graph, type NodeSpec, nodeNames } from './graph.js'
+import { permitReducers } from './permit-reducers.js'
+import { setMayHaveStarted } from './permit-state.js'
 import {
   type AttemptFailure,
   dependentsOf,
@@ -70,12 +72,14 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 
 interface StartEvent
   extends SizedValue,
-    Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'hashesKeys' | 'versions' | 'keyOrigin'> {
+    Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'hashesKeys' | 'versions' | 'keyOrigin'>,
+    Pick<RunState, 'priority' | 'ancestorLimits'> {
   readonly at: number
   readonly graph: Graph
 }
 
 export const reducers = {
+  ...permitReducers,
   started(state: RunEntityState, e: StartEvent): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
     const names = nodeNames(graph.nodes)
@@ -97,6 +101,9 @@ export const reducers = {
       ...(e.hashesKeys && { hashesKeys: true }),
       ...(e.versions && { versions: e.versions }),
       ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
+      ...(e.priority && { priority: e.priority }),
+      ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
+      ...(graph.limits && { limits: graph.limits, isWaiting: true }),
       ...(e.parent && { parent: e.parent }),
       ...(graph.onFailure && { onFailure: graph.onFailure }),
     }
@@ -145,7 +152,8 @@ export const reducers = {
     },
   ),
   /** A task of a stopping run has ended without an outcome. `isDefinite` says that no worker ever had the attempt. */
-  aborted: reducer((node, { at, isDefinite }: NodeEvent & AttemptInfo & { isDefinite?: true }) => {
+  aborted: reducer((node, { at, node: number, isDefinite }: NodeEvent & AttemptInfo & { isDefinite?: true }, run) => {
+    if (isDefinite) setMayHaveStarted(run, number, false)
     setStatus(node, 'cancelled', at)
     if (!isDefinite) node.isUncertain = true
   }),
@@ -218,13 +226,15 @@ export const reducers = {
   },
   /** The task threw `SkipBranch`. */
   skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
-  reassigned: reducer((node, { wasLost }: NodeEvent & { error: string; wasLost: boolean }) => {
+  reassigned: reducer((node, { at, wasLost }: NodeEvent & { error: string; wasLost: boolean }) => {
     if (wasLost && node.notice !== 'interrupted') node.losses++
     if (wasLost && node.notice === 'suspected') node.crashes++
     delete node.notice
     delete node.overdueOn
     node.isUncertain = true
     node.hasNoWorker = false
+    // The earlier copy may have used up its start, or the task has released its permits for lack of a worker.
+    if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
   }),
   /** A worker is about to start the job as its only suspect. */
   suspected: reducer((node, _: NodeEvent & AttemptInfo) => {
@@ -234,7 +244,9 @@ export const reducers = {
   interrupted: reducer((node, _: NodeEvent & AttemptInfo) => {
     node.notice = 'interrupted'
   }),
-  noWorker: reducer((node, _: NodeEvent & { error: string }) => {
+  /** `isDefinite` says that no worker ever had the attempt. */
+  noWorker: reducer((node, e: NodeEvent & { error: string; isDefinite?: true }, run) => {
+    if (e.isDefinite) setMayHaveStarted(run, e.node, false)
     node.hasNoWorker = true
     delete node.overdueOn
   }),
@@ -266,6 +278,7 @@ export const reducers = {
     setStatus(rerunInput, 'triggered', e.at, e)
     rerunInput.count++
     rerunInput.execution = ++run.replays
+    if (run.status === 'completed' && run.limits !== undefined) run.isWaiting = true
     // The time during which the run was completed does not count toward its timeout.
     if (run.status === 'completed' && run.deadline !== undefined) run.deadline += e.at - run.updatedAt
     for (const node of downstreamOf(run, e.node)) {
@@ -274,7 +287,7 @@ export const reducers = {
       for (const field of ['startedAt', 'progress', 'children', 'isResultLost'] as const) delete node[field]
     }
   }),
-  cancelRequested({ run }: RunEntityState, { at }: { at: number }): void {
+  cancelRequested({ run }: RunEntityState, { at }: { at: number; error?: string }): void {
     stop(run!, { status: 'cancelled' }, at)
   },
   timedOut({ run }: RunEntityState, { at }: { at: number }): void {

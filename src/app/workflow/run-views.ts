@@ -6,6 +6,8 @@ import type { StuckReport } from './child-protocol.js'
 import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge, RERUN_INPUT } from './graph.js'
+import { isPermitBookkeeping } from './permit-reducers.js'
+import { awaitedLimitOf } from './permit-state.js'
 import { reducers } from './reducers.js'
 import {
   type Child,
@@ -75,6 +77,8 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       result,
       stuckOn: stuckReportOf(`${workflow}/${id}`, run)?.cause,
       deadline,
+      priority: run.priority,
+      waitingFor: awaitedLimitOf(run, undefined),
       parent: parent && { type: parent.type, id: parent.id },
       error: stop?.status === 'failed' ? stop.error : undefined,
       endingAs: status === 'running' || status === 'stuck' ? stop?.status : undefined,
@@ -101,6 +105,7 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     children: node.children && childRunsOf(runName, run, index),
     compensates: compensates === undefined ? undefined : nodes[compensates]!.name,
     startedAt: node.startedAt,
+    waitingFor: awaitedLimitOf(run, index),
     progress: progress && { value: progress.value, updatedAt: progress.at },
     value,
     error: cause === undefined ? problemOf(node) : describeCause(cause),
@@ -157,9 +162,9 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const attempt = event.host === undefined || type === 'discarded' ? undefined : node!.count + 1
     ;(reducers[type] as Handler)(state, data)
     // These events only keep track of messages.
-    if (type === 'stuckReported' || type === 'childrenRetried') continue
+    if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
     const changed = nodesOf(state.run!).filter((each) =>
-      before ? fingerprint(each) !== before.get(each) : each.status === 'running',
+      before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting',
     )
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
     const optional = omitUndefined({
@@ -172,6 +177,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
       error: event.report ? describeCause(event.report.cause) : error,
       failure,
       child,
+      limit: event.limit,
     })
     yield {
       revision,

@@ -11,6 +11,8 @@
 
 import type { Listing } from '../entity/definition.js'
 import { encode } from '../entity/values.js'
+import type { Grant, LimitSpec, Position } from '../limit/protocol.js'
+import type { Priority } from '../limit/types.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
 import { messageWithMembers } from './failure.js'
 import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
@@ -37,7 +39,7 @@ export interface NodeState {
   readonly number?: number
   status: TaskStatus | SignalStatus
   updatedAt: number
-  /** When the node's inputs became ready. */
+  /** When the node's inputs became ready, and its limits first allowed it to start. */
   startedAt?: number
   /** The number of the last rerun that reset this node, or 0. */
   execution: number
@@ -139,6 +141,22 @@ export interface Children {
   bytes: number
 }
 
+/** A permit that a run has requested, and has not released yet. */
+export interface Permit {
+  /** Unique within the run. */
+  readonly serial: number
+  /** The id of the limiter. */
+  readonly limit: string
+  /** The attempt that the permit is for. Both are missing if it is for the run as a whole. */
+  readonly node?: number
+  readonly jobNumber?: number
+  position?: Position
+  grant?: Grant
+  mayHaveStarted?: boolean
+  /** The work is known to have begun. This is tracked only if the limit has a rate. */
+  hasStarted?: true
+}
+
 /** Why a run is stopping its steps and compensating them, or has done so. */
 export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
@@ -169,6 +187,15 @@ export interface RunState {
   /** See `ChildOptions.keyOrigin`. */
   readonly keyOrigin?: KeyOrigin
   stop?: Stop
+  readonly priority?: Priority
+  /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
+  readonly limits?: readonly LimitSpec[]
+  isWaiting?: true
+  /** See `ChildOptions.ancestorLimits`. */
+  readonly ancestorLimits?: readonly string[]
+  permits?: Permit[]
+  /** The serial of the last permit that was requested. */
+  permitSerial?: number
   /** The last report to the parent, if it said that this run is stuck. */
   reported?: StuckReport
 }

@@ -2,6 +2,7 @@ import type { Holdfast } from '../../client/types.js'
 import type { Duration } from '../../common/base/duration.js'
 import type { LeveledLogger } from '../../common/base/logger.js'
 import type { App } from '../host/types.js'
+import type { Limits } from '../limit/types.js'
 import type { AnyTask } from './types.js'
 
 /** The first argument of a task handler. */
@@ -70,10 +71,17 @@ export interface TaskOptions {
    */
   readonly heartbeatTimeout?: Duration
   /**
-   * How many attempts of this task each host runs concurrently.
+   * How many attempts of this task each host runs concurrently. This protects the host, and the total grows with the
+   * number of hosts. To protect another system, use `limit`.
    * @defaultValue 100, or the number of cores if the task is isolated
    */
   readonly concurrency?: number
+  /**
+   * The limits across all hosts that each attempt must stay within. Meanwhile the step is `waiting`, and its `timeout`
+   * has not begun. Adding or removing a limit affects only steps that are created afterwards.
+   * @defaultValue none
+   */
+  readonly limit?: Limits
   /**
    * Runs each attempt in a reusable subprocess, which is killed at `timeout` or `memoryMb`. Use it for code that is
    * CPU-bound or may crash. A self-managed host needs `isolatedModule`; `simulate()` runs the task in process.
@@ -91,4 +99,13 @@ export interface TaskOptions {
 export interface Task<Args extends readonly unknown[] = never, Result = unknown> extends AnyTask {
   /** The task's function, which unit tests can call directly. */
   readonly handler: (context: TaskContext, ...args: Args) => Result | PromiseLike<Result>
+  /**
+   * Returns this task with further limits, for one step. They replace the task's own limits of the same name.
+   *
+   * @example
+   * ```ts
+   * w.run(charge.withLimit(perAccount.key(order.account)), order.cents)
+   * ```
+   */
+  withLimit(limit: Limits): Task<Args, Result>
 }

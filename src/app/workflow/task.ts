@@ -2,7 +2,10 @@ import { expectArgument, expectOptions, invalidArgument } from '../../common/bas
 import { brandClass, COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { type Duration, durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
+import { limitSpecsOf } from '../limit/limit.js'
+import type { LimitSpec } from '../limit/protocol.js'
 import type { Task, TaskOptions } from './task-types.js'
+import type { AnyTask } from './types.js'
 
 /**
  * Throw this from a task if the attempt has had no effect and another would not help, as when a card is declined. The
@@ -84,6 +87,7 @@ export const TASK_OPTION_TYPES = {
   heartbeatTimeout: 'a duration or undefined',
   isolated: 'true or false or undefined',
   memoryMb: 'a positive integer or undefined',
+  limit: 'an object or an array or undefined',
 } as const
 
 let onTaskDefined: ((id: string) => void) | undefined
@@ -104,6 +108,7 @@ export interface TaskDefinition {
   readonly isolation: { readonly memoryMb: number } | null
   readonly backoff: Backoff
   readonly heartbeatTimeoutMs: number | null
+  readonly limits: readonly LimitSpec[] | undefined
   readonly handler: Handler
 }
 
@@ -143,10 +148,17 @@ export function task(name: string, ...rest: unknown[]): Task {
     isolation: isolationOf(options),
     backoff: backoffOf(options.backoff),
     heartbeatTimeoutMs: heartbeatTimeout === undefined ? null : timeoutMs('heartbeatTimeout', heartbeatTimeout),
+    limits: limitSpecsOf(options.limit),
     handler,
   }
   onTaskDefined?.(definition.id)
-  return Object.assign(definition, { name, version, [TASK_BRAND]: COPY_VERSION })
+  return taskOf({ ...definition, name, version })
+}
+
+function taskOf(definition: TaskDefinition & AnyTask): Task {
+  const withLimit = (limit: unknown) =>
+    taskOf({ ...definition, limits: limitSpecsOf(limit ?? null, definition.limits) })
+  return Object.assign(definition, { withLimit, [TASK_BRAND]: COPY_VERSION })
 }
 
 /** Returns how many attempts of a task a host runs concurrently. */

@@ -1,6 +1,7 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Schema } from '../../common/base/schema.js'
 import type { Entity } from '../entity/types.js'
+import type { Limits, Priority } from '../limit/types.js'
 
 /** A task definition, whatever its arguments and result. */
 export interface AnyTask {
@@ -50,12 +51,34 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals> {
    * @defaultValue no limit
    */
   readonly runTimeout?: Duration
+  /**
+   * The limits on whole runs, or a function that chooses them from the input. No step starts until the run has its
+   * permits, and it keeps them until it ends, even while it sleeps or is stuck. The wait counts toward `runTimeout`.
+   * @defaultValue none
+   */
+  readonly limit?: Limits | ((input: Input) => Limits)
+}
+
+/** How a run competes with others for workers and limits. Its child runs inherit both options. */
+export interface SchedulingOptions {
+  /**
+   * Work that waits for a worker or a limit is served round-robin by this key, for example a tenant id. It is also the
+   * default key of a limit with `perKey`.
+   * @defaultValue one key shared by all runs
+   */
+  readonly fairnessKey?: string | undefined
+  /**
+   * From 1 (first) to 5 (last). Waiting work is served strictly by priority, and then by fairness key. Work that has
+   * started is never interrupted.
+   * @defaultValue 3
+   */
+  readonly priority?: Priority | undefined
 }
 
 /** The messages that entities and consumers can `send` to a run. */
 export interface RunCommands<Input> {
   /** Starts the run, like `app.start`. */
-  start(ctx: never, input: Input, fairnessKey?: string): void
+  start(ctx: never, input: Input, fairnessKeyOrOptions?: string | SchedulingOptions): void
   /** Sends a signal, like `run.signal`. */
   signal(ctx: never, name: string, data?: unknown): void
   /** Cancels the run, like `run.cancel`. */
@@ -144,6 +167,7 @@ export interface ChildRuns {
  * The status of a task, command, child, map or loop.
  *
  * - `pending`: waiting for its inputs.
+ * - `waiting`: waiting for a permit of a limit.
  * - `running`: executing on a worker, or queued for one.
  * - `completed`: its result is recorded.
  * - `skipped`: it threw `SkipBranch`, a required input was skipped, or the run was terminated.
@@ -154,6 +178,7 @@ export interface ChildRuns {
  */
 export type TaskStatus =
   | 'pending'
+  | 'waiting'
   | 'running'
   | 'completed'
   | 'skipped'
@@ -205,7 +230,9 @@ export interface GraphNode {
   readonly children?: ChildRuns
   /** For a compensation, the name of the step that it undoes. */
   readonly compensates?: string
-  /** When the step's inputs became ready. Once the step has ended, `updatedAt` is its end. */
+  /** While the step is `waiting`, the limit that it waits for, as `name` or `name/key`. */
+  readonly waitingFor?: string
+  /** When the step's inputs became ready, and its limits allowed it to start. Once the step has ended, `updatedAt` is its end. */
   readonly startedAt?: number
   /** The last stored value of `ctx.progress`, until the task completes. */
   readonly progress?: { readonly value: unknown; readonly updatedAt: number }
@@ -260,6 +287,10 @@ export interface RunGraph {
   readonly input: unknown
   /** The fairness key given to `start`, or an empty string. */
   readonly fairnessKey: string
+  /** The priority given to `start`, if any. */
+  readonly priority?: Priority
+  /** The limit that the run as a whole waits for before it starts any step, as `name` or `name/key`. */
+  readonly waitingFor?: string
   /** The result, once the run is completed. */
   readonly result?: unknown
   /** Why the run has failed, or is failing. */
@@ -290,6 +321,7 @@ export interface HistoryEvent {
    * ends a task of a stopping run. `sent` starts a command, and `delivered` ends a `noWorker` of a command or child.
    * `childRefused` means that a deploy has changed the versions that a child would use, and `unpinned` that an
    * operator has accepted that.
+   * `permitRequested` begins the wait for a limit, and `admitted` means that a step or the run has all its permits.
    * `overdue` means that the run is waiting for a handler that has timed out.
    * `resultLost` means that one of those has succeeded with a result that is too large.
    */
@@ -305,6 +337,8 @@ export interface HistoryEvent {
     | 'suspected'
     | 'noWorker'
     | 'overdue'
+    | 'permitRequested'
+    | 'admitted'
     | 'discarded'
     | 'retried'
     | 'overridden'
@@ -330,6 +364,8 @@ export interface HistoryEvent {
   readonly node?: string
   /** The id of the child run that the event concerns. */
   readonly child?: string
+  /** For `permitRequested`, the limit, as `name` or `name/key`. */
+  readonly limit?: string
   /** See {@link GraphNode.execution}. */
   readonly execution?: number
   /** The attempt number, if a worker reported the event. */

@@ -9,10 +9,13 @@ import {
   retentionMs,
   workflowsIn,
 } from '../entity/definition.js'
+import { protectBuiltIns } from '../entity/isolation/built-ins.js'
 import { appLimits } from '../entity/limits.js'
 import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
 import { validate } from '../entity/schema.js'
 import { decode, encodeChecked } from '../entity/values.js'
+import { limitSpecsOf } from '../limit/limit.js'
+import type { LimitSpec } from '../limit/protocol.js'
 import { buildGraph, copyIntoRun } from './builder.js'
 import type { Ref, WorkflowBuilder } from './builder-types.js'
 import type { ChildOptions } from './child-protocol.js'
@@ -20,11 +23,12 @@ import { type BuiltGraph, commands, parentLink, type RunContext, start } from '.
 import { fireDueTimers, withEffects } from './effects.js'
 import { checkGraph, type Graph } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, onSettled, retryForParent } from './incoming.js'
+import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
 import { warningOf } from './run-views.js'
 import { optionsAndFunction, tasksIn } from './task.js'
-import type { AnySignals, Workflow, WorkflowOptions } from './types.js'
+import type { AnySignals, SchedulingOptions, Workflow, WorkflowOptions } from './types.js'
 import {
   applicablePins,
   expectPinnedVersions,
@@ -57,7 +61,10 @@ interface HostedCode {
 }
 
 /** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
-export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {}
+export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {
+  /** The limits of every run, unless a function chooses them. */
+  readonly runLimits: readonly LimitSpec[] | undefined
+}
 
 /**
  * Defines a workflow. `build` describes the graph of a run and returns its result: a `Ref`, a plain value or nothing.
@@ -84,7 +91,7 @@ export function workflow<Input = void, Result = void, Signals = AnySignals>(
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
   expectArgument('the options', options, 'an object')
-  const { input: inputSchema, output, ...others } = options
+  const { input: inputSchema, output, limit, ...others } = options
   expectOptions(others, {
     signals: 'an object or undefined',
     version: 'a positive integer or undefined',
@@ -105,8 +112,12 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   expectSchema('input', inputSchema)
   expectSchema('output', output)
   for (const [signal, schema] of signals) expectSchema(`signals.${signal}`, schema)
-  const graphOf = (input: unknown) =>
-    buildGraph(build, settings, validate('the input', inputSchema, copyOf('the input', input)))
+  const runLimits = typeof limit === 'function' ? undefined : limitSpecsOf(limit)
+  const graphOf = (given: unknown): Graph => {
+    const input = validate('the input', inputSchema, copyOf('the input', given))
+    const limits = typeof limit === 'function' ? limitSpecsOf(protectBuiltIns(() => limit(input)) ?? null) : runLimits
+    return buildGraph(build, limits ? { ...settings, limits } : settings, input)
+  }
   const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
   const definition: WorkflowDefinition = {
     ...runEntity(name, shards, commandsOf(name, code, { codes: [code], versions: () => ({}) })),
@@ -116,6 +127,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
+    runLimits,
     ...code,
   }
   return definition
@@ -189,16 +201,19 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
   }
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
-    start: (ctx, input: unknown, key: string = '', graph?: Graph) =>
-      start(ctx, input, key, () => buildRoot(input, graph)),
+    start(ctx, input: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
+      const { fairnessKey = '', priority } = schedulingOf(scheduling)
+      start(ctx, input, fairnessKey, () => ({ ...buildRoot(input, graph), priority }))
+    },
     startChild: (
       ctx,
       input: unknown,
       key: string,
       depth: number,
       tag: unknown,
-      { pins = {}, keyOrigin }: ChildOptions = {},
-    ) => start(ctx, input, key, () => ({ ...buildChild(input, pins), keyOrigin }), parentLink(ctx, depth, tag)),
+      { pins = {}, ...inherited }: ChildOptions = {},
+    ) => start(ctx, input, key, () => ({ ...inherited, ...buildChild(input, pins) }), parentLink(ctx, depth, tag)),
+    permitGranted,
     childEnded,
     childStuck,
     childSucceededLate,
@@ -211,6 +226,13 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
     return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
   })
   return Object.fromEntries(withTimer)
+}
+
+/** Interprets the second argument of `start`, which is a plain fairness key unless the run has a priority. */
+export function schedulingOf(argument: string | SchedulingOptions | undefined): SchedulingOptions {
+  if (typeof argument !== 'object') return { fairnessKey: argument }
+  expectOptions(argument, { fairnessKey: 'a string or undefined', priority: 'a number or undefined' })
+  return argument
 }
 
 /** Deep-copies a run's input. A workflow function might mutate it, and repeated starts are compared with it. */

@@ -21,6 +21,7 @@ const kinds = {
   'an array of strings': isStrings,
   'host:port or an array of these': (value: unknown) => isString(value) || isStrings(value),
   'an object': isObject,
+  'an object or an array': (value: unknown) => isObject(value) || Array.isArray(value),
   'a function': (value: unknown) => typeof value === 'function',
   'an object with debug, info, warn and error methods': (value: unknown) =>
     ['debug', 'info', 'warn', 'error'].every((level) => typeof Object(value)[level] === 'function'),

@@ -32,6 +32,7 @@ export type WorkLimitName =
   | 'bufferedIndexEntriesMax'
   | 'pendingTasksMax'
   | 'reportsMax'
+  | 'inlineWaitersMax'
   | 'noWorkerMs'
   | 'deadLetterEntitiesMax'
 

@@ -16,6 +16,7 @@ await runSuite({
     'replicas on nodes that joined',
     'entities deleted',
     'parent outages',
+    'limited attempts',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...['task: crash', 'task: block', 'task: restart'],
     ...['saga completed', 'saga failed', 'saga cancelled', 'compensated: completed', 'compensated: unknown'],

@@ -11,6 +11,7 @@ import { ConsumerWorkload } from './consumers.js'
 import { DeployWorkload } from './deploys.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
+import { LimitWorkload } from './limits.js'
 import { SagaWorkload } from './sagas.js'
 import { SlowChargeWorkload } from './slow-charges.js'
 
@@ -18,6 +19,7 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   bufferedIndexEntriesMax: [0, 2],
   pendingTasksMax: [3],
   reportsMax: [0, 1],
+  inlineWaitersMax: [1, 2],
   noWorkerMs: [300],
   deadLetterEntitiesMax: [1],
 }
@@ -48,7 +50,7 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
   return { ...plan, deploys, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
 }
 
-/** Every third seed runs sagas, deploys and slow charges instead of the other workloads, which keeps each seed short. */
+/** Every third seed runs sagas, deploys, slow charges and limits instead of the other workloads, which keeps each seed short. */
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
   return runsSagas(job.seed) ? simulateSagas(job) : simulateGraphs(job)
 }
@@ -62,17 +64,24 @@ function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
     const sagas = new SagaWorkload(world)
     const deploys = new DeployWorkload(world)
     const charges = new SlowChargeWorkload(world)
+    const limits = new LimitWorkload(world)
     return {
-      definitions: (version) => [...sagas.definitions, ...deploys.definitions(version), ...charges.definitions],
+      definitions: (version) => [
+        ...sagas.definitions,
+        ...deploys.definitions(version),
+        ...charges.definitions,
+        ...limits.definitions,
+      ],
       randomEntity: (random) => ({ type: random.pick(['saga', 'parcel', 'stock']), id: 'a' }),
       async run(fleet) {
         const db = world.cluster.client()
         const app = await fleet.start()
-        await Promise.all([fleet.run(db), sagas.drive(app), deploys.drive(app), charges.drive(app)])
+        await Promise.all([fleet.run(db), sagas.drive(app), deploys.drive(app), charges.drive(app), limits.drive(app)])
         await fleet.stopSomeHosts()
-        if (!(await settles(world, app, [sagas, deploys, charges]))) return
+        if (!(await settles(world, app, [sagas, deploys, charges, limits]))) return
         await sagas.verify(app)
         await deploys.verify(app)
+        await limits.verify(app)
         await charges.pauseDuringCharge(app)
         await charges.verify(app)
         await sagas.verifyOutage(app)

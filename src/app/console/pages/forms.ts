@@ -1,7 +1,9 @@
 /** The forms that start a run and call a command. They keep their input, so that a mistake is easy to correct. */
+
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { RESERVED_NAMES } from '../../entity/definition.js'
 import { parseArguments } from '../../http/request.js'
+import { expectPriority } from '../../limit/priority.js'
 import { type Content, type Html, html } from '../html.js'
 import { link, PATHS, type Page, urlOf, value } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
@@ -19,6 +21,12 @@ export async function startPage(request: ConsoleRequest): Promise<Page> {
     { name: 'input', label: 'Input', kind: 'json', hint: 'JSON, or empty if the workflow takes none.' },
     { name: 'id', label: 'Run ID', hint: 'Optional. Submitting the same ID twice starts only one run.' },
     { name: 'fairnessKey', label: 'Fairness key', hint: 'Optional. Queued tasks take turns by this key.' },
+    {
+      name: 'priority',
+      label: 'Priority',
+      kind: 'json',
+      hint: 'Optional. From 1 (first) to 5 (last). The default is 3.',
+    },
   ])
   return { title: `Start a run of ${type}`, trail: [app, link(PATHS.runs, { app, type }, type)], body }
 }
@@ -26,7 +34,9 @@ export async function startPage(request: ConsoleRequest): Promise<Page> {
 export async function startRun(request: ConsoleRequest): Promise<Content> {
   const { app, type } = await request.storedType('workflow')
   const input = request.json('input')
-  const options = { id: request.optional('id'), fairnessKey: request.optional('fairnessKey') }
+  const priority = request.json('priority')
+  expectPriority(priority)
+  const options = { id: request.optional('id'), fairnessKey: request.optional('fairnessKey'), priority }
   const { id } = await request.withApp((opened) => opened.start(type, input, options))
   return html`Started ${link(PATHS.run, { app, type, id }, `${type}/${id}`)}.`
 }

@@ -15,6 +15,7 @@ export function stepsTable(app: string, { nodes }: RunGraph, history: readonly H
     lines([
       value(node.value),
       node.progress && ['Progress: ', value(node.progress.value)],
+      node.waitingFor && `Waiting for the limit ${node.waitingFor}`,
       node.error,
       stackTrace(node.failure),
       node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)],
@@ -35,7 +36,7 @@ export function historyTable(app: string, { nodes }: RunGraph, events: readonly 
     const type = nodes.find(({ name }) => name === event.node)?.children?.workflow
     const child = event.child && type ? link(PATHS.run, { app, type, id: event.child }, event.child) : event.child
     const aside = [describeAttempt(event), changesOf(event)].filter(Boolean).join('; ')
-    const details = lines([child, event.error, stackTrace(event.failure), value(event.value), dim(aside)])
+    const details = lines([child, event.limit, event.error, stackTrace(event.failure), value(event.value), dim(aside)])
     return [event.revision, time(event.timestamp), badge(event.type), event.node, details]
   })
   return table(['Revision', 'Time', 'Event', 'Step', 'Details'], rows)

@@ -68,6 +68,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       .slice(0, PROBLEMS_SHOWN)
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
     stuckDescendantNote(app, graph),
+    graph.waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${graph.waitingFor}.`),
     graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
     facts({
       Started: time(graph.startedAt),
@@ -77,6 +78,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       Parent: graph.parent && (await parentLink(request, app, graph.parent)),
       'Workflow version': graph.version,
       'Fairness key': graph.fairnessKey,
+      Priority: graph.priority,
       Export: ['JSON', 'Mermaid', 'SVG'].map((format, at) => [
         at > 0 && ' · ',
         link(PATHS.graph, { ...params, format }, format),

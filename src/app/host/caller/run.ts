@@ -5,6 +5,7 @@ import { expectId } from '../../entity/definition.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
+import { expectPriority } from '../../limit/priority.js'
 import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
@@ -26,13 +27,19 @@ export async function startRun(
   input: unknown,
   options: StartOptions = {},
 ): Promise<Run> {
-  expectOptions(options, { id: 'a string or undefined', fairnessKey: 'a string or undefined' })
-  const { id = context.newCallId(), fairnessKey = '' } = options
+  expectOptions(options, {
+    id: 'a string or undefined',
+    fairnessKey: 'a string or undefined',
+    priority: 'a number or undefined',
+  })
+  const { id = context.newCallId(), fairnessKey = '', priority } = options
+  expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
   const graph = typeof workflow === 'string' ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
-  const args = encodeChecked('the graph and input', [input, fairnessKey, graph], context.limits)
+  const scheduling = priority === undefined ? fairnessKey : { fairnessKey, priority }
+  const args = encodeChecked('the graph and input', [input, scheduling, graph], context.limits)
   await callBuiltIn(
     context,
     { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id },

@@ -34,6 +34,7 @@ import { LogCheck } from './check-log.js'
 import { RunIndexCheck } from './check-run-index.js'
 import { RunLinkCheck } from './check-run-links.js'
 import { timerLabel } from './failures.js'
+import { genericLimiter } from './limits.js'
 
 /**
  * The options of {@link check}. For each listed definition, snapshots are also compared with a replay of the events.
@@ -99,7 +100,8 @@ const STUCK_MS = 20_000
 export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   expectName('app', app)
   expectOptions(options, { ...DEFINITION_OPTION_TYPES, onEntity: 'a function or undefined' })
-  const definitions = new Map(definitionsIn(listedDefinitions(options))).set(scheduler.type, scheduler)
+  const definitions = new Map(definitionsIn(listedDefinitions(options)))
+  for (const builtIn of [scheduler, genericLimiter]) definitions.set(builtIn.type, builtIn)
   const { entityTypes, hosts } = await readAppRegistry(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
   if (entityTypes.size === 0) throw notFound('app', app, 'the name of an app that a host has opened')

@@ -118,7 +118,7 @@ async function backfillExpiry(shard: CleanedShard): Promise<void> {
 }
 
 /** Loads the shard's existing entities one by one. After each page, it waits until what they have written is committed. */
-async function* allEntities(shard: CleanedShard): AsyncGenerator<Activation> {
+export async function* allEntities(shard: CleanedShard): AsyncGenerator<Activation> {
   // A nested tuple sorts after every string, and so after every id.
   const span = { start: keys.index(shard.key, 'all'), end: keys.index(shard.key, 'all', []) }
   for await (const page of pages(shard, span)) {

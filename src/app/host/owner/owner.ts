@@ -2,6 +2,7 @@ import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { type ShardKey, type ShardRecord, shardNumber } from '../../entity/rows.js'
 import { PartitionDriver } from '../consumers/driver.js'
+import { LimiterDriver } from '../limits/driver.js'
 import { type HostRequest, type Respond, unavailable } from '../messages.js'
 import type { AppPorts } from '../ports.js'
 import { HostLink } from '../routing/link.js'
@@ -138,6 +139,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   createDriver(shard: Shard): ShardDriver | null {
     const { category } = shard.definition
     if (category === 'entity' || category === 'scheduler') return null
+    if (category === 'limiter') return new LimiterDriver(shard)
     return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }
 
@@ -229,8 +231,9 @@ export class ShardOwner implements LocalHost, ShardHost {
     const owned = slot.shard?.phase === 'owned' ? slot.shard : null
     const record = await read
     const isMine = () => this.router.hostOf(type, index) === this
-    // Drivers have work even without calls or timers: a consumer's always, and a workflow's once it has runs.
-    const isDriven = slot.definition.category === 'consumer' || record?.counts !== undefined
+    // Drivers have work even without calls or timers: a consumer's always, and the others' once they have entities.
+    const { category } = slot.definition
+    const isDriven = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
     // A new owner may have the code that ends a failure, and finds that out by trying.
     const hasWork = isDriven || record?.failures !== undefined
     if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))

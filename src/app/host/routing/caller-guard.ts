@@ -153,7 +153,8 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
 
 function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
   const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
-  if (isMessage || (category === 'scheduler' && !OPERATOR_COMMANDS.includes(name))) return 'host'
+  if (isMessage || category === 'limiter' || (category === 'scheduler' && !OPERATOR_COMMANDS.includes(name)))
+    return 'host'
   return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal'))
     ? 'call'
     : 'repair'

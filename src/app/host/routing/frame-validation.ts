@@ -76,6 +76,7 @@ const isJob = objectOf({
   ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
   deferrals: anyOf(exactly(undefined), isCount),
   isSuspect: isFlag,
+  reportsStart: anyOf(exactly(undefined), exactly(true)),
   hashesKeys: anyOf(exactly(undefined), exactly(true)),
   keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),
   traceparent: isTraceparent,

@@ -1,6 +1,7 @@
 import type { Call, EntityMachine, Step } from '../../entity/machine.js'
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../entity/rows.js'
 import { decode, decodeArguments, encode } from '../../entity/values.js'
+import { PRIORITY_DEFAULT } from '../../limit/priority.js'
 import type { RunContext } from '../../workflow/commands.js'
 import {
   abortJob,
@@ -14,7 +15,9 @@ import {
   recordReport,
   reportToRecord,
 } from '../../workflow/jobs.js'
+import { unreportedStarts } from '../../workflow/permits.js'
 import { isRunningTask, isStopping, nodesOf, type RunEntityState, type RunState } from '../../workflow/run.js'
+import { schedulingOf } from '../../workflow/workflow.js'
 import {
   DONE,
   type Failure,
@@ -157,7 +160,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const run = guardedRunOf(activation)
     const node = run.nodes[message.node ?? -1]
     if (node?.status === 'running' && !node.hasNoWorker)
-      activation.step((ctx: RunContext) => markNoWorker(ctx, message.node!, reason.toWellFormed()))
+      activation.step((ctx: RunContext) => markNoWorker(ctx, message.node!, { reason: reason.toWellFormed() }))
     // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
     else if (run.status === 'terminated' && code === 'NOT_FOUND')
       activation.settleMessage(message, { failed: code, message: reason })
@@ -191,7 +194,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (queued.hasNoWorker) return
     this.#withRun(queued, (activation) => {
       if (!isWaiting(queued) || queued.hasNoWorker) return
-      queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node))
+      queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node, queued))
       queued.reassignReason = 'a worker for the task is available again'
     })
   }
@@ -275,7 +278,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     existing: readonly QueuedTask[],
     reassignReason: string | null,
   ): QueuedTask[] {
-    const { fairnessKey, startedAt } = run
+    const { fairnessKey, priority = PRIORITY_DEFAULT, startedAt } = run
     const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
     const created: QueuedTask[] = []
     for (const [position, state] of nodesOf(run).entries()) {
@@ -286,6 +289,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
         source: this,
         id,
         fairnessKey,
+        priority,
         task: spec.target,
         jobId,
         isOpen: true,
@@ -345,6 +349,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
       attempt: node.count + 1,
       ...(node.deferrals !== undefined && { deferrals: node.deferrals }),
       isSuspect: isSuspect(node),
+      ...(unreportedStarts(run, jobId.node).length > 0 && { reportsStart: true }),
       args,
       ...(run.hashesKeys && { hashesKeys: true }),
       ...(run.keyOrigin && { keyOrigin: run.keyOrigin }),
@@ -401,7 +406,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
 /** Extracts the fairness key from a `start` call. Malformed arguments are left for the command to reject. */
 function fairnessKeyOf({ args }: Call): string {
   try {
-    return String(decodeArguments(args)[1] ?? '')
+    return String(schedulingOf(decodeArguments(args)[1] as string).fairnessKey ?? '')
   } catch {
     return ''
   }

@@ -30,6 +30,8 @@ import { stepKeyOf } from './step-key.js'
 
 /** A handler that is still running this long after its attempt has failed makes its run stuck. */
 const OVERDUE_AFTER_MS = 5_000
+/** A handler that ends within this time needs no notice of its start, because its outcome implies one. */
+const START_NOTICE_DELAY_MS = 5
 /** A handler that ignores its abort signal keeps its slot for this long. */
 const SLOT_RELEASED_AFTER_MS = 60_000
 
@@ -210,6 +212,11 @@ export class JobExecution {
     this.#startedMs = clock.monotonicMs()
     this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
     if (this.#task.heartbeatTimeoutMs !== null) this.#startHeartbeats()
+    if (this.job.reportsStart) clock.setTimer(START_NOTICE_DELAY_MS, () => this.#reportStart())
+  }
+
+  #reportStart(): void {
+    if (this.#phase === 'running') this.#host.report(this, { type: 'started' }, this.#elapsedMs())
   }
 
   #startSpan(): Span | undefined {

@@ -1,3 +1,6 @@
+import { PRIORITIES } from '../../limit/priority.js'
+import type { Priority } from '../../limit/types.js'
+
 /**
  * A FIFO queue with amortized constant-time operations, which neither `shift` on a long array nor taking a Set's first
  * item offers.
@@ -54,5 +57,26 @@ export class FairQueue<T> {
   /** Returns all items, grouped by key. */
   toArray(): T[] {
     return this.#rotation.toArray().flatMap((key) => this.#queues.get(key)!.toArray())
+  }
+}
+
+/** Strict priority, with a `FairQueue` for each level. */
+export class PriorityQueue<T extends { readonly priority: Priority; readonly fairnessKey: string }> {
+  size = 0
+  readonly #levels = PRIORITIES.map(() => new FairQueue<T>())
+
+  push(item: T): void {
+    this.#levels[item.priority - 1]!.push(item.fairnessKey, item)
+    this.size++
+  }
+
+  shift(): T | undefined {
+    const level = this.#levels.find(({ size }) => size > 0)
+    if (level !== undefined) this.size--
+    return level?.shift()
+  }
+
+  toArray(): T[] {
+    return this.#levels.flatMap((level) => level.toArray())
   }
 }

@@ -1,4 +1,5 @@
 import type { BlockedJob } from '../../entity/rows.js'
+import type { Priority } from '../../limit/types.js'
 import type { JobId } from '../../workflow/jobs.js'
 import type { Job, Respond, WorkerRequest } from '../messages.js'
 
@@ -18,6 +19,7 @@ export interface QueuedTask {
   /** The run id. */
   readonly id: string
   readonly fairnessKey: string
+  readonly priority: Priority
   readonly task: string
   readonly jobId: JobId
   /** False once the run no longer needs this attempt, or this host has lost the shard. */

@@ -1,7 +1,7 @@
 import { hostLabel } from '../../entity/host-name.js'
 import type { Job, WorkerRequest } from '../messages.js'
 import type { AppPorts } from '../ports.js'
-import { FairQueue } from './fair-queue.js'
+import { PriorityQueue } from './fair-queue.js'
 import type { LostTasks } from './lost-tasks.js'
 import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
 
@@ -16,7 +16,7 @@ const GRANT_MS = 100
 
 /**
  * The queue of one task definition, across all shards that this host owns. It requests slots from the workers that have
- * the task, and fills the granted slots round-robin by fairness key, so that all workers get about the same number of
+ * the task, and fills the granted slots by priority and fairness key, so that all workers get about the same number of
  * jobs. If there is no such worker for too long, it marks the waiting runs as stuck.
  */
 export class TaskQueue {
@@ -27,7 +27,7 @@ export class TaskQueue {
    * Entries that were closed or found at a worker are removed lazily: when they reach the front, or when half the queue
    * is obsolete.
    */
-  #waiting = new FairQueue<QueuedTask>()
+  #waiting = new PriorityQueue<QueuedTask>()
   #obsolete = 0
   /** Tasks that reached the front and whose runs have since been loaded. They get the next slots. */
   readonly #prepared: (readonly [QueuedTask, () => Job | null])[] = []
@@ -59,7 +59,7 @@ export class TaskQueue {
     queued.isQueued = isWaiting(queued) && !queued.isCancelled
     if (queued.isCancelled) queued.source.endCancelled(queued)
     if (!queued.isQueued) return
-    this.#waiting.push(queued.fairnessKey, queued)
+    this.#waiting.push(queued)
     this.#unmarked?.push(queued)
     this.#requestSlotsSoon()
   }
@@ -107,7 +107,7 @@ export class TaskQueue {
 
   #compact(): void {
     const queuedTasks = this.#waiting.toArray()
-    this.#waiting = new FairQueue()
+    this.#waiting = new PriorityQueue()
     this.#obsolete = 0
     this.#unmarked = null
     for (const queued of queuedTasks) this.push(queued)

@@ -148,7 +148,7 @@ export class Worker implements ExecutionHost {
   report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
     const { clock, logger, metrics, random } = this.ports
     const { type, id, jobId, task } = execution.job
-    const endsJob = outcome.type !== 'suspected' && outcome.type !== 'progressed' && outcome.type !== 'late'
+    const endsJob = !['started', 'suspected', 'progressed', 'late'].includes(outcome.type)
     const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress
     // A handler that never ends must not keep the other suspects from running.
     if (outcome.type === 'progressed' && outcome.isOverdue) this.#removeSuspect(execution)

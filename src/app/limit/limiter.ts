@@ -1,0 +1,214 @@
+/** The built-in entity type that enforces limits. See protocol.ts for its messages. */
+import { HandlerContext } from '../entity/context.js'
+import { builtInEntity, type EntityDefinition } from '../entity/definition.js'
+import { isEqualValue } from '../entity/equality.js'
+import type { AppLimits } from '../entity/limits.js'
+import type { Outcome } from '../entity/outcome.js'
+import type { PendingMessage, RowWrite } from '../entity/rows.js'
+import type { Context } from '../entity/types.js'
+import { decode, encode } from '../entity/values.js'
+import {
+  type AcquireReply,
+  type Grant,
+  LIMITER,
+  type LimitSettings,
+  type PermitRequest,
+  parseLimiterId,
+  parsePermitName,
+  permitNameOf,
+  type Release,
+} from './protocol.js'
+import {
+  comparePositions,
+  isEmpty,
+  isInOverflow,
+  isWaiterRow,
+  nextPosition,
+  type OverflowPage,
+  type Waiter,
+  waiterRow,
+} from './queue.js'
+import { freeStarts, hasRoomForHolder, initialState, type LimiterState, recentStarts, reducers } from './state.js'
+
+/** While the front of the queue needs a refill, a timer keeps the app awake and repeats a read that has failed. */
+const REFILL_RETRY_MS = 1_000
+
+export type LimiterContext = Context<LimiterState, typeof reducers> & { readonly state: LimiterState }
+
+/** The limiter type of one host, with what `LimiterDriver` needs. */
+export interface LimiterDefinition extends EntityDefinition {
+  /** The settings of the limits in the host's code, by name. */
+  readonly hostedLimits: ReadonlyMap<string, LimitSettings>
+}
+
+export function limiterDefinition(
+  hostedLimits: LimiterDefinition['hostedLimits'],
+  limits: AppLimits,
+): LimiterDefinition {
+  const handler =
+    <Args extends unknown[], Result>(action: (ctx: LimiterContext, ...args: Args) => Result) =>
+    (ctx: unknown, ...args: Args) =>
+      withEffects(ctx as LimiterContext, { hostedLimits }, limits, () => action(ctx as LimiterContext, ...args))
+  const commands = {
+    acquire: handler((ctx, tag: string, request: PermitRequest) => {
+      if (!hostedLimits.has(parseLimiterId(ctx.id).name)) adoptSettings(ctx, request)
+      return acquire(ctx, permitNameOf(ctx.caller!, tag), request, limits)
+    }),
+    start: handler((ctx, tag: string) => start(ctx, permitNameOf(ctx.caller!, tag))),
+    release: handler((ctx, tag: string, details: Release) => release(ctx, permitNameOf(ctx.caller!, tag), details)),
+  }
+  const model = { shards: LIMITER.shards, retention: '1m', initialState, events: reducers } as const
+  return {
+    ...builtInEntity(LIMITER.category, LIMITER.type, model, { commands, timers: { due: handler(() => {}) } }),
+    onSettled: handler(onGrantSettled),
+    hostedLimits,
+  }
+}
+
+/** Every step of a limiter goes through this. It applies the host's settings first, and grants what it can afterwards. */
+export function withEffects<T>(
+  ctx: LimiterContext,
+  definition: Pick<LimiterDefinition, 'hostedLimits'>,
+  limits: AppLimits,
+  action: () => T,
+): T {
+  const settings = changedSettings(definition, ctx.id, ctx.state)
+  if (settings !== null) ctx.emit('configured', { settings, declaredAt: ctx.nowMs })
+  const result = action()
+  grantToWaiters(ctx)
+  const dueMs = nextDueMs(ctx, limits)
+  if (dueMs !== null) ctx.setTimer('due', dueMs - ctx.nowMs)
+  else if (ctx.state.holders.size === 0 && isEmpty(ctx.state.queue)) ctx.delete()
+  else ctx.cancelTimer('due')
+  return result
+}
+
+/** Returns the settings in the host's code, if it has the limit and they differ from the stored ones. */
+export function changedSettings(
+  { hostedLimits }: Pick<LimiterDefinition, 'hostedLimits'>,
+  id: string,
+  { settings }: LimiterState,
+): LimitSettings | null {
+  const hosted = hostedLimits.get(parseLimiterId(id).name)
+  return hosted !== undefined && !isEqualValue(settings, hosted) ? hosted : null
+}
+
+export function needsRefill({ queue }: LimiterState, { inlineWaitersMax }: AppLimits): boolean {
+  return queue.overflowFrom !== null && queue.front.length <= inlineWaitersMax / 2
+}
+
+/** The newest code wins, so that a backlog from before a deploy does not bring the old numbers back. */
+function adoptSettings(ctx: LimiterContext, { settings, declaredAt }: PermitRequest): void {
+  if (declaredAt > ctx.state.declaredAt) ctx.emit('configured', { settings, declaredAt })
+}
+
+function acquire(ctx: LimiterContext, name: string, request: PermitRequest, limits: AppLimits): AcquireReply {
+  const { state, nowMs } = ctx
+  const { queue } = state
+  if (state.holders.has(name)) return { grant: grantOf(state) }
+  const earlier = queue.front.find((waiter) => waiter.name === name)
+  if (earlier !== undefined) return { position: earlier.position }
+  if (isEmpty(queue) && hasRoomForHolder(state) && freeStarts(state, nowMs) > 0) {
+    ctx.emit('granted', { at: nowMs, name })
+    return { grant: grantOf(state) }
+  }
+  const waiter = { name, position: nextPosition(queue, request), since: nowMs }
+  ctx.emit('enqueued', waiter)
+  if (isInOverflow(queue, waiter.position)) putRow(ctx, waiter)
+  else if (limits.exceeds('inlineWaitersMax', queue.front.length)) {
+    putRow(ctx, queue.front.at(-1)!)
+    ctx.emit('overflowed')
+  }
+  return { position: waiter.position }
+}
+
+function start(ctx: LimiterContext, name: string): void {
+  if (ctx.state.holders.get(name)?.hasStarted === false) ctx.emit('started', { at: ctx.nowMs, name })
+}
+
+function release(ctx: LimiterContext, name: string, { mayHaveStarted, position }: Release): void {
+  const { holders, queue } = ctx.state
+  if (mayHaveStarted) start(ctx, name)
+  if (holders.has(name)) return ctx.emit('released', name)
+  const waiter = queue.front.find((each) => each.name === name)
+  if (waiter !== undefined) return ctx.emit('withdrawn', waiter)
+  if (position === undefined || !isInOverflow(queue, position)) return
+  ctx.emit('withdrawn', { name, position })
+  deleteRow(ctx, { name, position })
+}
+
+function grantToWaiters(ctx: LimiterContext): void {
+  const { state, nowMs } = ctx
+  const { front } = state.queue
+  if (front.length === 0) return
+  let free = freeStarts(state, nowMs)
+  while (free > 0 && front.length > 0 && hasRoomForHolder(state)) {
+    const { name } = front[0]!
+    ctx.emit('dequeued')
+    // A request that was repeated can be in the queue twice.
+    if (state.holders.has(name)) continue
+    ctx.emit('granted', { at: nowMs, name })
+    sendGrant(ctx, name)
+    free--
+  }
+}
+
+function grantOf({ settings }: LimiterState): Grant {
+  return { hasConcurrency: settings.concurrency !== undefined, hasRate: settings.rate !== undefined }
+}
+
+function sendGrant(ctx: LimiterContext, name: string): void {
+  const { workflow, id, tag } = parsePermitName(name)
+  HandlerContext.senderOf(ctx).send({ type: workflow, to: id, name: 'permitGranted', args: [tag, grantOf(ctx.state)] })
+}
+
+function onGrantSettled(ctx: LimiterContext, { type, to, args }: PendingMessage, outcome: Outcome): void {
+  const name = permitNameOf(`${type}/${to}`, args[0] as string)
+  const isAccepted = 'reply' in outcome && outcome.reply === true
+  if (isAccepted || !ctx.state.holders.has(name)) return
+  if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') sendGrant(ctx, name)
+  else ctx.emit('released', name)
+}
+
+/** Returns when the limiter must act without being called. Waiting for a release needs no timer, and wakes no app. */
+function nextDueMs({ state, nowMs }: LimiterContext, limits: AppLimits): number | null {
+  const times = needsRefill(state, limits) ? [nowMs + REFILL_RETRY_MS] : []
+  const starts = recentStarts(state, nowMs)
+  if (starts.length > 0) {
+    const { perMs } = state.settings.rate!
+    if (state.queue.front.length > 0 && hasRoomForHolder(state)) times.push(starts[0]![0] + perMs)
+    // The limiter is deleted once its last start no longer counts.
+    else if (state.holders.size === 0) times.push(starts.at(-1)![0] + perMs)
+  }
+  return times.length === 0 ? null : Math.min(...times)
+}
+
+/**
+ * Moves waiters from their rows to the front of the queue. `read` is the result of a scan, and `changes` are the rows that
+ * the limiter has written since before that scan.
+ */
+export function refill(ctx: LimiterContext, read: OverflowPage, changes: readonly RowWrite[], limits: AppLimits): void {
+  const { key } = HandlerContext.senderOf(ctx)
+  const rows = new Map(read.waiters.map((waiter) => [waiterRow(key, waiter, null).dedupKey, waiter]))
+  for (const { dedupKey, value } of changes.filter(isWaiterRow)) {
+    if (value === null) rows.delete(dedupKey)
+    else rows.set(dedupKey, decode<Waiter>(value))
+  }
+  const known = [...rows.values()]
+    .filter(({ position }) => read.next === null || comparePositions(position, read.next) < 0)
+    .sort((a, b) => comparePositions(a.position, b.position))
+  const room = limits.inlineWaitersMax - ctx.state.queue.front.length
+  const waiters = known.splice(0, room)
+  ctx.emit('refilled', { waiters, next: known[0]?.position ?? read.next })
+  for (const waiter of waiters) deleteRow(ctx, waiter)
+}
+
+function putRow(ctx: LimiterContext, waiter: Waiter): void {
+  const sender = HandlerContext.senderOf(ctx)
+  sender.write(waiterRow(sender.key, waiter, encode(waiter)))
+}
+
+function deleteRow(ctx: LimiterContext, waiter: Omit<Waiter, 'since'>): void {
+  const sender = HandlerContext.senderOf(ctx)
+  sender.write(waiterRow(sender.key, waiter, null))
+}

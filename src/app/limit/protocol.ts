@@ -1,0 +1,86 @@
+/**
+ * The messages between a run and a *limiter*, the built-in entity that enforces one key of one limit (decision 0090).
+ *
+ * The run sends `acquire`. The reply either grants the permit, or gives the request's position in the queue, and the
+ * limiter later sends `permitGranted`. The run sends `start` once the work has begun, if the limit has a rate, and
+ * `release` when it no longer wants the permit, whether or not it was granted. A permit has no lease, so a run can hold
+ * one while its app is scaled to zero.
+ *
+ * Every message is repeated if its outcome is unknown. That is harmless, because a run never reuses the name of a
+ * permit, and answers the grant of one that it has released with `false`, which frees it.
+ */
+import { hash } from '../entity/rows.js'
+import type { Priority } from './types.js'
+
+export const LIMITER = { category: 'limiter', type: 'holdfast.limiter', shards: 16 } as const
+/** All holders of a limit are in one row. */
+export const HOLDERS_MAX = 1_000
+const ID_LENGTH_MAX = 256
+
+export interface LimitSettings {
+  readonly concurrency?: number
+  readonly rate?: { readonly count: number; readonly perMs: number }
+}
+
+/** A limit as a step or run stores it. */
+export interface LimitSpec {
+  readonly name: string
+  readonly settings: LimitSettings
+  /** Set for a limit with `perKey`. `true` stands for the run's fairness key. */
+  readonly key?: string | true
+}
+
+export interface PermitRequest {
+  readonly priority: Priority
+  readonly fairnessKey: string
+  /** The numbers that the requester's code had at `declaredAt`. They count if the limiter's host lacks the limit. */
+  readonly settings: LimitSettings
+  readonly declaredAt: number
+}
+
+/** Tells the holder of a permit which of its events the limiter needs to hear of. */
+export interface Grant {
+  readonly hasConcurrency: boolean
+  readonly hasRate: boolean
+}
+
+/** A waiter's place in the queue. Positions are served in ascending order. See queue.ts. */
+export type Position = readonly [priority: number, round: number, arrival: number, flow: number]
+
+export type AcquireReply = { readonly grant: Grant } | { readonly position: Position }
+
+export interface Release {
+  /** The work may have started under this permit, which therefore counts toward the rate. */
+  readonly mayHaveStarted?: boolean
+  /** Lets the limiter find a waiter that is stored in a row of its own. */
+  readonly position?: Position
+}
+
+/** Returns the id of the limiter: `name` or `name/key`. A key that is too long for an id ends with its hash. */
+export function limiterIdOf({ name, key }: LimitSpec, fairnessKey: string): string {
+  if (key === undefined) return name
+  const id = `${name}/${key === true ? fairnessKey : key}`
+  if (id.length <= ID_LENGTH_MAX) return id
+  const suffix = `~${hash(id).toString(36)}${hash(`~${id}`).toString(36)}`
+  return id.slice(0, ID_LENGTH_MAX - suffix.length).toWellFormed() + suffix
+}
+
+export function parseLimiterId(id: string): { readonly name: string; readonly key?: string } {
+  const slash = id.indexOf('/')
+  return slash < 0 ? { name: id } : { name: id.slice(0, slash), key: id.slice(slash + 1) }
+}
+
+/** Names a permit within its limiter. `run` is `workflow/id`, and `tag` is unique among all runs that have had that id. */
+export function permitNameOf(run: string, tag: string): string {
+  return `${run}#${tag}`
+}
+
+export function parsePermitName(name: string): {
+  readonly workflow: string
+  readonly id: string
+  readonly tag: string
+} {
+  const slash = name.indexOf('/')
+  const mark = name.lastIndexOf('#')
+  return { workflow: name.slice(0, slash), id: name.slice(slash + 1, mark), tag: name.slice(mark + 1) }
+}

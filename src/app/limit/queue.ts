@@ -1,0 +1,97 @@
+/**
+ * The queue of a limiter, which can be of any length.
+ *
+ * Each waiter gets a fixed position when it arrives, as in start-time fair queuing: its *round* is the one after that of
+ * the last waiter in its *flow*, or else the next round to be served. A flow is a priority and a hash of the fairness
+ * key. Serving positions in ascending order is therefore round-robin, and one ordered scan reads the queue.
+ *
+ * The front of the queue is in the limiter's state. The rest *overflows* into one row per waiter, and `LimiterDriver`
+ * moves it to the front in pages.
+ */
+import { type EntityKey, hash, keys, type RowWrite } from '../entity/rows.js'
+import type { PermitRequest, Position } from './protocol.js'
+
+/** Fairness keys are hashed, so that the state's size does not depend on their number. */
+const FLOWS_PER_PRIORITY = 1_024
+const WAITER_ROW_PREFIX = 'waiter '
+
+export interface Waiter {
+  /** The name of the permit. */
+  readonly name: string
+  readonly position: Position
+  readonly since: number
+}
+
+export interface WaitQueue {
+  /** In ascending order, and all before `overflowFrom`. */
+  readonly front: Waiter[]
+  /** No waiter in a row has a lower position. Null if there is no such row. */
+  overflowFrom: Position | null
+  arrivals: number
+  /** The round that was served last, by priority. */
+  readonly rounds: Map<number, number>
+  /** The flows that have waiters. A repeated release can make `size` too low, which affects only fairness. */
+  readonly flows: Map<number, { size: number; lastRound: number }>
+}
+
+/** Consecutive waiters from the start of the overflow, and the value of `overflowFrom` without them. */
+export interface OverflowPage {
+  readonly waiters: readonly Waiter[]
+  readonly next: Position | null
+}
+
+export function emptyQueue(): WaitQueue {
+  return { front: [], overflowFrom: null, arrivals: 0, rounds: new Map(), flows: new Map() }
+}
+
+export function isEmpty({ front, overflowFrom }: WaitQueue): boolean {
+  return front.length === 0 && overflowFrom === null
+}
+
+export function comparePositions(a: Position, b: Position): number {
+  return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
+}
+
+export function isInOverflow({ overflowFrom }: WaitQueue, position: Position): boolean {
+  return overflowFrom !== null && comparePositions(position, overflowFrom) >= 0
+}
+
+export function nextPosition(queue: WaitQueue, { priority, fairnessKey }: PermitRequest): Position {
+  const flow = priority * FLOWS_PER_PRIORITY + (hash(fairnessKey) % FLOWS_PER_PRIORITY)
+  const round = 1 + Math.max(queue.rounds.get(priority) ?? 0, queue.flows.get(flow)?.lastRound ?? 0)
+  return [priority, round, queue.arrivals, flow]
+}
+
+/** Counts a new waiter, and adds it to the front unless it belongs to the overflow. */
+export function enqueue(queue: WaitQueue, waiter: Waiter): void {
+  const [, round, , flow] = waiter.position
+  queue.arrivals++
+  queue.flows.set(flow, { size: 1 + (queue.flows.get(flow)?.size ?? 0), lastRound: round })
+  if (isInOverflow(queue, waiter.position)) return
+  const before = queue.front.findLastIndex(({ position }) => comparePositions(position, waiter.position) < 0)
+  queue.front.splice(before + 1, 0, waiter)
+}
+
+/** Removes the first waiter, whose turn has come. */
+export function dequeue(queue: WaitQueue): void {
+  const { position } = queue.front.shift()!
+  queue.rounds.set(position[0], position[1])
+  leaveFlow(queue, position)
+}
+
+export function leaveFlow({ flows }: WaitQueue, [, , , id]: Position): void {
+  const flow = flows.get(id)
+  if (flow !== undefined && flow.size > 1) flow.size--
+  else flows.delete(id)
+}
+
+/** The key includes the name, because positions are used again after an idle limiter has been deleted. */
+export function waiterRow(limiter: EntityKey, waiter: Omit<Waiter, 'since'>, value: Uint8Array | null): RowWrite {
+  const { name, position } = waiter
+  const key = keys.index(limiter.shard, 'waiters', limiter.id, ...position, name)
+  return { key, value, dedupKey: WAITER_ROW_PREFIX + JSON.stringify([limiter.id, position, name]) }
+}
+
+export function isWaiterRow({ dedupKey }: RowWrite): boolean {
+  return dedupKey?.startsWith(WAITER_ROW_PREFIX) === true
+}

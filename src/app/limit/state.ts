@@ -1,0 +1,99 @@
+/** The state of a limiter, and its events. */
+import { encode } from '../entity/values.js'
+import { HOLDERS_MAX, type LimitSettings } from './protocol.js'
+import { dequeue, emptyQueue, enqueue, leaveFlow, type OverflowPage, type Waiter, type WaitQueue } from './queue.js'
+
+/** This bound is reached before `HOLDERS_MAX` only if run ids have hundreds of characters outside ASCII. */
+const HOLDER_BYTES_MAX = 400 * 1024
+/** Starts are counted in this many intervals per period, so that the state's size does not depend on the rate. */
+const INTERVALS_PER_PERIOD = 1_000
+
+export interface LimiterState {
+  settings: LimitSettings
+  /** When some code is last known to have had these settings. */
+  declaredAt: number
+  /** By the name of the permit. A holder whose work has not started yet reserves one start of the rate. */
+  readonly holders: Map<string, { readonly since: number; hasStarted: boolean }>
+  /** The encoded size of the holders' names. */
+  holderBytes: number
+  /** The recent starts, oldest first. Each time is rounded up, and is later than the actual start. */
+  starts: [atMs: number, count: number][]
+  readonly queue: WaitQueue
+}
+
+interface PermitEvent {
+  readonly at: number
+  readonly name: string
+}
+
+export function initialState(): LimiterState {
+  return { settings: {}, declaredAt: 0, holders: new Map(), holderBytes: 0, starts: [], queue: emptyQueue() }
+}
+
+export const reducers = {
+  configured(state: LimiterState, { settings, declaredAt }: Pick<LimiterState, 'settings' | 'declaredAt'>): void {
+    state.settings = settings
+    state.declaredAt = declaredAt
+  },
+  granted(state: LimiterState, { at, name }: PermitEvent): void {
+    state.holders.set(name, { since: at, hasStarted: false })
+    state.holderBytes += encode(name).length
+  },
+  started(state: LimiterState, { at, name }: PermitEvent): void {
+    state.holders.get(name)!.hasStarted = true
+    countStart(state, at)
+  },
+  released(state: LimiterState, name: string): void {
+    state.holders.delete(name)
+    state.holderBytes -= encode(name).length
+  },
+  enqueued({ queue }: LimiterState, waiter: Waiter): void {
+    enqueue(queue, waiter)
+  },
+  dequeued({ queue }: LimiterState): void {
+    dequeue(queue)
+  },
+  withdrawn({ queue }: LimiterState, { name, position }: Omit<Waiter, 'since'>): void {
+    leaveFlow(queue, position)
+    const index = queue.front.findIndex((waiter) => waiter.name === name)
+    if (index >= 0) queue.front.splice(index, 1)
+  },
+  /** The last waiter of the front has moved to a row. */
+  overflowed({ queue }: LimiterState): void {
+    queue.overflowFrom = queue.front.pop()!.position
+  },
+  refilled({ queue }: LimiterState, { waiters, next }: OverflowPage): void {
+    queue.front.push(...waiters)
+    queue.overflowFrom = next
+  },
+}
+
+function countStart(state: LimiterState, at: number): void {
+  const { rate } = state.settings
+  if (rate === undefined) return
+  const intervalMs = Math.ceil(rate.perMs / INTERVALS_PER_PERIOD)
+  const roundedMs = Math.ceil(at / intervalMs) * intervalMs
+  state.starts = recentStarts(state, at)
+  const last = state.starts.at(-1)
+  if (last !== undefined && last[0] >= roundedMs) last[1]++
+  else state.starts.push([roundedMs, 1])
+}
+
+/** Returns the starts that still count toward the rate. */
+export function recentStarts({ settings: { rate }, starts }: LimiterState, nowMs: number): LimiterState['starts'] {
+  return rate === undefined ? [] : starts.filter(([atMs]) => atMs + rate.perMs > nowMs)
+}
+
+/** Returns how many more permits the rate allows now. */
+export function freeStarts(state: LimiterState, nowMs: number): number {
+  const { rate } = state.settings
+  if (rate === undefined) return Number.POSITIVE_INFINITY
+  let free = rate.count
+  for (const [, count] of recentStarts(state, nowMs)) free -= count
+  for (const { hasStarted } of state.holders.values()) if (!hasStarted) free--
+  return free
+}
+
+export function hasRoomForHolder({ settings, holders, holderBytes }: LimiterState): boolean {
+  return holders.size < (settings.concurrency ?? HOLDERS_MAX) && holderBytes < HOLDER_BYTES_MAX
+}

@@ -1,0 +1,57 @@
+/** The events that track the permits of a run. See permits.ts. */
+import type { Grant, Position } from '../limit/protocol.js'
+import { advance, beginAttempt } from './advance.js'
+import { setMayHaveStarted } from './permit-state.js'
+import type { Permit, RunEntityState } from './run.js'
+
+export interface WaiterEvent {
+  readonly at: number
+  /** Missing if the waiter is the run as a whole. */
+  readonly node?: number
+}
+
+export interface PermitEvent {
+  readonly at: number
+  readonly serial: number
+}
+
+export const permitReducers = {
+  permitRequested({ run }: RunEntityState, { node, limit }: WaiterEvent & { limit: string }): void {
+    const serial = (run!.permitSerial ?? 0) + 1
+    run!.permitSerial = serial
+    run!.permits ??= []
+    run!.permits.push({
+      serial,
+      limit,
+      ...(node !== undefined && { node, jobNumber: run!.nodes[node]!.jobNumber + 1 }),
+    })
+  },
+  permitQueued(state: RunEntityState, e: PermitEvent & { position: Position }): void {
+    permitOf(state, e).position = e.position
+  },
+  permitGranted(state: RunEntityState, e: PermitEvent & { grant: Grant }): void {
+    permitOf(state, e).grant = e.grant
+  },
+  /** A step or the run has all its permits. */
+  admitted({ run }: RunEntityState, { at, node }: WaiterEvent): void {
+    setMayHaveStarted(run!, node, true)
+    if (node === undefined) delete run!.isWaiting
+    else beginAttempt(run!.nodes[node]!, at)
+    advance(run!, at)
+  },
+  permitUsed(state: RunEntityState, e: PermitEvent): void {
+    permitOf(state, e).hasStarted = true
+  },
+  permitReleased({ run }: RunEntityState, { serial }: PermitEvent): void {
+    run!.permits = run!.permits!.filter((permit) => permit.serial !== serial)
+  },
+}
+
+/** Whether an event only keeps track of messages, so that the history leaves it out. */
+export function isPermitBookkeeping(type: string): type is `permit${'Queued' | 'Granted' | 'Used' | 'Released'}` {
+  return type in permitReducers && type !== 'permitRequested' && type !== 'admitted'
+}
+
+function permitOf({ run }: RunEntityState, { serial }: PermitEvent): Permit {
+  return run!.permits!.find((permit) => permit.serial === serial)!
+}

@@ -1,0 +1,87 @@
+/** Derives from a run's state which permits it needs. A `node` of undefined stands for the run as a whole. */
+import { type LimitSpec, limiterIdOf } from '../limit/protocol.js'
+import type { Graph } from './graph.js'
+import { isFinished, type Permit, type RunState } from './run.js'
+
+/** The encoded size of a `Permit`, without the id of its limiter. */
+const PERMIT_BYTES = 128
+
+/** A limit, with the id of its limiter for one run. */
+export interface NeededLimit {
+  readonly id: string
+  readonly spec: LimitSpec
+}
+
+/**
+ * Puts limits into the order in which they are acquired. All runs use the same order, so they cannot deadlock. Limits
+ * with keys come first, so that work that is held back by its own key has no permit of a limit that all keys share.
+ */
+export function inAcquisitionOrder(specs: readonly LimitSpec[] = [], fairnessKey: string): NeededLimit[] {
+  const limits = specs.map((spec) => ({ id: limiterIdOf(spec, fairnessKey), spec }))
+  const isShared = ({ spec }: NeededLimit) => Number(spec.key === undefined)
+  return limits.sort((a, b) => isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1))
+}
+
+export function limitsOf(run: RunState, node: number | undefined): NeededLimit[] {
+  return inAcquisitionOrder(node === undefined ? run.limits : run.nodes[node]!.spec.limits, run.fairnessKey)
+}
+
+/** Returns the first limit that a waiter with these permits has not been granted. */
+export function nextLimitOf(
+  run: RunState,
+  node: number | undefined,
+  permits: readonly Permit[] = [],
+): NeededLimit | undefined {
+  return limitsOf(run, node).find(({ id }) => !permits.some(({ limit, grant }) => limit === id && grant !== undefined))
+}
+
+/** Returns the id of the limit that a step or the run is waiting for, if it is waiting. */
+export function awaitedLimitOf(run: RunState, node: number | undefined): string | undefined {
+  const isWaiting =
+    node === undefined ? run.isWaiting && !isFinished(run.status) : run.nodes[node]!.status === 'waiting'
+  if (!isWaiting) return undefined
+  const permits = run.permits?.filter((permit) => permit.node === node && isNeeded(run, permit))
+  return nextLimitOf(run, node, permits)?.id
+}
+
+/** Returns the ids of the concurrency limits that a run and its ancestors hold until they end. */
+export function heldLimitsOf(run: RunState): string[] {
+  const own = limitsOf(run, undefined).filter(({ spec }) => spec.settings.concurrency !== undefined)
+  return [...(run.ancestorLimits ?? []), ...own.map(({ id }) => id)]
+}
+
+export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasStarted }: Permit): boolean {
+  if (hasStarted && !grant!.hasConcurrency) return false
+  if (number === undefined) return !isFinished(run.status)
+  const node = run.nodes[number]
+  if (node?.status === 'waiting') return jobNumber === node.jobNumber + 1
+  // A task without a worker would keep the permit from others for as long as it is stuck.
+  return node?.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
+}
+
+/** Groups the permits that are still needed by their node. */
+export function permitsByNode(run: RunState): ReadonlyMap<number | undefined, readonly Permit[]> {
+  const groups = new Map<number | undefined, Permit[]>()
+  for (const permit of run.permits ?? [])
+    if (isNeeded(run, permit)) groups.set(permit.node, [...(groups.get(permit.node) ?? []), permit])
+  return groups
+}
+
+/** Records whether the current attempt of a node may have started, and so counts toward the rates of its limits. */
+export function setMayHaveStarted(run: RunState, node: number | undefined, mayHaveStarted: boolean): void {
+  for (const permit of run.permits ?? []) {
+    if (permit.node === node && isNeeded(run, permit)) permit.mayHaveStarted = mayHaveStarted
+  }
+}
+
+/** Returns a string of the size of each permit that a graph may have at once, to count toward the run's size limit. */
+export function permitPlaceholders({ nodes }: Pick<Graph, 'nodes'>, fairnessKey: string): string[] {
+  const specs = nodes.flatMap(({ limits = [] }) => limits)
+  return specs.map((spec) => limiterIdOf(spec, fairnessKey) + ' '.repeat(PERMIT_BYTES))
+}
+
+/** Describes why work that needs this limit would wait for its own run. */
+export function selfDeadlock(what: string, limit: string) {
+  const problem = `${what} needs the limit ${limit}, which its own run or an ancestor holds, so it could wait for ever`
+  return { name: 'Error', code: 'LIMIT_DEADLOCK', message: `${problem}; use separate limits for the two` }
+}

@@ -1,0 +1,161 @@
+/**
+ * Acquires and releases the permits of a run and its steps (decision 0090).
+ *
+ * Reducers only say who is waiting and who is working. `syncPermits` derives the messages from that after every handler,
+ * so the commit that ends an attempt in any way also releases its permits.
+ */
+import { HandlerContext } from '../entity/context.js'
+import type { Outcome } from '../entity/outcome.js'
+import type { PendingMessage } from '../entity/rows.js'
+import { PRIORITY_DEFAULT } from '../limit/priority.js'
+import { type AcquireReply, type Grant, LIMITER, type PermitRequest, type Release } from '../limit/protocol.js'
+import { type RunContext, requireRun } from './commands.js'
+import { definiteFailure } from './outgoing.js'
+import {
+  heldLimitsOf,
+  isNeeded,
+  limitsOf,
+  type NeededLimit,
+  nextLimitOf,
+  permitsByNode,
+  selfDeadlock,
+} from './permit-state.js'
+import { isFinished, nodesOf, type Permit, type RunEntityState, type RunState } from './run.js'
+
+/** This keeps a commit small. The commits that settle these messages send the rest. */
+const MESSAGES_PER_COMMIT_MAX = 100
+
+/** Releases the permits that are no longer needed, and requests those that are missing. */
+export function syncPermits(ctx: RunContext, run: RunState): void {
+  const obsolete = (run.permits ?? []).filter((permit) => !isNeeded(run, permit))
+  for (const permit of obsolete.slice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
+  requestPermits(ctx, run)
+}
+
+/** Records that the work has begun. `node` is undefined for the run as a whole. */
+export function recordStart(ctx: RunContext, run: RunState, node: number | undefined): void {
+  for (const permit of unreportedStarts(run, node)) {
+    ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
+    // A permit that is only for a rate is now obsolete, and its release reports the start.
+    if (permit.grant!.hasConcurrency) send(ctx, permit.limit, 'start', [tagOf(run, permit)])
+  }
+}
+
+/** Returns the permits whose limiters have a rate, and have not been told that the work has begun. */
+export function unreportedStarts(run: RunState, node: number | undefined): Permit[] {
+  return (run.permits ?? []).filter(
+    (permit) => permit.node === node && permit.grant?.hasRate && !permit.hasStarted && isNeeded(run, permit),
+  )
+}
+
+/** The command with which a limiter grants a permit. Returns whether the run still wants it. */
+export function permitGranted(ctx: RunContext, tag: string, grant: Grant): boolean {
+  const permit = findPermit(ctx, tag)
+  if (permit === undefined || ctx.caller !== `${LIMITER.type}/${permit.limit}`) return false
+  if (permit.grant === undefined) ctx.emit('permitGranted', { at: ctx.nowMs, serial: permit.serial, grant })
+  return true
+}
+
+/** Handles a limiter's response to one of the run's messages. */
+export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMessage, outcome: Outcome): void {
+  const tag = args[0] as string
+  const permit = findPermit(ctx, tag)
+  if ('failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN') {
+    if (name === 'release' || permit !== undefined) send(ctx, to, name, args)
+    return
+  }
+  if (name !== 'acquire' || permit?.grant !== undefined) return
+  const reply = ('reply' in outcome ? outcome.reply : undefined) as AcquireReply | undefined
+  if (permit === undefined) {
+    // The release was sent before the position was known, and so cannot have removed a waiter from its row.
+    if (reply !== undefined && 'position' in reply) send(ctx, to, 'release', [tag, reply satisfies Release])
+    return
+  }
+  const event = { at: ctx.nowMs, serial: permit.serial }
+  if (reply === undefined) failRequest(ctx, permit, outcome)
+  else if ('grant' in reply) ctx.emit('permitGranted', { ...event, grant: reply.grant })
+  else ctx.emit('permitQueued', { ...event, position: reply.position })
+}
+
+/** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
+function waitersOf(run: RunState): (number | undefined)[] {
+  if (run.isWaiting) return isFinished(run.status) ? [] : [undefined]
+  const numbers: number[] = []
+  for (const [position, { status, number = position }] of nodesOf(run).entries())
+    if (status === 'waiting') numbers.push(number)
+  return numbers
+}
+
+/** Starts one waiter that has all its permits, or fails one that cannot get them. Returns whether there was one. */
+export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
+  const waiters = waitersOf(run)
+  if (waiters.length === 0) return false
+  const permits = permitsByNode(run)
+  const held = heldLimitsOf(run)
+  for (const node of waiters) {
+    const event = { at: ctx.nowMs, ...(node !== undefined && { node }) }
+    const mayBeBlocked = node !== undefined && held.length > 0
+    const blocked = mayBeBlocked ? limitsOf(run, node).find(({ id }) => held.includes(id)) : undefined
+    if (blocked !== undefined) {
+      const failure = definiteFailure(selfDeadlock(run.nodes[node!]!.name, blocked.id))
+      ctx.emit('failed', { at: ctx.nowMs, node: node!, ...failure, dueAt: null })
+      return true
+    }
+    if (!hasAllGrants(permits.get(node)) || nextLimitOf(run, node, permits.get(node)) !== undefined) continue
+    ctx.emit('admitted', event)
+    if (node === undefined) recordStart(ctx, run, undefined)
+    return true
+  }
+  return false
+}
+
+/** Each waiter asks for one limit at a time. */
+function requestPermits(ctx: RunContext, run: RunState): void {
+  const waiters = waitersOf(run)
+  if (waiters.length === 0) return
+  const permits = permitsByNode(run)
+  const idle = waiters.filter((node) => hasAllGrants(permits.get(node)))
+  for (const node of idle.slice(0, MESSAGES_PER_COMMIT_MAX))
+    request(ctx, run, node, nextLimitOf(run, node, permits.get(node))!)
+}
+
+function hasAllGrants(permits: readonly Permit[] = []): boolean {
+  return permits.every(({ grant }) => grant !== undefined)
+}
+
+function request(ctx: RunContext, run: RunState, node: number | undefined, { id, spec }: NeededLimit): void {
+  const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
+  ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== undefined && { node }) })
+  const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt: startedAt }
+  send(ctx, id, 'acquire', [tagOf(run, run.permits!.at(-1)!), details])
+}
+
+function release(ctx: RunContext, run: RunState, permit: Permit): void {
+  const { limit, serial, mayHaveStarted, grant, position } = permit
+  const details: Release = { ...(mayHaveStarted && { mayHaveStarted }), ...(!grant && position && { position }) }
+  send(ctx, limit, 'release', [tagOf(run, permit), details])
+  ctx.emit('permitReleased', { at: ctx.nowMs, serial })
+}
+
+/** A limiter accepts every request, unless it has a fault. The waiter must then not wait unnoticed. */
+function failRequest(ctx: RunContext, { node, limit }: Permit, outcome: Outcome): void {
+  const message = `the limit ${limit} could not be acquired: ${Object.values(outcome).join(': ')}`
+  const failure = { name: 'Error', code: 'LIMIT_FAILED', message }
+  if (node === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs, error: message })
+  else if (requireRun(ctx).nodes[node]?.status === 'waiting')
+    ctx.emit('failed', { at: ctx.nowMs, node, ...definiteFailure(failure), dueAt: null })
+}
+
+function findPermit(ctx: RunContext, tag: string): Permit | undefined {
+  const { run } = ctx.state as RunEntityState
+  return run?.permits?.find((permit) => tagOf(run, permit) === tag)
+}
+
+/** The start time distinguishes the run from deleted runs with the same id. */
+function tagOf({ startedAt }: RunState, { serial }: Permit): string {
+  return `${startedAt}.${serial}`
+}
+
+function send(ctx: RunContext, limiter: string, name: string, args: readonly unknown[]): void {
+  HandlerContext.senderOf(ctx).send({ type: LIMITER.type, to: limiter, name, args })
+}
