@@ -13,7 +13,7 @@ import type { App } from '../host/types.js'
 import type { Figures } from './figures.js'
 
 export const PAGE_ROWS = 50
-export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler']
+export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler', 'limiter']
 /** Problems matter most while ranges are unavailable, so a page does not wait for those. */
 const CHECK_TIMEOUT_MS = 3_000
 

@@ -75,6 +75,7 @@ const CHECKS: Record<EntityCategory, readonly Check[]> = {
   workflow: [findStuckRuns, ...COMMON_CHECKS],
   consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
   scheduler: [findFailingSchedules, ...COMMON_CHECKS],
+  limiter: COMMON_CHECKS,
 }
 
 /**
