@@ -94,6 +94,9 @@ export type {
   WorkflowBuilder,
 } from './workflow/builder-types.js'
 export { type Fn, type FnOptions, fn } from './workflow/fn.js'
+export { durable } from './workflow/functions/durable.js'
+export { StepFailedError } from './workflow/functions/step-failed-error.js'
+export type { DurableContext, DurableOptions, Step, StepOptions } from './workflow/functions/types.js'
 export { NonRetryableError, RetryAfter, SkipBranch, task } from './workflow/task.js'
 export type { Task, TaskContext, TaskOptions } from './workflow/task-types.js'
 export type {
@@ -102,11 +105,16 @@ export type {
   ChildRuns,
   GraphNode,
   HistoryEvent,
+  Journal,
+  JournalOutcome,
+  JournalStep,
+  JournalTurn,
   RunGraph,
   RunStatus,
   SchedulingOptions,
   SignalStatus,
   StepError,
+  StepFailure,
   StepOutcome,
   StepType,
   StuckCause,

@@ -4,8 +4,8 @@ edits:
   - file: src/app/host/runs/driver.ts
     text: |-
       this.#afterConfirmation(() => {
-              for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
+              for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)
             })
     replacement: |-
       this.#confirmedAtMs = this.#nowMs()
-            for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
+            for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)

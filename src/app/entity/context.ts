@@ -33,6 +33,8 @@ export interface Sender {
   readonly outboxBytes: number
   /** Sends a message by type name. Its arguments must be storable, and must not be changed afterwards. */
   send(message: MessageContent): void
+  /** The host's definition of the entity's type. */
+  readonly definition: EntityDefinition
   /** Where the entity is stored. */
   readonly key: EntityKey
   /** Writes or deletes a row of the entity's shard, atomically with the commit of the current step. */
@@ -110,6 +112,7 @@ export class HandlerContext {
     const earlierBytes = messageBytes - (messages.get(commit.settled ?? '')?.bytes ?? 0)
     const sender = {
       name: entityName(entity.key),
+      definition: entity.definition,
       key: entity.key,
       write: (row: RowWrite) => void entity.extraRows.push(row),
       outboxBytes: (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, earlierBytes),

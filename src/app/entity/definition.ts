@@ -19,8 +19,9 @@ export interface Listing {
   readonly updatedAt: number
   /** The run's fairness key while it has tasks to execute, otherwise null. */
   readonly busyKey: string | null
-  /** Counters that include this run, besides the counter for its status. Tags change only when the status changes. */
+  /** Counters that include this run, besides the counter for its status. They change only with `status` or `tagsKey`. */
   tags(): Iterable<string>
+  readonly tagsKey?: string
 }
 
 /** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */

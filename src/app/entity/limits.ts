@@ -83,6 +83,8 @@ const defaults = {
   reportsMax: 10_000,
   /** Maximum number of waiters in a limiter's state. Further ones are stored in rows of their own. */
   inlineWaitersMax: 128,
+  /** Budget for the suspended durable functions on a worker, by the size of the results that they have received. */
+  executionBytesMax: 128 * MiB,
   /** If no host has offered to execute a task for this long, the runs that wait for the task become stuck. */
   noWorkerMs: 10_000,
   /**

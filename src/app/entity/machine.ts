@@ -642,7 +642,8 @@ export class EntityMachine {
     if (
       before?.status === after?.status &&
       before?.updatedAt === after?.updatedAt &&
-      before?.busyKey === after?.busyKey
+      before?.busyKey === after?.busyKey &&
+      before?.tagsKey === after?.tagsKey
     )
       return null
     this.listing = after

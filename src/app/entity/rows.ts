@@ -20,6 +20,8 @@
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
  * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
  * | `[S, ['waiters'], id, ...position, permit]` | `Waiter`: a request in the overflow of a limiter's queue |
+ * | `[S, ['journal'], id, startedAt, round, 'entries', index]` | `JournalEntry[]`: turns of a durable function |
+ * | `[S, ['journal'], id, startedAt, round, 'values', step]` | a result that did not fit into the run's state |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
@@ -314,6 +316,7 @@ export type ShardIndex =
   | 'deadLetters'
   | 'failures'
   | 'idempotency'
+  | 'journal'
   | 'outbox'
   | 'receipts'
   | 'waiters'

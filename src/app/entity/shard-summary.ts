@@ -120,7 +120,7 @@ export class ShardSummary {
       // Only a new run's status is buffered. A run therefore never moves from a row to the record, and a reader that
       // reads the record first cannot miss it.
       replace(statusIndexEntry(id, before), statusIndexEntry(id, after), before === null && after?.busyKey !== null)
-      if (before?.status === after?.status) continue
+      if (before?.status === after?.status && before?.tagsKey === after?.tagsKey) continue
       this.#count(before, -1)
       this.#count(after, 1)
     }

@@ -73,7 +73,7 @@ export interface PollRequest extends EntityAddress {
 export type RunRequest =
   /** Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. */
   | (EntityAddress & { readonly op: 'result' })
-  /** Delivers the result of a task attempt, encoded in `args`. It is idempotent. */
+  /** Delivers a `JobReport` or `FunctionReport`, encoded in `args`. It is idempotent. */
   | (EntityAddress & { readonly op: 'report'; readonly args: Uint8Array })
 
 /** One attempt at a task of the run `id`. */
@@ -111,9 +111,10 @@ export type WorkerRequest =
   | { readonly op: 'run'; readonly job: Job }
   /**
    * `follow` waits like `run`, for a job that the worker already has. `abort` and `cancel` both signal the handler.
-   * After `abort` the worker forgets the job, whereas after `cancel` it reports when the handler has ended.
+   * After `abort` the worker forgets the job, whereas after `cancel` it reports when the handler has ended. `wake`
+   * tells the job of a durable function that its run has new work for it.
    */
-  | { readonly op: 'follow' | 'abort' | 'cancel'; readonly name: string }
+  | { readonly op: 'follow' | 'abort' | 'cancel' | 'wake'; readonly name: string }
   | { readonly op: 'list'; readonly type: string; readonly shard: number }
 
 /** A request about one entity, which is routed to the owner of the entity's shard. */

@@ -95,5 +95,10 @@ export interface AppPorts {
   readonly generation?: number | undefined
   /** The name that a runner has given this host. Undefined on a self-managed host. */
   readonly hostName?: string | undefined
+  /**
+   * Set in tests and development. Durable functions are then never cached, are replayed once more when they end, and
+   * become stuck at their first fault.
+   */
+  readonly checksReplay?: boolean | undefined
   readonly limits: AppLimits
 }

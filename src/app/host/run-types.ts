@@ -1,5 +1,13 @@
 import type { Duration } from '../../common/base/duration.js'
-import type { AnySignals, HistoryEvent, RunGraph, RunStatus, SchedulingOptions, Workflow } from '../workflow/types.js'
+import type {
+  AnySignals,
+  HistoryEvent,
+  Journal,
+  RunGraph,
+  RunStatus,
+  SchedulingOptions,
+  Workflow,
+} from '../workflow/types.js'
 
 /** The options of `app.start`. */
 export interface StartOptions extends SchedulingOptions {
@@ -44,20 +52,23 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
   /**
-   * Sends the signal that `w.waitForSignal(name)` waits for. With `at` (cluster time, in milliseconds since the Unix
-   * epoch), it is delivered at that time. Sending the same data again does nothing.
+   * Sends the signal that `waitForSignal(name)` waits for.
+   *
+   * A durable function queues its signals, so equal data is a second signal unless it has the same `idempotencyKey`. The
+   * run remembers its last 1,000 keys. A graph takes each signal once, and sending the same data again does nothing.
+   * With `at` (cluster time, in milliseconds since the Unix epoch), a graph gets the signal at that time.
    *
    * @example
    * ```ts
    * await app.getRun(verifySeller, 's-1').signal('verdict', { ok: true })
    * ```
-   * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, or `EXPIRED` after the signal's
-   * timeout.
+   * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, `EXPIRED` after the signal's
+   * timeout in a graph, or `TOO_MANY_SIGNALS` if a function would have over 1,000 or 128 KiB of unread signals.
    */
   signal<Name extends keyof Signals & string>(
     name: Name,
     data?: Signals[Name],
-    options?: { readonly at?: number | Date | undefined },
+    options?: { readonly at?: number | Date | undefined; readonly idempotencyKey?: string | undefined },
   ): Promise<void>
   /**
    * Replaces the data of a signal or the result of a task, and retries the tasks that failed with the old value.
@@ -104,6 +115,12 @@ export interface Run<Result = unknown, Signals = AnySignals> {
   graph(): Promise<RunGraph>
   /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
   history(): Promise<HistoryEvent[]>
+  /**
+   * Returns the turns of a durable function's current round. Reads the store directly, so no host is needed.
+   *
+   * @throws RejectedError `INVALID_STATE` if the run is that of a graph.
+   */
+  journal(): Promise<Journal>
 }
 
 /** The options of `run.retry`. */

@@ -5,11 +5,15 @@
  * running, so that a refund cannot overtake its charge. It then runs its compensations, one at a time. A child
  * that is stuck in its own compensations holds back only those of its step (decision 0088).
  */
+
 import { advanceChildren, prepareChildren, reopenItems } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
+import { collectOutcome, functionSteps, hasWork, loseJob, matchSignal } from './functions/state.js'
 import { type Edge, hasChildren, isAction, isEdge, type NodeInput, RERUN_INPUT } from './graph.js'
 import {
   awaitDecision,
+  FUNCTION_NODE,
+  type FunctionState,
   hasValue,
   isCaught,
   isRunningTask,
@@ -30,6 +34,7 @@ export const NO_VALUE = { value: undefined, bytes: 0 }
 export function advance(run: RunState, at: number): void {
   if (run.stop !== undefined) return advanceStop(run, run.stop, at)
   if (run.isWaiting) return setRunStatus(run, 'running', at)
+  if (run.function !== undefined) return advanceFunction(run, run.function, at)
   let isOpen = false
   let isStuck = false
   for (const node of nodesOf(run)) {
@@ -60,7 +65,7 @@ export function stop(run: RunState, reason: Stop, at: number): void {
 }
 
 export function startAction(run: RunState, node: NodeState, at: number): void {
-  if (node.spec.limits === undefined) beginAttempt(node, at)
+  if (node.spec.limits === undefined) beginAttempt(run, node, at)
   else setStatus(node, 'waiting', at)
   node.crashes = 0
   delete node.isSent
@@ -68,10 +73,34 @@ export function startAction(run: RunState, node: NodeState, at: number): void {
   if (hasChildren(node.spec)) prepareChildren(run, node)
 }
 
-export function beginAttempt(node: NodeState, at: number): void {
+export function beginAttempt(run: RunState, node: NodeState, at: number): void {
   setStatus(node, 'running', at)
   node.startedAt ??= at
   node.jobNumber++
+  if (node.spec.type === 'step') run.function!.wakeups++
+}
+
+function advanceFunction(run: RunState, state: FunctionState, at: number): void {
+  const own = run.nodes[FUNCTION_NODE]!
+  const steps = functionSteps(run)
+  if (own.status !== 'running') loseJob(run, state)
+  for (const node of steps) {
+    if (node.status === 'pending') matchSignal(state, node, at)
+    if (node.status === 'pending') advancePending(run, node, at)
+    if (node.status === 'running' && node.children) advanceChildren(run, node, at)
+    collectOutcome(run, state, node, at)
+  }
+  if (state.ending !== undefined && steps.every(isSettled)) {
+    delete state.job
+    // The next round needs the owner's code, and so is started by the commit's effects.
+    if (state.ending.type === 'continued') return
+    setStatus(own, 'completed', at, state.ending)
+    state.ending = { type: 'returned', ...NO_VALUE }
+    return setRunStatus(run, 'completed', at)
+  }
+  if (own.status === 'pending' && hasWork(run, state)) startAction(run, own, at)
+  const isStuck = needsRepair(run, own) || steps.some((node) => needsRepair(run, node))
+  setRunStatus(run, isStuck ? 'stuck' : 'running', at)
 }
 
 function advancePending(run: RunState, node: NodeState, at: number): void {
@@ -101,6 +130,7 @@ function failsRun(run: RunState, node: NodeState): boolean {
 
 function advanceStop(run: RunState, reason: Stop, at: number): void {
   const steps = forwardSteps(run)
+  if (run.function !== undefined && steps[0]!.status !== 'running') loseJob(run, run.function)
   for (const node of steps) stopNode(run, node, at)
   const isStepStuck = steps.some((node) => needsRepair(run, node))
   const hasStopped = steps.every((node) => isSettled(node) || isStuckUndoing(node))
@@ -154,10 +184,16 @@ function reopenCompensation(run: RunState, node: NodeState, at: number): void {
   awaitDecision(run, node, at, { finding, ...(items && { items }) })
 }
 
+/** Whether the work of a running node may have begun. Only a job that the run has accepted starts inline steps. */
+function hasLeftRun(run: RunState, { spec, isSent }: NodeState): boolean {
+  if (spec.type === 'step') return run.function!.job !== undefined
+  return spec.type !== 'command' || isSent === true
+}
+
 /** Ends a node, unless it has work in progress elsewhere. */
 function stopNode(run: RunState, node: NodeState, at: number): void {
   if (node.status === 'running' && node.children) advanceChildren(run, node, at)
-  const isInProgress = node.status === 'running' && (node.spec.type !== 'command' || node.isSent)
+  const isInProgress = node.status === 'running' && hasLeftRun(run, node)
   if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'sidelined' ? 'failed' : 'cancelled', at)
 }
 

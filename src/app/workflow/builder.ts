@@ -26,7 +26,7 @@ const MAP_CONCURRENCY = { default: 100, max: 1_000 }
 const ROUNDS_DEFAULT = 1_000
 
 /** Adds a node, whose inputs are `Ref`s or plain values. */
-type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => Ref | undefined
+export type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => unknown
 
 class Ref {
   readonly nodes: readonly NodeSpec[]
@@ -87,15 +87,8 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     compensate(ref: unknown, options: CompensationOptions = {}) {
       if (isTask(options as unknown))
         throw invalid('w.compensate takes no task; write w.compensate(step).run(task, ...inputs)')
-      expectOptions(options, { onUnknown: 'a string or undefined' })
-      const { onUnknown } = options
-      if (![undefined, 'wait', 'run', 'skip'].includes(onUnknown))
-        throw invalidArgument('onUnknown', onUnknown, "'wait', 'run' or 'skip'")
       const compensates = edgeOf(ref).node
-      return compensationBuilder(
-        (spec, ...inputs) => void add({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs),
-        nodes[compensates]!,
-      )
+      return compensationBuilder(add, { step: nodes[compensates]!, compensates, options })
     },
   })
   const returned = protectBuiltIns(() => build(builder, input))
@@ -130,15 +123,18 @@ function expectTimeoutPolicies(nodes: readonly NodeSpec[]): void {
   throw invalid(`the signal ${signal.target} can time out in a workflow that has compensations; ${advice}`)
 }
 
-function stepBuilder(add: AddNode) {
+/** `self` is what errors call the builder. */
+export function stepBuilder(add: AddNode, self = 'w') {
   return {
     run(task: unknown, ...inputs: unknown[]) {
-      if (!isTask(task)) throw invalidArgument('the first argument of w.run', task, 'a task defined with task()')
+      if (!isTask(task)) throw invalidArgument(`the first argument of ${self}.run`, task, 'a task defined with task()')
+      if (task.isDurable) throw invalid(`${self}.run was given a durable function; start it with ${self}.child`)
       return add({ type: 'task', target: task.id, ...(task.limits && { limits: task.limits }) }, ...inputs)
     },
     call(entity: unknown, id: unknown) {
-      const { category, type: target, commands } = definitionOf(entity, 'the first argument of w.call')
-      if (category !== 'entity') throw invalid(`w.call was given the ${category} ${target}; expected an entity type`)
+      const { category, type: target, commands } = definitionOf(entity, `the first argument of ${self}.call`)
+      if (category !== 'entity')
+        throw invalid(`${self}.call was given the ${category} ${target}; expected an entity type`)
       if (!(id instanceof Ref)) expectId(`the id of the ${target}`, id)
       const method =
         (command: string) =>
@@ -173,8 +169,19 @@ function stepBuilder(add: AddNode) {
   }
 }
 
-function compensationBuilder(add: AddNode, step: NodeSpec) {
-  const { run, call, child } = stepBuilder(add)
+/** `compensates` is the index of `step`. */
+export function compensationBuilder(
+  addNode: AddNode,
+  { step, compensates, options }: { step: NodeSpec; compensates: number; options: CompensationOptions },
+  self = 'w',
+) {
+  expectOptions(options, { onUnknown: 'a string or undefined' })
+  const { onUnknown } = options
+  if (![undefined, 'wait', 'run', 'skip'].includes(onUnknown))
+    throw invalidArgument('onUnknown', onUnknown, "'wait', 'run' or 'skip'")
+  const add: AddNode = (spec, ...inputs) =>
+    void addNode({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs)
+  const { run, call, child } = stepBuilder(add, self)
   const each = (workflow: unknown) => {
     if (step.type !== 'map')
       throw invalid(`each() compensates a map, but ${step.target} is a ${step.type}; use run, call or child`)
@@ -186,7 +193,7 @@ function compensationBuilder(add: AddNode, step: NodeSpec) {
 function childWorkflow(value: unknown): Pick<NodeSpec, 'target' | 'version'> {
   const definition = value as EntityDefinition | null
   if (definition?.category === 'workflow') return { target: definition.type, version: definition.workflowVersion! }
-  throw invalidArgument('the child workflow', value, 'the result of workflow() or fn()')
+  throw invalidArgument('the child workflow', value, 'the result of durable(), workflow() or fn()')
 }
 
 /**

@@ -23,6 +23,8 @@ import type { reducers } from './reducers.js'
 import {
   dependentsOf,
   downstreamOf,
+  FUNCTION_NODE,
+  hasCompensation,
   hasFailed,
   isFinished,
   isRefused,
@@ -51,7 +53,7 @@ export interface BuiltGraph {
 
 const RERUNS_MAX = 5
 const DEPTH_MAX = 16
-const ACTION_TYPES = ['task', 'command', 'child', 'map', 'loop'] as const
+const ACTION_TYPES = ['task', 'step', 'command', 'child', 'map', 'loop'] as const
 const NAMES_SHOWN = 20
 /** The latest time for which a signal can be scheduled: about the year 3000. */
 const TIME_MS_MAX = 32e12
@@ -135,6 +137,7 @@ export const commands = {
   },
 
   override(ctx: RunContext, name: string, value: unknown): void {
+    expectGraph(ctx, 'overridden')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal', RERUN_INPUT, ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
     if (node.bytes === 0)
@@ -174,6 +177,7 @@ export const commands = {
   },
 
   [RERUN_COMMAND](ctx: RunContext, name: string, value: unknown): void {
+    expectGraph(ctx, 'rerun')
     const { run, node, baseEvent } = findNode(ctx, name, [RERUN_INPUT])
     // The parent of a completed child has already used its result.
     if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be rerun")
@@ -222,6 +226,11 @@ export const commands = {
   complete(ctx: RunContext, name: string, value: unknown): void {
     const { run, node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
     expectNoStuckDescendant(ctx, run, node)
+    if (node.number === FUNCTION_NODE)
+      throw rejection(
+        'INVALID_STATE',
+        'a function cannot be completed manually; fix its code and retry it, or cancel it',
+      )
     if (!hasFailed(node) && node.overdueOn === undefined && !(node.hasNoWorker && node.spec.type === 'task')) {
       expectOpen(ctx, run, 'its steps cannot be completed')
       throw rejection(
@@ -275,6 +284,12 @@ function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState
   throw rejection('INVALID_STATE', `${node.name} waits for ${cause.step ?? 'a step'} of ${name}; ${advice}`)
 }
 
+function expectGraph(ctx: RunContext, verb: string): void {
+  if (requireRun(ctx).function === undefined) return
+  const problem = `${ctx.id} is a run of a durable function, whose steps cannot be ${verb}`
+  throw rejection('INVALID_STATE', `${problem}; use retry or complete for a failed step`)
+}
+
 function expectNoRepeatedEffect(node: NodeState): void {
   const warning = retryWarningOf(node)
   if (warning === undefined) return
@@ -316,13 +331,22 @@ const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
  * The value replaces all that the node holds.
  */
 export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
+  // A function's run can move a result to a row, unless it is still being collected or a compensation needs it.
+  const canSpill = run.function !== undefined && node.spec.type !== 'map' && !hasCompensation(run, node)
+  return canSpill ? null : roomError(run, node, bytes)
+}
+
+/** Like `sizeLimitError`, for a value that must stay in the run's state. */
+export function roomError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
   // The run does not keep the results of compensations, and only one of them has a checkpoint at a time.
   if (node.spec.compensates !== undefined) return null
-  const availableBytes = nodesOf(run).reduce(
-    (sum, each) => sum - bytesOf(each),
-    VALUES_BYTES_MAX - run.bytes + bytesOf(node),
-  )
+  const availableBytes = availableBytesOf(run) + bytesOf(node)
   return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null
+}
+
+export function availableBytesOf(run: RunState): number {
+  const fixedBytes = run.bytes + (run.function?.ending?.bytes ?? 0)
+  return nodesOf(run).reduce((sum, node) => sum - bytesOf(node) - (node.specBytes ?? 0), VALUES_BYTES_MAX - fixedBytes)
 }
 
 function bytesOf({ bytes, progress, children }: NodeState): number {
@@ -375,7 +399,7 @@ function expectOpen(ctx: RunContext, { status }: RunState, consequence: string):
 }
 
 /** Like `expectOpen`, but also rejects a run that is stopping. */
-function expectActive(ctx: RunContext, run: RunState, consequence: string): void {
+export function expectActive(ctx: RunContext, run: RunState, consequence: string): void {
   expectOpen(ctx, run, consequence)
   if (run.stop !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${run.stop.status}, so ${consequence}`)
 }

@@ -2,7 +2,16 @@
 import { isEqualValue } from '../entity/equality.js'
 import { completedItems } from './children.js'
 import { isAction, isEdge } from './graph.js'
-import { hasFailed, isSettled, type NodeState, nodesOf, numberOf, type RunState, stepErrorOf } from './run.js'
+import {
+  FUNCTION_NODE,
+  hasFailed,
+  isSettled,
+  type NodeState,
+  nodesOf,
+  numberOf,
+  type RunState,
+  stepErrorOf,
+} from './run.js'
 import type { StepOutcome } from './types.js'
 
 /** Describes the effect of a step that has started and ended. */
@@ -82,13 +91,14 @@ export function compensationChangedBy(run: RunState, source: number, value: unkn
 
 /** Whether each step of a finished run has had no effect, or has been compensated. */
 export function isUndone(run: RunState): boolean {
-  return run.status !== 'terminated' && stepsNotUndone(run).length === 0
+  return run.status !== 'terminated' && run.function?.firstEffect === undefined && stepsNotUndone(run).length === 0
 }
 
 /** Returns the steps of a finished run that may have had an effect, and have not been compensated. */
 export function stepsNotUndone(run: RunState): NodeState[] {
   const compensated = new Set(nodesOf(run).map(({ status, spec }) => status === 'completed' && spec.compensates))
   return nodesOf(run).filter((node) => {
+    if (node.number === FUNCTION_NODE) return false
     const hasRun = isAction(node.spec) && node.spec.compensates === undefined && node.startedAt !== undefined
     // A run that is terminated does not wait for the outcomes of its steps.
     return (

@@ -1,5 +1,7 @@
 /** Brings a run's timer and outbox in line with its state, in the same commit that changes the state. */
+
 import { type RunContext, requireRun } from './commands.js'
+import { applyFunctionEffects } from './functions/effects.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
 import { maybeResolveWaiter, syncPermits } from './permits.js'
 import { findNumber, isFinished, nodesOf, type RunEntityState } from './run.js'
@@ -13,6 +15,7 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   // Each can give the other more to do: a step that fails in either may stop the run, or start the steps after a catch.
   do sendDueMessages(ctx, run)
   while (maybeResolveWaiter(ctx, run))
+  if (run.function !== undefined) applyFunctionEffects(ctx, run, run.function, wasFinished)
   syncPermits(ctx, run)
   maybeReportStuck(ctx, run)
   if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)

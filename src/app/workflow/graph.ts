@@ -34,7 +34,7 @@ export interface Edge {
 export type NodeInput = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
-  readonly type: Exclude<StepType, 'rerunInput'> | typeof RERUN_INPUT
+  readonly type: Exclude<StepType, 'rerunInput' | 'function'> | typeof RERUN_INPUT
   /**
    * `name@version` for a task, the entity type for a command, the workflow for a step with child runs, and otherwise
    * the name of the step.
@@ -71,6 +71,8 @@ export interface Graph extends RunSettings {
   /** In topological order: every node comes after its inputs, so there are no cycles. */
   readonly nodes: readonly NodeSpec[]
   readonly result: NodeInput
+  /** The only node is a durable function, which adds the others. */
+  readonly isFunction?: true
 }
 
 /**
@@ -148,7 +150,7 @@ export function nodeNames(nodes: readonly NodeSpec[]): string[] {
 
 /** Whether a node does work, and so can fail and be compensated. */
 export function isAction(spec: NodeSpec): boolean {
-  return spec.type === 'task' || spec.type === 'command' || hasChildren(spec)
+  return spec.type === 'task' || spec.type === 'step' || spec.type === 'command' || hasChildren(spec)
 }
 
 export function hasChildren({ type }: NodeSpec): boolean {

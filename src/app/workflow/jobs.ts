@@ -5,7 +5,7 @@
 
 import { assertNever } from '../../common/base/assert.js'
 import { HandlerContext } from '../entity/context.js'
-import { type RunContext, requireRun, sizeLimitError } from './commands.js'
+import { type RunContext, requireRun, roomError, sizeLimitError } from './commands.js'
 import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
 import { reportLateResult } from './outgoing.js'
@@ -123,7 +123,7 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
   withEffects(ctx, () => {
     // Reports are retried independently, so an older checkpoint can arrive after a newer one.
     const isNewer = progress !== undefined && (outcome.type !== 'progressed' || progress.at > (node.progress?.at ?? 0))
-    if (isNewer && sizeLimitError(run, node, progress.bytes) === null)
+    if (isNewer && roomError(run, node, progress.bytes) === null)
       ctx.emit('progressed', { ...baseEvent, value: progress.value, bytes: progress.bytes, reportedAt: progress.at })
     // This precedes the outcome, which may start the step's compensation.
     const late = outcome.type === 'late' ? outcome : outcome.late

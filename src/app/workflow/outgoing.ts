@@ -206,16 +206,19 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
     if (isUndone(run)) return { status, error, isUndone: true }
     const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
-    const keepsKeys = needsUndo && run.hashesKeys
+    // A function may take another path the next time, on which the same key would belong to another step.
+    const keepsKeys = needsUndo && run.hashesKeys && run.function === undefined
     // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
     const repeated = stepsNotUndone(run).filter(({ spec }) => !keepsKeys || spec.type !== 'task')
+    const { firstEffect } = run.function ?? {}
+    const names = [...(firstEffect === undefined ? [] : [firstEffect]), ...repeated.map((step) => step.name)]
     return {
       status,
       error,
       isUndone: false,
       ...(needsUndo && { needsUndo }),
       ...(keepsKeys && { startedAt: run.startedAt }),
-      ...(repeated.length > 0 && { repeatedSteps: namesOf(repeated) }),
+      ...(names.length > 0 && { repeatedSteps: listOf(names) }),
     }
   }
   if (missingResultOf(run) !== null) return { status: 'completed', value: undefined, isSkipped: true }
@@ -231,8 +234,8 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
   }
 }
 
-function namesOf(steps: readonly NodeState[]): string {
-  const text = steps.map(({ name }) => name).join(', ')
+function listOf(names: readonly string[]): string {
+  const text = names.join(', ')
   return text.length > STEP_NAMES_LENGTH_MAX ? `${text.slice(0, STEP_NAMES_LENGTH_MAX).toWellFormed()}…` : text
 }
 

@@ -36,7 +36,7 @@ export const permitReducers = {
   admitted({ run }: RunEntityState, { at, node }: WaiterEvent): void {
     setMayHaveStarted(run!, node, true)
     if (node === undefined) delete run!.isWaiting
-    else beginAttempt(run!.nodes[node]!, at)
+    else beginAttempt(run!, run!.nodes[node]!, at)
     advance(run!, at)
   },
   permitUsed(state: RunEntityState, e: PermitEvent): void {

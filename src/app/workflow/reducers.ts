@@ -1,4 +1,5 @@
 /** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
+
 import { advance, NO_VALUE, startAction, stop } from './advance.js'
 import type { StuckReport } from './child-protocol.js'
 import {
@@ -11,17 +12,21 @@ import {
   storeResult,
 } from './children.js'
 import { noteLateResult } from './compensation.js'
-import { type Graph, type NodeSpec, nodeNames } from './graph.js'
+import { functionReducers, newFunctionRun } from './functions/reducers.js'
+import { loseJob } from './functions/state.js'
+import { type Graph, nodeNames } from './graph.js'
 import { permitReducers } from './permit-reducers.js'
 import { setMayHaveStarted } from './permit-state.js'
 import {
   type AttemptFailure,
   dependentsOf,
   downstreamOf,
+  FUNCTION_NODE,
   isSafeToRetry,
   isSettled,
   LOSSES_UNTIL_SUSPECT,
   type NodeState,
+  newNode,
   nodesOf,
   type RunEntityState,
   type RunState,
@@ -80,6 +85,7 @@ interface StartEvent
 
 export const reducers = {
   ...permitReducers,
+  ...functionReducers,
   started(state: RunEntityState, e: StartEvent): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
     const names = nodeNames(graph.nodes)
@@ -106,6 +112,7 @@ export const reducers = {
       ...(graph.limits && { limits: graph.limits, isWaiting: true }),
       ...(e.parent && { parent: e.parent }),
       ...(graph.onFailure && { onFailure: graph.onFailure }),
+      ...(graph.isFunction && newFunctionRun(graph.nodes[0]!, at)),
     }
     advance(state.run, at)
   },
@@ -226,7 +233,8 @@ export const reducers = {
   },
   /** The task threw `SkipBranch`. */
   skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
-  reassigned: reducer((node, { at, wasLost }: NodeEvent & { error: string; wasLost: boolean }) => {
+  reassigned: reducer((node, { at, wasLost }: NodeEvent & { error: string; wasLost: boolean }, run) => {
+    if (node.number === FUNCTION_NODE) loseJob(run, run.function!)
     if (wasLost && node.notice !== 'interrupted') node.losses++
     if (wasLost && node.notice === 'suspected') node.crashes++
     delete node.notice
@@ -247,6 +255,7 @@ export const reducers = {
   /** `isDefinite` says that no worker ever had the attempt. */
   noWorker: reducer((node, e: NodeEvent & { error: string; isDefinite?: true }, run) => {
     if (e.isDefinite) setMayHaveStarted(run, e.node, false)
+    if (node.number === FUNCTION_NODE) loseJob(run, run.function!)
     node.hasNoWorker = true
     delete node.overdueOn
   }),
@@ -333,25 +342,6 @@ function countCompleted({ children, dueAt }: NodeState, item: number): void {
   children!.completed++
   if (children!.keyOrigins) children!.keyOrigins = children!.keyOrigins.filter(([each]) => each !== item)
   if (children!.uncertain) children!.uncertain = children!.uncertain.filter((each) => each !== item)
-}
-
-function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
-  return {
-    spec,
-    name,
-    status: 'pending',
-    updatedAt,
-    execution: 0,
-    jobNumber: 0,
-    count: 0,
-    losses: 0,
-    crashes: 0,
-    hasNoWorker: false,
-    dueAt: null,
-    value: undefined,
-    bytes: 0,
-    error: null,
-  }
 }
 
 /** Makes a node start again. It keeps its progress and completed children, and what is known about its effects. */

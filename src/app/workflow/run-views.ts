@@ -11,6 +11,7 @@ import { awaitedLimitOf } from './permit-state.js'
 import { reducers } from './reducers.js'
 import {
   type Child,
+  FUNCTION_NODE,
   inputValue,
   isRefused,
   missingResultOf,
@@ -55,6 +56,7 @@ export function warningOf(runName: string, event: string, data: unknown): string
   const { error } = Object(data) as { error?: string }
   const advice = `see holdfast workflow history ${runName}`
   if (event === 'discarded') return `a task of ${runName} succeeded, but ${error}; check its effect, and ${advice}`
+  if (event === 'signalsDiscarded') return `${runName}: ${error}; see holdfast workflow describe ${runName}`
   if (event === 'childRefused')
     return `${runName} is stuck, because a child cannot start: ${error}; see holdfast workflow describe ${runName}`
   return undefined
@@ -79,6 +81,8 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       deadline,
       priority: run.priority,
       waitingFor: awaitedLimitOf(run, undefined),
+      round: run.function?.round,
+      unreadSignals: run.function?.signals.map(({ name, value }) => ({ name, value })),
       parent: parent && { type: parent.type, id: parent.id },
       error: stop?.status === 'failed' ? stop.error : undefined,
       endingAs: status === 'running' || status === 'stuck' ? stop?.status : undefined,
@@ -87,7 +91,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   }
 }
 
-function nodeOf(runName: string, run: RunState, index: number): GraphNode {
+export function nodeOf(runName: string, run: RunState, index: number): GraphNode {
   const { nodes } = run
   const node = nodes[index]!
   const { name, spec, updatedAt, execution, value, progress } = node
@@ -99,6 +103,7 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === RERUN_INPUT }
   })
   const cause = descendantCauseOf(runName, run, node)
+  if (node.askedAfter !== undefined) inputs.push({ from: node.askedAfter, isOptional: false })
   const optional = omitUndefined({
     task: type === 'task' ? spec.target : undefined,
     entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
@@ -117,9 +122,19 @@ function nodeOf(runName: string, run: RunState, index: number): GraphNode {
     retryWarning: retryWarningOf(node),
     dueAt: node.dueAt ?? undefined,
   })
+  if (node.number === FUNCTION_NODE) {
+    const shown = { status: functionStatusOf(run, node), failures: node.count }
+    return { name, type: 'function', updatedAt, inputs, execution, ...shown, ...optional }
+  }
   if (type === RERUN_INPUT)
     return { name, type: 'rerunInput', status, updatedAt, inputs, execution, failures: 0, ...optional }
   return { name, type, status, updatedAt, inputs, execution, failures: node.count, ...optional }
+}
+
+/** A function that waits for its steps is running, although it has no job. */
+function functionStatusOf({ stop }: RunState, { status }: NodeState): GraphNode['status'] {
+  if (status === 'pending') return 'running'
+  return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
 }
 
 function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
@@ -155,20 +170,22 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
   }
   for (const [name, data] of events) {
     const type = name as keyof typeof reducers
-    const event = data as Omit<HistoryEvent, 'node'> & { node?: number; report?: StuckReport }
+    const event = data as Omit<HistoryEvent, 'node'> & { node?: number; name?: string; report?: StuckReport }
     const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
     const before = state.run && new Map(nodesOf(state.run).map((each) => [each, fingerprint(each)]))
     const node = event.node === undefined ? undefined : state.run!.nodes[event.node]
-    const attempt = event.host === undefined || type === 'discarded' ? undefined : node!.count + 1
+    const attempt = event.host === undefined || node === undefined || type === 'discarded' ? undefined : node.count + 1
     ;(reducers[type] as Handler)(state, data)
     // These events only keep track of messages.
     if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
+    // These only keep track of a function's job, and of where its values are stored.
+    if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled') continue
     const changed = nodesOf(state.run!).filter((each) =>
       before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting',
     )
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
     const optional = omitUndefined({
-      node: node?.name,
+      node: node?.name ?? event.name,
       execution,
       attempt,
       host,

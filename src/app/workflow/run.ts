@@ -87,6 +87,17 @@ export interface NodeState {
   isSent?: true
   progress?: Progress
   children?: Children
+  /**
+   * For a step of a durable function that has ended: whether its outcome is waiting for a turn, has been delivered, or
+   * is a failure that the function does not catch.
+   */
+  delivery?: 'ready' | 'delivered' | 'uncaught'
+  /** The step whose outcome the function had just received when it asked for this one. */
+  readonly askedAfter?: string
+  /** The encoded size of `spec`, if `RunState.bytes` does not include it. */
+  readonly specBytes?: number
+  /** The size of the value, if it has moved to a row of the journal. */
+  spilledBytes?: number
 }
 
 /** The last checkpoint of a task. `at` is the cluster time at which the task reported it. */
@@ -160,15 +171,58 @@ export interface Permit {
 /** Why a run is stopping its steps and compensating them, or has done so. */
 export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
+/** The number of the node that runs a durable function. It is a task that adds the other nodes. */
+export const FUNCTION_NODE = 0
+
+/** How a function has ended: with its result, with the input of its next round, or with a deliberate error. */
+export type Ending = SizedValue &
+  ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
+
+/** Identifies one call of a function's job on a worker. `sequence` is that of its last recorded report. */
+export interface FunctionJobId {
+  readonly host: string
+  readonly serial: number
+  readonly sequence: number
+}
+
+export interface QueuedSignal extends SizedValue {
+  readonly name: string
+}
+
+/** The hashes of a signal's idempotency key and of its data. */
+export type SignalKey = readonly [key: string, data: number]
+
+/** What the run of a durable function has besides its nodes. */
+export interface FunctionState {
+  /** How often the function has continued as new. Each round has its own journal, whose length is `entries`. */
+  round: number
+  entries: number
+  /** Step numbers are never reused. */
+  nextNumber: number
+  /** The steps whose outcomes the function has yet to receive, in the order in which they ended. */
+  ready: number[]
+  /** Incremented whenever there is new work for the function's job. */
+  wakeups: number
+  /** The job that may append to the journal and run inline steps, from its first report until its end. */
+  job?: FunctionJobId
+  /** Set once the function has returned. The run then waits for the steps that are still open. */
+  ending?: Ending
+  /** The unread signals, oldest first. */
+  readonly signals: QueuedSignal[]
+  signalKeys?: SignalKey[]
+  /** The first step that may have had an effect, and has left the state without being undone. */
+  firstEffect?: string
+}
+
 export interface RunState {
-  readonly version: number
+  version: number
   readonly input: unknown
   readonly fairnessKey: string
   readonly startedAt: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
   /** The nodes by number. Use `nodesOf` to iterate over them, and `numberOf` to find the number of one. */
-  readonly nodes: Readonly<Record<number, NodeState>>
+  nodes: Record<number, NodeState>
   readonly result: NodeInput
   status: RunStatus
   updatedAt: number
@@ -186,6 +240,8 @@ export interface RunState {
   readonly hashesKeys?: true
   /** See `ChildOptions.keyOrigin`. */
   readonly keyOrigin?: KeyOrigin
+  /** Set if the run is that of a durable function. */
+  readonly function?: FunctionState
   stop?: Stop
   readonly priority?: Priority
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
@@ -219,6 +275,25 @@ export interface AttemptFailure {
   readonly isDeferral?: true
   /** The attempt is known to have had no effect. */
   readonly isDefinite?: boolean
+}
+
+export function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
+  return {
+    spec,
+    name,
+    status: 'pending',
+    updatedAt,
+    execution: 0,
+    jobNumber: 0,
+    count: 0,
+    losses: 0,
+    crashes: 0,
+    hasNoWorker: false,
+    dueAt: null,
+    value: undefined,
+    bytes: 0,
+    error: null,
+  }
 }
 
 /** Returns a run's nodes in the order of their numbers. */
@@ -304,9 +379,16 @@ export function errorKindOf({ name, code, status }: ErrorKind): ErrorKind {
 
 export function isCaught(run: RunState, node: NodeState): boolean {
   const { nodes } = run
+  // The function decides once it has received the failure.
+  if (run.function !== undefined) return node.number !== FUNCTION_NODE
   return nodesOf(run).some(
     ({ spec }) => spec.type === 'catch' && spec.inputs.some((it) => isEdge(it) && nodes[it.node] === node),
   )
+}
+
+export function hasCompensation(run: RunState, node: NodeState): boolean {
+  const number = numberOf(run, node)
+  return nodesOf(run).some(({ spec }) => spec.compensates === number)
 }
 
 /** Whether the run wants this node to end as soon as possible. */
@@ -387,5 +469,9 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   const nodes = nodesOf(run)
   const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
   const busyKey = nodes.some(isRunningTask) ? fairnessKey : null
-  return { status, updatedAt, busyKey, tags: isFinished(status) ? () => [] : requiredTasks }
+  if (isFinished(status)) return { status, updatedAt, busyKey, tags: () => [] }
+  if (run.function === undefined) return { status, updatedAt, busyKey, tags: requiredTasks }
+  const openTasks = nodes.filter((node) => node.spec.type === 'task' && !isSettled(node))
+  const tags = new Set(openTasks.map(({ spec }) => spec.target))
+  return { status, updatedAt, busyKey, tags: () => tags, tagsKey: [...tags].join() }
 }

@@ -67,6 +67,8 @@ interface Backoff {
 
 export const BACKOFF_DEFAULT: Backoff = { initialMs: 1_000, factor: 2, maxMs: 60_000 }
 const JITTER = 0.2
+/** With the default backoff, this many attempts of a durable function take four minutes, and outlast a rolling deploy. */
+const FUNCTION_ATTEMPTS_MAX = 10
 const CONCURRENCY_DEFAULT = 100
 /** A simulation must not depend on the machine that runs it. */
 const SIMULATED_CORES = 4
@@ -110,6 +112,8 @@ export interface TaskDefinition {
   readonly heartbeatTimeoutMs: number | null
   readonly limits: readonly LimitSpec[] | undefined
   readonly handler: Handler
+  /** The handler is a durable function, whose job takes turns instead of calling it once. */
+  readonly isDurable?: true
 }
 
 /**
@@ -139,9 +143,33 @@ export function task(name: string, ...rest: unknown[]): Task {
   expectName('the name of the task', name)
   expectOptions(options, TASK_OPTION_TYPES)
   expectArgument(`the handler of ${name}`, handler, 'a function')
-  const { version = 1, timeout = '10m', maxAttempts = 5, concurrency, heartbeatTimeout } = options
-  const definition: TaskDefinition = {
-    id: `${name}@${version}`,
+  const { version = 1 } = options
+  const definition = taskDefinitionOf(`${name}@${version}`, options, handler)
+  onTaskDefined?.(definition.id)
+  return taskOf({ ...definition, name, version })
+}
+
+function taskOf(definition: TaskDefinition & AnyTask): Task {
+  const withLimit = (limit: unknown) =>
+    taskOf({ ...definition, limits: limitSpecsOf(limit ?? null, definition.limits) })
+  return Object.assign(definition, { withLimit, [TASK_BRAND]: COPY_VERSION })
+}
+
+/**
+ * Defines the task that runs a durable function. Its id differs from that of any ordinary task, so a function can share
+ * its name with a task, and can replace one in a deploy.
+ */
+export function functionTask(name: string, options: TaskOptions, handler: Handler): TaskDefinition {
+  const id = `${name}()@${options.version}`
+  const definition = taskDefinitionOf(id, { ...options, maxAttempts: FUNCTION_ATTEMPTS_MAX }, handler)
+  return Object.assign(definition, { isDurable: true as const, [TASK_BRAND]: COPY_VERSION })
+}
+
+/** Applies the defaults to options whose types have been checked. */
+export function taskDefinitionOf(id: string, options: TaskOptions, handler: Handler): TaskDefinition {
+  const { timeout = '10m', maxAttempts = 5, concurrency, heartbeatTimeout } = options
+  return {
+    id,
     timeoutMs: timeoutMs('timeout', timeout),
     maxAttempts,
     concurrency,
@@ -151,14 +179,6 @@ export function task(name: string, ...rest: unknown[]): Task {
     limits: limitSpecsOf(options.limit),
     handler,
   }
-  onTaskDefined?.(definition.id)
-  return taskOf({ ...definition, name, version })
-}
-
-function taskOf(definition: TaskDefinition & AnyTask): Task {
-  const withLimit = (limit: unknown) =>
-    taskOf({ ...definition, limits: limitSpecsOf(limit ?? null, definition.limits) })
-  return Object.assign(definition, { withLimit, [TASK_BRAND]: COPY_VERSION })
 }
 
 /** Returns how many attempts of a task a host runs concurrently. */

@@ -128,6 +128,12 @@ export interface StepError {
   readonly status?: number
 }
 
+/** Why a step of a durable function failed permanently. */
+export interface StepFailure extends StepError {
+  /** False if the step is known to have had no effect. */
+  readonly mayHaveBeenApplied: boolean
+}
+
 /**
  * What is known about the effect of a step. A compensating task gets this as its last argument.
  *
@@ -142,8 +148,22 @@ export type StepOutcome<T = unknown> =
   | { readonly status: 'failed'; readonly error?: StepError }
   | { readonly status: 'unknown'; readonly error?: StepError; readonly completedItems?: readonly number[] }
 
-/** The kind of a step. `w.run` adds a task, `w.call` a command, `w.sleep` a timer, and `w.waitForSignal` a signal. */
-export type StepType = 'task' | 'command' | 'child' | 'map' | 'loop' | 'signal' | 'rerunInput' | 'timer' | 'catch'
+/**
+ * The kind of a step. `run` adds a task, `call` a command, `sleep` a timer, `waitForSignal` a signal, and `ctx.step` an
+ * inline step. The first step of a durable function's run is the function itself.
+ */
+export type StepType =
+  | 'function'
+  | 'step'
+  | 'task'
+  | 'command'
+  | 'child'
+  | 'map'
+  | 'loop'
+  | 'signal'
+  | 'rerunInput'
+  | 'timer'
+  | 'catch'
 
 /** The child runs of a step. The parent's history has the ids of all of them. */
 export interface ChildRuns {
@@ -303,7 +323,14 @@ export interface RunGraph {
   readonly deadline?: number
   /** For a child run, the run or other entity that started it. */
   readonly parent?: { readonly type: string; readonly id: string }
-  /** The steps, each listed after its inputs. */
+  /** For a durable function, how often it has continued as new. */
+  readonly round?: number
+  /** For a durable function, the signals that it has not read. If the run has ended, they were discarded. */
+  readonly unreadSignals?: readonly { readonly name: string; readonly value: unknown }[]
+  /**
+   * The steps, each listed after its inputs. For a durable function, these are its open steps and the last 1,000 others
+   * of this round, and a step's input is the step after whose outcome the function asked for it.
+   */
   readonly nodes: readonly GraphNode[]
 }
 
@@ -322,6 +349,8 @@ export interface HistoryEvent {
    * `childRefused` means that a deploy has changed the versions that a child would use, and `unpinned` that an
    * operator has accepted that.
    * `permitRequested` begins the wait for a limit, and `admitted` means that a step or the run has all its permits.
+   * `resumed` means that a durable function has started or has received the outcome of a step, `uncaught` that it
+   * has not caught a step's failure, and `continued` that it has continued as new.
    * `overdue` means that the run is waiting for a handler that has timed out.
    * `resultLost` means that one of those has succeeded with a result that is too large.
    */
@@ -360,6 +389,11 @@ export interface HistoryEvent {
     | 'timedOut'
     | 'terminated'
     | 'rejected'
+    | 'resumed'
+    | 'uncaught'
+    | 'signalQueued'
+    | 'signalsDiscarded'
+    | 'continued'
   /** The name of the step that the event concerns. */
   readonly node?: string
   /** The id of the child run that the event concerns. */
@@ -382,4 +416,58 @@ export interface HistoryEvent {
   readonly failure?: TaskFailure
   /** The new status of each step that this event changed or reran, by step name. */
   readonly changes: Readonly<Record<string, TaskStatus | SignalStatus>>
+}
+
+/** The outcome of a step, as a durable function has received it. */
+export interface JournalOutcome {
+  /** The name of the step. */
+  readonly step: string
+  /** The step's result, or the data of a signal. */
+  readonly value?: unknown
+  /** The encoded size of `value`. */
+  readonly bytes: number
+  /** Set if the step has failed. */
+  readonly error?: StepFailure
+}
+
+/** A step that a durable function has asked for. A replay must ask for an equal one in the same turn. */
+export interface JournalStep {
+  /** The step's name, unique within the round. */
+  readonly name: string
+  /** The kind of step. */
+  readonly type: StepType
+  /** A hash of the step's arguments, if it has any. */
+  readonly hash?: string
+  /** For a compensation, the name of the step that it undoes. */
+  readonly compensates?: string
+}
+
+/** One turn of a durable function: it receives one outcome, and runs until it has to wait. */
+export interface JournalTurn {
+  /** The value of `ctx.nowMs`. */
+  readonly at: number
+  /** Missing in the first turn, which calls the function. */
+  readonly outcome?: JournalOutcome
+  /** The steps that the function asked for. */
+  readonly steps: readonly JournalStep[]
+  /** The names for which `ctx.patched` first returned true in this turn. */
+  readonly patches?: readonly string[]
+  /** Set if the function has ended in this turn. */
+  readonly ending?: 'returned' | 'failed' | 'continued'
+}
+
+/** Everything that is needed to replay the current round of a durable function. */
+export interface Journal {
+  /** The name of the function. */
+  readonly workflow: string
+  /** The run id. */
+  readonly id: string
+  /** The version of the function that the round uses. */
+  readonly version: number
+  /** How often the function has continued as new. */
+  readonly round: number
+  /** The input of this round. */
+  readonly input: unknown
+  /** The committed turns, oldest first. */
+  readonly turns: readonly JournalTurn[]
 }

@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { expectSchema, type Schema } from '../../common/base/schema.js'
 import {
@@ -19,9 +19,10 @@ import type { LimitSpec } from '../limit/protocol.js'
 import { buildGraph, copyIntoRun } from './builder.js'
 import type { Ref, WorkflowBuilder } from './builder-types.js'
 import type { ChildOptions } from './child-protocol.js'
-import { type BuiltGraph, commands, parentLink, type RunContext, start } from './commands.js'
+import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
-import { checkGraph, type Graph } from './graph.js'
+import { queueSignal } from './functions/signals.js'
+import { checkGraph, type Graph, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, onSettled, retryForParent } from './incoming.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
@@ -91,6 +92,17 @@ export function workflow<Input = void, Result = void, Signals = AnySignals>(
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
   expectArgument('the options', options, 'an object')
+  const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
+  expectArgument('the workflow function', build, 'a function')
+  return definition
+}
+
+/** Defines a graph or a durable function. `graphFrom` gets a validated copy of a run's input. */
+export function defineWorkflow(
+  name: string,
+  options: WorkflowOptions,
+  graphFrom: (settings: RunSettings, input: unknown) => Graph,
+): WorkflowDefinition {
   const { input: inputSchema, output, limit, ...others } = options
   expectOptions(others, {
     signals: 'an object or undefined',
@@ -100,7 +112,6 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
     runTimeout: 'a duration or undefined',
     onFailure: 'a string or undefined',
   })
-  expectArgument('the workflow function', build, 'a function')
   const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait', runTimeout } = options
   if (onFailure !== 'wait' && onFailure !== 'fail') throw invalidArgument('onFailure', onFailure, "'wait' or 'fail'")
   const settings = {
@@ -116,7 +127,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   const graphOf = (given: unknown): Graph => {
     const input = validate('the input', inputSchema, copyOf('the input', given))
     const limits = typeof limit === 'function' ? limitSpecsOf(protectBuiltIns(() => limit(input)) ?? null) : runLimits
-    return buildGraph(build, limits ? { ...settings, limits } : settings, input)
+    return graphFrom(limits ? { ...settings, limits } : settings, input)
   }
   const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
   const definition: WorkflowDefinition = {
@@ -179,7 +190,9 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
 
 function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Record<string, Handler> {
   const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
-  const buildRoot = (input: unknown, given: Graph | undefined): BuiltGraph => {
+  const buildRoot = (input: unknown, sent: Graph | undefined): BuiltGraph => {
+    // A function runs on the hosts, so its version is not the caller's to choose.
+    const given = sent?.isFunction ? undefined : sent
     const code = codeOf(given?.version) ?? newest
     // A caller's graph may have been built from an input that this host's schema does not accept.
     const graph = given && !code.runSchemas.input ? given : code.graphOf(input)
@@ -198,6 +211,11 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
   const parseSignal = (ctx: RunContext, signal: string, data: unknown) => {
     const schema = (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
     return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
+  }
+  const expectDeclared = (ctx: RunContext, signal: string) => {
+    const declared = [...(codeOf(ctx.state.run?.version)?.runSchemas.signals.keys() ?? [])]
+    if (declared.length === 0 || declared.includes(signal)) return
+    throw rejection('UNKNOWN_NAME', `${name} has no signal ${formatArgument(signal)}; it has ${declared.join(', ')}`)
   }
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
@@ -218,8 +236,12 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
     childStuck,
     childSucceededLate,
     retryForParent,
-    signal: (ctx, signal: string, data: unknown, atMs?: number) =>
-      commands.signal(ctx, signal, parseSignal(ctx, signal, data), atMs),
+    signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string) {
+      const value = parseSignal(ctx, signal, data)
+      if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)
+      expectDeclared(ctx, signal)
+      queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey })
+    },
     override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
   }
   const withTimer = Object.entries(all).map(([command, handler]) => {

@@ -43,6 +43,7 @@ export type WorkLimitName =
 export const smallLimits: Readonly<
   Record<Exclude<AppLimitName, 'idempotencyRecordMs' | WorkLimitName | 'outboxBytesMax'>, readonly number[]>
 > = {
+  executionBytesMax: [16 * 1024, 1024 * 1024],
   rowBytesMax: [1_500],
   snapshotAfterBytes: [1, 600],
   outboxInlineBytesMax: [0, 300],

@@ -7,9 +7,9 @@ import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { expectPriority } from '../../limit/priority.js'
 import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
-import type { HistoryEvent, RunGraph } from '../../workflow/types.js'
+import type { HistoryEvent, Journal, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
-import { readGraph, readHistory } from '../inspect/runs.js'
+import { readGraph, readHistory, readJournal } from '../inspect/runs.js'
 import type { InvokeOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
 import { START_WAIT_MS } from '../runs/early-calls.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
@@ -130,8 +130,10 @@ export class RunHandle implements Run {
   }
 
   async signal(name: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
-    expectOptions(options, { at: 'a number or a Date or undefined' })
-    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(options.at ?? 0))))
+    expectOptions(options, { at: 'a number or a Date or undefined', idempotencyKey: 'a string or undefined' })
+    const { at = 0, idempotencyKey } = options
+    if (idempotencyKey !== undefined) expectId('idempotencyKey', idempotencyKey)
+    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(at))), idempotencyKey)
   }
 
   async override(name: string, data: unknown): Promise<void> {
@@ -171,6 +173,10 @@ export class RunHandle implements Run {
 
   async history(): Promise<HistoryEvent[]> {
     return readHistory(this.#context.db, await this.#key())
+  }
+
+  async journal(): Promise<Journal> {
+    return readJournal(this.#context.db, await this.#key())
   }
 
   #call(command: string, ...args: unknown[]): Promise<unknown> {

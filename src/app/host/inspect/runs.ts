@@ -1,4 +1,5 @@
 /** Reads, counts and searches runs directly in the store. Their reducers are built in, so no host is needed. */
+
 import type { Holdfast } from '../../../client/types.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
@@ -13,14 +14,15 @@ import {
   shardNumber,
 } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
-import { runNotFound } from '../../workflow/commands.js'
-import type { RunEntityState } from '../../workflow/run.js'
+import { rejection, runNotFound } from '../../workflow/commands.js'
+import type { RunEntityState, RunState } from '../../workflow/run.js'
 import { graphOf, historyOf } from '../../workflow/run-views.js'
 import { describeCause } from '../../workflow/stuck.js'
-import type { HistoryEvent, RunGraph, RunStatus } from '../../workflow/types.js'
+import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readTail, rowsOldestFirst } from '../log.js'
 import type { RunCounts, RunFilter, RunSummary } from '../run-types.js'
+import { journalOfRun, withDeliveredSteps } from './functions.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
@@ -34,11 +36,23 @@ type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
-  const [, workflow] = key.shard
+  const run = await readRun(db, key)
+  const graph = graphOf(key.shard[1], key.id, run)
+  return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
+}
+
+/** Reads the journal of a function's current round. Throws RejectedError `NOT_FOUND` or `INVALID_STATE`. */
+export async function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
+  const run = await readRun(db, key)
+  if (run.function !== undefined) return journalOfRun(db, key, run)
+  throw rejection('INVALID_STATE', `${key.id} is a run of a graph, which has no journal; read its graph or history`)
+}
+
+async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
   const { tail } = await readTail(db, key)
-  const { run } = new EntityMachine(genericWorkflow(workflow), key, tail, appLimits).state as RunEntityState
+  const { run } = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, appLimits).state as RunEntityState
   if (run === undefined) throw runNotFound(key.id)
-  return graphOf(workflow, key.id, run)
+  return run
 }
 
 /** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */

@@ -91,6 +91,7 @@ const isWorkerRequest = byOp({
   follow: { name: isText },
   cancel: { name: isText },
   abort: { name: isText },
+  wake: { name: isText },
   list: { type: isText, shard: isCount },
 } satisfies Record<WorkerRequest['op'], object>)
 

@@ -3,6 +3,16 @@ import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../e
 import { decode, decodeArguments, encode } from '../../entity/values.js'
 import { PRIORITY_DEFAULT } from '../../limit/priority.js'
 import type { RunContext } from '../../workflow/commands.js'
+import type { FunctionReport } from '../../workflow/functions/protocol.js'
+import {
+  classifyReport,
+  functionStartOf,
+  isPoll,
+  isStrayInlineReport,
+  recordFunctionReport,
+  recordResults,
+  replyTo,
+} from '../../workflow/functions/reports.js'
 import {
   abortJob,
   argumentsOf,
@@ -16,8 +26,16 @@ import {
   reportToRecord,
 } from '../../workflow/jobs.js'
 import { unreportedStarts } from '../../workflow/permits.js'
-import { isRunningTask, isStopping, nodesOf, type RunEntityState, type RunState } from '../../workflow/run.js'
+import {
+  FUNCTION_NODE,
+  isRunningTask,
+  isStopping,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+} from '../../workflow/run.js'
 import { schedulingOf } from '../../workflow/workflow.js'
+import { eraseOldRounds } from '../functions/journal-cleaner.js'
 import {
   DONE,
   type Failure,
@@ -110,6 +128,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     else this.#tasksByRun.set(id, [...existing, ...created])
     this.#results.onChange(activation)
     if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
+    if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)
     if (created.length === 0) return
     if (step === 'loaded') {
       for (const queued of created) queued.holds++
@@ -120,8 +139,15 @@ export class RunsDriver implements ShardDriver, TaskSource {
         }
       })
     } else {
+      // A function has no effects until its first report is committed, so it need not wait for this commit. If it runs
+      // on this host, its turn even joins the same batch.
+      const [first] = created
+      const isFunction = run!.nodes[first!.jobId.node]!.number === FUNCTION_NODE
+      if (isFunction) this.#dispatcher.queueOf(first!).push(first!)
+      const tasks = isFunction ? created.slice(1) : created
+      if (tasks.length === 0) return
       this.#afterConfirmation(() => {
-        for (const queued of created) this.#dispatcher.queueOf(queued).push(queued)
+        for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)
       })
     }
   }
@@ -129,12 +155,14 @@ export class RunsDriver implements ShardDriver, TaskSource {
   /** Handles a caller's wait for a result, or a worker's report. */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result') return this.#results.serve(activation, respond)
-    const report = decode<JobReport>(request.args)
+    const report = decode<JobReport | FunctionReport>(request.args)
+    if ('turns' in report) return this.#serveFunction(activation, report, respond)
     const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
-    const isSuperseded = others.length > 0 && others.length === queued!.workers.length
+    const isSuperseded =
+      (others.length > 0 && others.length === queued!.workers.length) || isStrayInlineReport(runOf(activation), report)
     const recorded = reportToRecord(runOf(activation), report, isSuperseded)
     if (recorded !== null) {
       if (isCurrent && !isNotice(recorded.outcome)) queued.workers = others
@@ -173,10 +201,10 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   maybeJob(queued: QueuedTask): Job | null {
     const activation = this.#shard.activations.get(queued.id)
-    const isConfirmed = this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX)
-    return isConfirmed && queued.reassignReason === null && activation?.machine
-      ? this.#jobOf(guardedRunOf(activation), queued)
-      : null
+    if (queued.reassignReason !== null || !activation?.machine) return null
+    const run = guardedRunOf(activation)
+    const needsConfirmation = run.nodes[queued.jobId.node]!.number !== FUNCTION_NODE
+    return needsConfirmation && !this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX) ? null : this.#jobOf(run, queued)
   }
 
   prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void {
@@ -236,6 +264,48 @@ export class RunsDriver implements ShardDriver, TaskSource {
     })
   }
 
+  /** Commits the report of a function's job, and replies with the job's next work. */
+  #serveFunction(activation: Activation, report: FunctionReport, respond: Respond): void {
+    const run = runOf(activation)
+    const queued = this.#functionTaskOf(activation.key.id)
+    const workers = queued?.workers ?? NONE
+    const others = workers.filter(({ name }) => name !== report.host)
+    const kind = classifyReport(run, report, others.length < workers.length ? this.#shard.fence.claimId : null)
+    let refusal: string | undefined
+    let isRecorded = true
+    if (kind === 'new' && !isPoll(run!, report)) {
+      // The reply tells this worker all that it needs, so it must not be woken, or aborted when its job ends.
+      if (queued !== undefined) queued.workers = others
+      isRecorded = activation.step((ctx: RunContext) => {
+        refusal = recordFunctionReport(ctx, report)
+      })
+      if (queued !== undefined) queued.workers = workers
+    } else if (kind === 'fenced' && run !== undefined && report.results.length > 0)
+      isRecorded = activation.step((ctx: RunContext) => void recordResults(ctx, report.results, true))
+    if (!isRecorded) return respond(unavailable('the run cannot commit the report now'))
+    const outcomes = kind === 'fenced' ? [] : [encode(replyTo(run!, report, refusal))]
+    this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
+  }
+
+  #onFunctionChange(activation: Activation, run: RunState, { commit }: Step): void {
+    const { wakeups, round } = run.function!
+    const queued = this.#functionTaskOf(activation.key.id)
+    if (queued !== undefined && queued.wakeups !== wakeups) {
+      queued.wakeups = wakeups
+      for (const worker of queued.workers) this.#wake(worker, queued)
+    }
+    if (commit.events?.some(([name]) => name === 'continued'))
+      eraseOldRounds(this.#shard, { run: activation.key, startedAt: run.startedAt, round }).catch(this.#shard.end)
+  }
+
+  #functionTaskOf(id: string): QueuedTask | undefined {
+    return this.#tasksByRun.get(id)?.find(({ jobId }) => jobId.node === FUNCTION_NODE)
+  }
+
+  #wake(worker: WorkerLink, queued: QueuedTask): void {
+    worker.send({ op: 'wake', name: this.#nameOf(queued) }, () => {})
+  }
+
   /** Asks the workers to stop the tasks of a stopping run, once the decision to stop is durable. */
   #cancelTasks(run: RunState, tasks: readonly QueuedTask[]): void {
     for (const queued of tasks) {
@@ -260,6 +330,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
     queued.wasLost = false
     this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
     if (queued.isCancelled) this.#sendCancel(queued)
+    // The job may have missed a request of the previous owner.
+    if (queued.wakeups !== undefined) this.#wake(worker, queued)
     if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
   }
 
@@ -300,6 +372,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
         wasLost: reassignReason !== null,
         mayHaveStarted: reassignReason !== null,
         holds: 0,
+        ...(state.number === FUNCTION_NODE && { wakeups: run.function!.wakeups }),
         workers: NONE,
       })
       this.#dispatcher.onOpened(created.at(-1)!)
@@ -337,7 +410,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const { id, task, jobId } = queued
     const [, type, shard] = this.#shard.key
     const node = run.nodes[jobId.node]!
-    const args = encode(argumentsOf(run, node))
+    const isFunction = node.number === FUNCTION_NODE
+    const args = encode(isFunction ? functionStartOf(run, this.#shard.fence.claimId) : argumentsOf(run, node))
     const { compensates } = node.spec
     return {
       type,

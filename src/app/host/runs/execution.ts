@@ -7,7 +7,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { sizeOfResult } from '../../workflow/commands.js'
 import { describeFailure } from '../../workflow/failure.js'
-import type { JobOutcome, LateResult } from '../../workflow/jobs.js'
+import type { JobOutcome, JobReport, LateResult } from '../../workflow/jobs.js'
 import type { Progress } from '../../workflow/run.js'
 import {
   DEFERRALS_MAX,
@@ -41,15 +41,33 @@ interface Fault {
   readonly error: unknown
 }
 
+/** A job on a worker: the attempt of a task, or the execution of a durable function. */
+export interface WorkerJob {
+  readonly job: Job
+  /** Distinguishes this job from all others on its worker. */
+  readonly serial: number
+  /** The shard owners to notify when the worker no longer has this job. */
+  readonly waitingOwners: Map<object, Respond>
+  /** Whether the job has given up its slot. */
+  readonly isStopped: boolean
+  readonly progress: Progress | undefined
+  run(): Promise<void>
+  wake?(): void
+  interrupt(): void
+  cancel(): void
+  abort(reason: string): void
+  stop(): void
+}
+
 export interface ExecutionHost {
   readonly ports: AppPorts
   readonly app: string
   /** What tasks get as `ctx.app`. */
   readonly client: App
   readonly name: string
-  report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void
+  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
-  onStopped(execution: JobExecution): void
+  onStopped(execution: WorkerJob): void
 }
 
 /**
@@ -58,11 +76,9 @@ export interface ExecutionHost {
  * The outcome is reported only once the handler has ended, even after a timeout. A retry or a compensation would
  * otherwise run beside a handler that can still have its effect (decision 0080).
  */
-export class JobExecution {
+export class JobExecution implements WorkerJob {
   readonly job: Job
-  /** Distinguishes this execution from all others on its worker. */
   readonly serial: number
-  /** The shard owners to notify when the worker no longer has this job. */
   readonly waitingOwners = new Map<object, Respond>()
   isStopped = false
   readonly #host: ExecutionHost
@@ -352,6 +368,12 @@ export class JobExecution {
   #elapsedMs(): number {
     return this.#startedMs === null ? 0 : Math.floor(this.#host.ports.clock.monotonicMs() - this.#startedMs)
   }
+}
+
+export function jobReportOf(host: string, execution: WorkerJob, outcome: JobOutcome, durationMs: number): JobReport {
+  const { job, serial } = execution
+  const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress
+  return { jobId: job.jobId, host, serial, durationMs, outcome, ...(progress && { progress }) }
 }
 
 /**

@@ -1,5 +1,6 @@
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
-import { ABSENT, isFinished } from '../../workflow/run.js'
+import { journalKeys } from '../../workflow/functions/journal.js'
+import { ABSENT, isFinished, type RunEntityState } from '../../workflow/run.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import type { Shard } from '../owner/shard.js'
 import { coalesced, every } from '../timing.js'
@@ -59,6 +60,7 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
   if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs)
     return false
   const { revision, pending } = found
+  const { run } = found.state as RunEntityState
   // Its parent, children or receivers still depend on these messages.
   if (pending.messages.size > 0) return false
   const rows =
@@ -69,6 +71,14 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
           end: keys.commit(key, 0),
           limit: ERASED_ROWS_MAX + 1,
         })
+  // A log without a journal is harmless, since the run has ended. A journal without a log would never be found.
+  if (run?.function !== undefined) {
+    const journal = { run: key, startedAt: run.startedAt, round: 0 }
+    const span = { start: journalKeys.round(journal), end: journalKeys.round({ ...journal, round: Number.MAX_VALUE }) }
+    const journalRows = await readKeys(shard, { ...span, limit: ERASED_ROWS_MAX + 1 })
+    if (rows.length + journalRows.length <= ERASED_ROWS_MAX) rows.push(...journalRows)
+    else await eraseSpan(shard, span)
+  }
   // The run may have committed again or been evicted during the read.
   const activation = await shard.load(id)
   const { machine } = activation
@@ -87,8 +97,13 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
  * Deletes a run's log up to the given revision, oldest first. The deletes must go through the shard's fence, because a
  * later run with the same id reuses the keys.
  */
-async function eraseLog(shard: Shard, key: EntityKey, revision: number): Promise<void> {
-  const span = { start: keys.commit(key, revision), end: keys.commit(key, 0), limit: ERASED_ROWS_MAX, reverse: true }
+export function eraseLog(shard: Shard, key: EntityKey, revision: number): Promise<void> {
+  return eraseSpan(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0) })
+}
+
+/** Deletes the rows of a span in several batches, starting at its end. */
+export async function eraseSpan(shard: Shard, bounds: { start: RowKey; end: RowKey }): Promise<void> {
+  const span = { ...bounds, limit: ERASED_ROWS_MAX, reverse: true }
   for (let rows = await readKeys(shard, span); rows.length > 0; rows = await readKeys(shard, span)) {
     if (shard.phase !== 'owned') return
     shard.commits.add(rows.map((row) => ({ key: row, value: null })))

@@ -22,6 +22,11 @@ export class TaskSlots {
     this.#capacity = capacity
   }
 
+  /** Whether an owner is waiting for a slot. */
+  get isContended(): boolean {
+    return this.#requests.size > 0
+  }
+
   /** Cancels the owner's reservation and asks for up to `count` slots. Responds once at least one is reserved. */
   request(owner: object, count: number, respond: Respond): void {
     this.forget(owner)

@@ -1,8 +1,10 @@
 import { assertNever } from '../../../common/base/assert.js'
 import type { HeartbeatRow } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import type { JobOutcome, JobReport } from '../../workflow/jobs.js'
+import type { JobOutcome } from '../../workflow/jobs.js'
 import { concurrencyOf, type TaskDefinition } from '../../workflow/task.js'
+import { ExecutionCache } from '../functions/execution-cache.js'
+import { type FunctionHost, FunctionJob } from '../functions/function-job.js'
 import {
   DONE,
   type Job,
@@ -16,7 +18,7 @@ import { TimeSlice } from '../owner/time-slice.js'
 import type { AppPorts } from '../ports.js'
 import { backoffMs } from '../timing.js'
 import type { App } from '../types.js'
-import { type ExecutionHost, JobExecution } from './execution.js'
+import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import { TaskSlots } from './task-slots.js'
 
 /** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
@@ -38,27 +40,29 @@ const LAST_REPORTS_MS = 1_000
  * Runs the jobs that shard owners send to this host. The worker keeps a job until its result is committed by whichever
  * host owns the run by then, and lists its jobs to new owners. A task therefore survives the owner that dispatched it.
  */
-export class Worker implements ExecutionHost {
+export class Worker implements FunctionHost {
   readonly name: string
   readonly app: string
   readonly client: App
   readonly ports: AppPorts
+  readonly executions: FunctionHost['executions']
   jobsAccepted = 0
   readonly #router: ReportRouter
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
   readonly #slots = new Map<string, TaskSlots>()
-  readonly #jobs = new Map<string, JobExecution>()
+  readonly #jobs = new Map<string, WorkerJob>()
   /** Executions whose handler is still running although their job has been dropped. */
-  readonly #orphans = new Set<JobExecution>()
+  readonly #orphans = new Set<WorkerJob>()
   /**
    * Jobs that were lost repeatedly and may be crashing their hosts, oldest first. They run one at a time, so that the
    * next crash can be attributed to one of them.
    */
-  readonly #suspects = new Set<JobExecution>()
+  readonly #suspects = new Set<WorkerJob>()
   readonly #slice: TimeSlice
   readonly #reports = { count: 0, bytes: 0 }
-  #unstarted: JobExecution[] = []
+  #unstarted: WorkerJob[] = []
   #phase: 'open' | 'draining' | 'closed' = 'open'
+  #serials = 0
   #onIdle = () => {}
 
   constructor(
@@ -72,6 +76,7 @@ export class Worker implements ExecutionHost {
     this.name = name
     this.app = router.directory.app
     this.ports = ports
+    this.executions = new ExecutionCache(ports.limits)
     this.#router = router
     this.#tasks = tasks
     this.#slice = new TimeSlice(ports.clock)
@@ -84,6 +89,10 @@ export class Worker implements ExecutionHost {
 
   get isIdle(): boolean {
     return this.#jobs.size === 0
+  }
+
+  get isDraining(): boolean {
+    return this.#phase !== 'open'
   }
 
   get taskStats(): HeartbeatRow['tasks'] {
@@ -111,6 +120,9 @@ export class Worker implements ExecutionHost {
         return respond(DONE)
       case 'cancel':
         this.#jobs.get(request.name)?.cancel()
+        return respond(DONE)
+      case 'wake':
+        this.#jobs.get(request.name)?.wake?.()
         return respond(DONE)
       case 'list':
         return respond({ type: 'jobs', jobs: this.#list(request) })
@@ -145,24 +157,23 @@ export class Worker implements ExecutionHost {
   }
 
   /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
-  report(execution: JobExecution, outcome: JobOutcome, durationMs: number): void {
-    const { clock, logger, metrics, random } = this.ports
-    const { type, id, jobId, task } = execution.job
+  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
+    const { logger, metrics } = this.ports
+    const { type, id, task } = execution.job
     const endsJob = !['started', 'suspected', 'progressed', 'late'].includes(outcome.type)
-    const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress
     // A handler that never ends must not keep the other suspects from running.
     if (outcome.type === 'progressed' && outcome.isOverdue) this.#removeSuspect(execution)
     if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
     if (outcome.type === 'late' && this.#phase === 'closed')
       logger.log('warn', `task ${task} of ${type}/${id} succeeded after its host had closed, and may have run twice`)
-    const args = encode({
-      jobId,
-      host: this.name,
-      serial: execution.serial,
-      durationMs,
-      outcome,
-      ...(progress && { progress }),
-    } satisfies JobReport)
+    this.sendReport(execution.job, encode(jobReportOf(this.name, execution, outcome, durationMs)), () => {
+      if (outcome.type === 'suspected') this.#startSoon(execution)
+      else if (endsJob) this.drop(execution)
+    })
+  }
+
+  sendReport({ type, id }: Job, args: Uint8Array, respond: Respond): void {
+    const { clock, random } = this.ports
     const send = (retries: number) => {
       if (this.#phase === 'closed') return
       this.#router.send({ op: 'report', type, id, args }, (reply) => {
@@ -171,8 +182,7 @@ export class Worker implements ExecutionHost {
         if (this.#isFull()) for (const slots of this.#slots.values()) slots.grantSoon()
         this.#reports.count--
         this.#reports.bytes -= args.length
-        if (outcome.type === 'suspected') this.#startSoon(execution)
-        else if (endsJob) this.#drop(execution)
+        respond(reply)
       })
     }
     this.#reports.count++
@@ -180,7 +190,16 @@ export class Worker implements ExecutionHost {
     send(0)
   }
 
-  onStopped(execution: JobExecution): void {
+  hasWaitingJobs(task: string): boolean {
+    return this.#slots.get(task)!.isContended
+  }
+
+  nextSerial(): number {
+    this.#serials++
+    return this.#serials
+  }
+
+  onStopped(execution: WorkerJob): void {
     this.#orphans.delete(execution)
     this.#slots.get(execution.job.task)!.release()
   }
@@ -204,7 +223,8 @@ export class Worker implements ExecutionHost {
   #maybeAccept(owner: object, job: Job): boolean {
     if (this.#phase !== 'open' || !this.#slots.get(job.task)!.maybeTake(owner)) return false
     this.jobsAccepted++
-    const execution = new JobExecution(this, this.#tasks.get(job.task)!, job, this.jobsAccepted)
+    const task = this.#tasks.get(job.task)!
+    const execution = new (task.isDurable ? FunctionJob : JobExecution)(this, task, job, this.nextSerial())
     this.#jobs.set(job.name, execution)
     if (!job.isSuspect) this.#startSoon(execution)
     else if (this.#suspects.add(execution).size === 1) this.#announceSuspect()
@@ -220,12 +240,12 @@ export class Worker implements ExecutionHost {
     })
   }
 
-  #removeSuspect(execution: JobExecution): void {
+  #removeSuspect(execution: WorkerJob): void {
     const [runningSuspect] = this.#suspects
     if (this.#suspects.delete(execution) && execution === runningSuspect) this.#announceSuspect()
   }
 
-  #startSoon(execution: JobExecution): void {
+  #startSoon(execution: WorkerJob): void {
     this.#unstarted.push(execution)
     if (this.#unstarted.length === 1) void Promise.resolve().then(() => this.#startSome())
   }
@@ -249,13 +269,13 @@ export class Worker implements ExecutionHost {
     waitingOwners.set(owner, respond)
   }
 
-  #abort(execution: JobExecution | undefined, reason: string): void {
+  #abort(execution: WorkerJob | undefined, reason: string): void {
     if (execution === undefined) return
-    this.#drop(execution)
+    this.drop(execution)
     execution.abort(reason)
   }
 
-  #drop(execution: JobExecution): void {
+  drop(execution: WorkerJob): void {
     if (this.#jobs.get(execution.job.name) !== execution) return
     this.#jobs.delete(execution.job.name)
     if (!execution.isStopped) this.#orphans.add(execution)

@@ -1,0 +1,145 @@
+/** The `ctx` of a durable function. It validates each call, and describes the step in the terms of a graph. */
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../../common/base/duration.js'
+import type { LeveledLogger } from '../../../common/base/logger.js'
+import { expectName, type Handler } from '../../entity/definition.js'
+import { type AddNode, compensationBuilder, stepBuilder } from '../../workflow/builder.js'
+import type { CompensationOptions } from '../../workflow/builder-types.js'
+import type { DurableContext, StepOptions } from '../../workflow/functions/types.js'
+import { invalid, type NodeSpec } from '../../workflow/graph.js'
+import { optionsAndFunction, TASK_OPTION_TYPES, type TaskDefinition, taskDefinitionOf } from '../../workflow/task.js'
+
+const NAME_LENGTH_MAX = 200
+const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
+
+/** A step that the function has just asked for. */
+export interface AskedStep {
+  readonly name: string
+  readonly spec: NodeSpec
+  readonly promise: Promise<unknown>
+}
+
+/** What a context needs of its `Execution`. */
+export interface ContextTarget {
+  readonly runId: string
+  readonly nowMs: number
+  readonly log: LeveledLogger
+  /**
+   * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution has a fault, and
+   * the result is undefined.
+   */
+  guard<T>(what: string, action: () => T): T | undefined
+  /** Adds a step to the current turn. `body` is that of an inline step. */
+  addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep
+  /** Returns the position of a step in the current turn, or -1. */
+  indexInTurn(name: string): number
+  patched(name: string): boolean
+  shouldContinueAsNew(): boolean
+  continueAsNew(input: unknown): unknown
+}
+
+export function createContext(target: ContextTarget): DurableContext {
+  const add = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => target.addStep(spec, inputs)
+  const builder = stepBuilder(add, 'ctx')
+  /** A step that has caused a fault never settles, so that the function can neither catch the fault nor go on. */
+  const step = (what: string, ask: () => unknown) => stepOf(target, target.guard(what, ask) as AskedStep | undefined)
+  const context = {
+    runId: target.runId,
+    get nowMs() {
+      return target.nowMs
+    },
+    get log() {
+      return target.log
+    },
+    get shouldContinueAsNew() {
+      return target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false
+    },
+    step: (name: string, ...rest: unknown[]) =>
+      step(`step(${quoted(name)})`, () => {
+        const body = bodyOf(name, rest)
+        return target.addStep({ type: 'step', target: name, ...(body.limits && { limits: body.limits }) }, [], body)
+      }),
+    run: (task: { name?: string } | undefined, ...args: unknown[]) =>
+      step(`run(${task?.name ?? ''})`, () => builder.run(task, ...args)),
+    call(entity: unknown, id: string) {
+      const commands = target.guard('call', () => builder.call(entity, id))
+      if (commands === undefined) return new Proxy({}, { get: () => () => stepOf(target, undefined) })
+      const methods = Object.entries(commands).map(([name, command]) => [
+        name,
+        (...args: unknown[]) => step(`call(…).${name}`, () => command(...args)),
+      ])
+      return Object.fromEntries(methods)
+    },
+    child: (workflow: unknown, input: unknown) => step('child', () => builder.child(workflow, input)),
+    map: (workflow: unknown, items: unknown, options?: object) =>
+      step('map', () => builder.map(workflow, items, options)),
+    sleep: (name: string, duration: Duration) =>
+      step(`sleep(${quoted(name)})`, () => {
+        expectStepName(name)
+        return add({ type: 'timer', target: name, ms: durationMs('the duration, which follows the name', duration) })
+      }),
+    waitForSignal: (name: string, options: { timeout?: Duration } = {}) =>
+      step(`waitForSignal(${quoted(name)})`, () => {
+        expectName('the name of the signal', name)
+        expectOptions(options, { timeout: 'a duration or undefined' })
+        return builder.waitForSignal(name, options)
+      }),
+    patched: (name: string) =>
+      target.guard(`patched(${quoted(name)})`, () => {
+        expectStepName(name)
+        return target.patched(name)
+      }) ?? false,
+    continueAsNew: (input: unknown) => target.guard('continueAsNew', () => target.continueAsNew(input)),
+  }
+  return context as unknown as DurableContext
+}
+
+function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<unknown> {
+  const promise = asked?.promise ?? new Promise(() => {})
+  const compensate = (define: Handler, options: CompensationOptions = {}) => {
+    if (asked !== undefined)
+      target.guard(`compensate of ${asked.name}`, () => addCompensation(target, asked, define, options))
+    return promise
+  }
+  return Object.assign(promise, { compensate })
+}
+
+function addCompensation(target: ContextTarget, step: AskedStep, define: Handler, options: CompensationOptions): void {
+  expectArgument('the first argument', define, 'a function')
+  const { type } = step.spec
+  if (type === 'timer' || type === 'signal') throw invalid(`a ${type} has no effect to undo`)
+  const compensates = target.indexInTurn(step.name)
+  if (compensates < 0)
+    throw invalid('the step has already started, and a cancellation could miss it; call compensate before any await')
+  let isDefining = true
+  let count = 0
+  const add: AddNode = (spec, ...inputs) => {
+    if (!isDefining) throw invalid('undo was used after its callback had returned')
+    if (spec.type === 'task' && spec.onUnknown !== undefined)
+      throw invalid("onUnknown does not apply to a task; check its last argument, the step's outcome")
+    count++
+    target.addStep(spec, inputs)
+  }
+  const returned = define(compensationBuilder(add, { step: step.spec, compensates, options }, 'undo'))
+  isDefining = false
+  if (count === 0 || returned instanceof Promise)
+    throw invalid('the callback must declare the compensation at once, as in (undo) => undo.run(refund)')
+}
+
+function bodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
+  const [options, body] = optionsAndFunction<StepOptions>(rest)
+  expectStepName(name)
+  expectOptions(options, STEP_OPTION_TYPES)
+  expectArgument('the body', body, 'a function')
+  return taskDefinitionOf(name, options, body)
+}
+
+function expectStepName(name: unknown): void {
+  const isValid = typeof name === 'string' && name !== '' && name.length <= NAME_LENGTH_MAX && name.isWellFormed()
+  if (isValid && !name.includes('#')) return
+  throw invalidArgument('the name', name, `1 to ${NAME_LENGTH_MAX} characters other than "#"`)
+}
+
+function quoted(name: unknown): string {
+  return typeof name === 'string' ? `'${name.slice(0, NAME_LENGTH_MAX)}'` : '…'
+}

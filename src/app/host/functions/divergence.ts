@@ -1,0 +1,54 @@
+import type { JournalStep, JournalTurn } from '../../workflow/types.js'
+
+const STEPS_SHOWN = 4
+const NOUNS: Partial<Record<JournalStep['type'], string>> = { step: 'inline step', child: 'child run' }
+const ENDINGS = { returned: 'a return', failed: 'a failure', continued: 'continueAsNew' }
+const ADVICE =
+  'If the code has changed, roll it back or guard the change with ctx.patched; otherwise move clocks, random values and I/O into steps'
+
+/**
+ * Compares a replayed turn with the recorded one, and describes the difference if there is one. The turns must ask for
+ * the same set of steps. Running unknown steps and ignoring missing ones would make a renamed charge happen twice.
+ */
+export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const missing = stepsNotIn(replayed, recorded)
+  const added = stepsNotIn(recorded, replayed)
+  if (missing.length + added.length === 0 && recorded.ending === replayed.ending) return null
+  const isSameEnding = recorded.ending === replayed.ending
+  const hasOtherArguments = (step: JournalStep) => missing.some((other) => describe(other) === describe(step))
+  const before = listOf(missing.map(describe), isSameEnding ? undefined : recorded.ending)
+  const now = listOf(
+    added.map((step) => describe(step) + (hasOtherArguments(step) ? ' with other arguments' : '')),
+    isSameEnding ? undefined : replayed.ending,
+  )
+  const isPartial = missing.length < recorded.steps.length
+  return divergence(
+    recorded,
+    `the journal has ${before}, but the code asks for ${now}${isPartial ? ' (equal steps are left out)' : ''}`,
+  )
+}
+
+/** Builds the message for a replay that went wrong in the given turn. */
+export function divergence({ outcome }: JournalTurn, difference: string): string {
+  return `the function has diverged ${outcome ? `after ${outcome.step}` : 'at its start'}: ${difference}. ${ADVICE}`
+}
+
+/** Returns the steps of `turn` that `other` lacks. */
+function stepsNotIn(other: JournalTurn, turn: JournalTurn): JournalStep[] {
+  const known = new Set(other.steps.map(identityOf))
+  return turn.steps.filter((step) => !known.has(identityOf(step)))
+}
+
+function identityOf(step: JournalStep): string {
+  return `${describe(step)} ${step.hash}`
+}
+
+function describe({ type, name, compensates }: JournalStep): string {
+  return `the ${NOUNS[type] ?? type} ${name}${compensates === undefined ? '' : ` to undo ${compensates}`}`
+}
+
+function listOf(steps: readonly string[], ending: JournalTurn['ending']): string {
+  const more = steps.length > STEPS_SHOWN ? [`${steps.length - STEPS_SHOWN} more`] : []
+  const parts = [...steps.slice(0, STEPS_SHOWN), ...more, ...(ending ? [ENDINGS[ending]] : [])]
+  return parts.length === 0 ? 'nothing' : parts.join(', ')
+}

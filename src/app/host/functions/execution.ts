@@ -1,0 +1,304 @@
+import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger.js'
+import type { Logger } from '../../../common/base/ports.js'
+import type { Handler } from '../../entity/definition.js'
+import { messageOf } from '../../entity/outcome.js'
+import { cloneValue } from '../../entity/values.js'
+import { copyIntoRun } from '../../workflow/builder.js'
+import { sizeOf } from '../../workflow/commands.js'
+import { describeFailure, messageWithMembers } from '../../workflow/failure.js'
+import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../workflow/functions/journal.js'
+import type { TurnActions } from '../../workflow/functions/protocol.js'
+import { FUNCTION_NAME } from '../../workflow/functions/reducers.js'
+import { journalTurnOf } from '../../workflow/functions/reports.js'
+import { StepFailedError } from '../../workflow/functions/step-failed-error.js'
+import { invalid, type NodeSpec, nodeNames } from '../../workflow/graph.js'
+import { type Ending, errorKindOf } from '../../workflow/run.js'
+import { NonRetryableError, type TaskDefinition } from '../../workflow/task.js'
+import type { JournalOutcome, JournalTurn, StepError } from '../../workflow/types.js'
+import { type AskedStep, type ContextTarget, createContext } from './context.js'
+import { divergence, divergenceOf } from './divergence.js'
+import { afterMicrotasks } from './microtasks.js'
+import { hashOf } from './value-hash.js'
+
+/** What a node takes in the run's state, apart from its name and spec. */
+const NODE_BYTES = 200
+/** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
+const CONTINUE_MARK = '#continueAsNew'
+const OUTSIDE_ADVICE =
+  'it may await only steps, so move fetch, timers and other I/O into ctx.step, and do not use ctx inside a step'
+
+/** A function and the input of one round. */
+export interface FunctionCall {
+  readonly handler: Handler
+  readonly workflow: string
+  readonly runId: string
+  readonly input: unknown
+  /** Whether an uncaught `StepFailedError` fails the run. */
+  readonly failsOnUncaught: boolean
+  readonly logger: Logger
+}
+
+/** Why an execution cannot continue. The turn in which a fault occurs is never committed. */
+export interface Fault {
+  readonly type: 'misuse' | 'diverged' | 'threw'
+  readonly error: unknown
+  /** The step whose failure the function has not caught. */
+  readonly uncaughtStep?: string
+}
+
+interface OpenStep {
+  readonly body: TaskDefinition | undefined
+  readonly signal: string | undefined
+  resolve(value: unknown): void
+  reject(error: unknown): void
+}
+
+/** An error of the function's author that is found by the runtime, so its own stack trace would say nothing. */
+export function faultError(name: 'DivergenceError' | 'DurableFunctionError', message: string): Error {
+  return Object.assign(new Error(message), { name, stack: undefined })
+}
+
+/**
+ * One call of a durable function. It does no I/O and reads no clock.
+ *
+ * Each turn delivers exactly one outcome and ends when the microtask queue is empty. The function's promises therefore
+ * settle in the same order live and in replay, which makes `Promise.all`, `race` and shared variables deterministic.
+ *
+ * To suspend the function, drop the execution. Rejecting its promises would run `catch` and `finally` blocks.
+ */
+export class Execution implements ContextTarget {
+  readonly runId: string
+  nowMs = 0
+  /** The total size of the outcomes that the function has received. */
+  bytes = 0
+  ending: Ending | null = null
+  fault: Fault | null = null
+  /** Called for a fault that occurs between two turns. */
+  onFault: (fault: Fault) => void = () => {}
+  readonly #call: FunctionCall
+  /** The steps whose outcomes the function has not received, by name. */
+  readonly #open = new Map<string, OpenStep>()
+  readonly #awaitedSignals = new Set<string>()
+  readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
+  readonly #patches = new Map<string, boolean>()
+  /** The errors that steps were rejected with. Only these, and not ones that the function has made, name a step. */
+  readonly #stepErrors = new WeakSet<object>()
+  #stepCount = 0
+  #turn: TurnActions | null = null
+  /** The journal's version of the current turn, or null if the turn is live. */
+  #recorded: JournalTurn | null = null
+  /** The value that `ctx.continueAsNew` has returned. */
+  #continuation: Ending | null = null
+
+  constructor(call: FunctionCall) {
+    this.#call = call
+    this.runId = call.runId
+  }
+
+  get log(): LeveledLogger {
+    const { logger, workflow, runId } = this.#call
+    return toLeveledLogger({
+      log: (level, message, fields) => {
+        if (this.#recorded === null) logger.log(level, message, { ...fields, workflow, runId })
+      },
+    })
+  }
+
+  isOpen(step: string): boolean {
+    return this.#open.has(step)
+  }
+
+  bodyOf(step: string): TaskDefinition | undefined {
+    return this.#open.get(step)?.body
+  }
+
+  /** Takes a live turn. Without an outcome, it calls the function. The result is meaningless if `fault` is then set. */
+  takeTurn(nowMs: number, outcome?: JournalOutcome): Promise<TurnActions> {
+    return this.#runTurn(Math.max(nowMs, this.nowMs), outcome, null)
+  }
+
+  /** Repeats a committed turn. Sets `fault` unless the function asks for the same steps. */
+  async replayTurn(recorded: JournalTurn): Promise<void> {
+    const turn = await this.#runTurn(recorded.at, recorded.outcome, recorded)
+    if (this.fault?.type === 'misuse') return
+    const difference =
+      this.fault === null
+        ? divergenceOf(recorded, journalTurnOf(recorded.at, turn))
+        : divergence(recorded, `the code now throws ${messageOf(this.fault.error)}`)
+    if (difference !== null) this.fault = { type: 'diverged', error: faultError('DivergenceError', difference) }
+    else this.#expectProgress()
+  }
+
+  guard<T>(what: string, action: () => T): T | undefined {
+    if (this.#turn === null)
+      this.#misuse(`the function used ctx.${what} after awaiting something that is not a step; ${OUTSIDE_ADVICE}`)
+    // What a losing branch does after the function has returned is not part of the run.
+    if (this.fault !== null || this.ending !== null) return undefined
+    try {
+      return action()
+    } catch (error) {
+      this.#misuse(`ctx.${what}: ${messageOf(error)}`)
+      return undefined
+    }
+  }
+
+  addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
+    const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
+    const spec = { ...partial, inputs: values.map((value) => ({ value })) }
+    const name = this.#uniqueName(nodeNames([spec])[0]!)
+    const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
+    if (spec.compensates === undefined) this.#countStep()
+    if (spec.type === 'signal') this.#awaitSignal(spec.target)
+    this.#turn!.steps.push({ name, spec, bytes, ...(values.length > 0 && { hash: hashOf(values) }) })
+    const signal = spec.type === 'signal' ? spec.target : undefined
+    const promise = new Promise((resolve, reject) => {
+      if (spec.compensates === undefined) this.#open.set(name, { body, signal, resolve, reject })
+    })
+    // A step may fail long before it is awaited.
+    promise.catch(() => {})
+    return { name, spec, promise }
+  }
+
+  indexInTurn(name: string): number {
+    return this.#turn!.steps.findLastIndex((step) => step.name === name)
+  }
+
+  patched(name: string): boolean {
+    if (!this.#patches.has(name)) this.#patches.set(name, this.#mark(name, true))
+    return this.#patches.get(name)!
+  }
+
+  shouldContinueAsNew(): boolean {
+    const isLong = 2 * this.#stepCount >= ROUND_STEPS_MAX || 2 * this.bytes >= ROUND_BYTES_MAX
+    if (!this.#patches.has(CONTINUE_MARK) && this.#mark(CONTINUE_MARK, isLong)) this.#patches.set(CONTINUE_MARK, true)
+    return this.#patches.has(CONTINUE_MARK)
+  }
+
+  continueAsNew(input: unknown): unknown {
+    this.#continuation = this.#endingWith('continued', 'the input', input)
+    return this.#continuation
+  }
+
+  #runTurn(at: number, outcome: JournalOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {
+    const turn: TurnActions = { steps: [], patches: [] }
+    this.#turn = turn
+    this.#recorded = recorded
+    this.nowMs = at
+    if (outcome === undefined) this.#start()
+    else this.#deliver(outcome)
+    return new Promise((resolve) => {
+      afterMicrotasks(() => {
+        if (this.#continuation !== null && this.ending !== this.#continuation)
+          this.#misuse(
+            'the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)',
+          )
+        if (recorded === null) this.#expectProgress()
+        this.#turn = null
+        this.#recorded = null
+        resolve(turn)
+      })
+    })
+  }
+
+  #start(): void {
+    const { handler, input } = this.#call
+    const call = async () => handler(createContext(this), cloneValue(input))
+    call().then(
+      (value) => this.#onReturn(value),
+      (error) => this.#onThrow(error),
+    )
+  }
+
+  /** The function gets a copy, so a class instance or a changed result behaves the same live as in replay. */
+  #deliver({ step, value, bytes, error }: JournalOutcome): void {
+    const open = this.#open.get(step)
+    this.#open.delete(step)
+    this.bytes += bytes
+    if (open?.signal !== undefined) this.#awaitedSignals.delete(open.signal)
+    if (error === undefined) return open?.resolve(typeof value === 'object' ? cloneValue(value) : value)
+    const rejection = new StepFailedError(error)
+    this.#stepErrors.add(rejection)
+    open?.reject(rejection)
+  }
+
+  #onReturn(value: unknown): void {
+    if (this.#turn === null) return this.#endOutsideTurn('returned')
+    try {
+      const isContinuation = this.#continuation !== null && value === this.#continuation
+      this.#end(isContinuation ? this.#continuation! : this.#endingWith('returned', 'the result', value))
+    } catch (error) {
+      this.#misuse(messageOf(error))
+    }
+  }
+
+  /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
+  #onThrow(error: unknown): void {
+    if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
+    const stepError = this.#stepErrors.has(error as object) ? (error as StepFailedError) : null
+    if (error instanceof NonRetryableError || (stepError !== null && this.#call.failsOnUncaught))
+      this.#end({ type: 'failed', error: stepErrorOf(stepError, error), value: undefined, bytes: 0 })
+    else this.fault ??= { type: 'threw', error, ...(stepError && { uncaughtStep: stepError.step }) }
+  }
+
+  #end(ending: Ending): void {
+    this.ending = ending
+    this.#turn!.ending = ending
+  }
+
+  #endOutsideTurn(how: string): void {
+    this.#misuse(`after awaiting something that is not a step, the function ${how}; ${OUTSIDE_ADVICE}`)
+  }
+
+  #endingWith(type: 'returned' | 'continued', what: string, value: unknown): Ending {
+    const [copy] = this.#copy(what, [value]) as unknown[]
+    return { type, value: copy, bytes: sizeOf(what, copy) }
+  }
+
+  #expectProgress(): void {
+    if (this.ending === null && this.#open.size === 0)
+      this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
+  }
+
+  #misuse(message: string): void {
+    if (this.fault !== null) return
+    this.fault = { type: 'misuse', error: faultError('DurableFunctionError', message) }
+    if (this.#turn === null) this.onFault(this.fault)
+  }
+
+  /** Returns `liveAnswer` in a live turn, and what the journal says in a replayed one. Marks the turn if that is true. */
+  #mark(name: string, liveAnswer: boolean): boolean {
+    const isMarked = this.#recorded === null ? liveAnswer : this.#recorded.patches?.includes(name) === true
+    if (isMarked) this.#turn!.patches.push(name)
+    return isMarked
+  }
+
+  #copy(what: string, value: unknown): unknown {
+    return copyIntoRun(what, value, `${this.#call.workflow}/${this.runId}`)
+  }
+
+  #uniqueName(name: string): string {
+    const use = (this.#nameUses.get(name) ?? 0) + 1
+    this.#nameUses.set(name, use)
+    return use === 1 ? name : `${name}#${use}`
+  }
+
+  #countStep(): void {
+    this.#stepCount++
+    if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
+    const problem = `the round has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
+    throw invalid(`${problem}; return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`)
+  }
+
+  /** A wait that has lost a race would otherwise take the next signal, and nobody would see it. */
+  #awaitSignal(name: string): void {
+    if (this.#awaitedSignals.has(name))
+      throw invalid('an earlier wait for this signal is still open; give it a timeout, or await its promise again')
+    this.#awaitedSignals.add(name)
+  }
+}
+
+function stepErrorOf(stepError: StepFailedError | null, error: unknown): StepError {
+  const failure = describeFailure(error)
+  const kind = errorKindOf({ ...failure, name: stepError?.errorName ?? failure.name })
+  return { step: stepError?.step ?? FUNCTION_NAME, ...kind, message: messageWithMembers(failure) }
+}

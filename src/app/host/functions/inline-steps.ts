@@ -1,0 +1,137 @@
+import { encode } from '../../entity/values.js'
+import type { StoredOutcome } from '../../workflow/functions/journal.js'
+import type { InlineAttempt } from '../../workflow/functions/protocol.js'
+import { isNotice, type JobOutcome } from '../../workflow/jobs.js'
+import type { TaskDefinition } from '../../workflow/task.js'
+import type { Job, Respond } from '../messages.js'
+import { type ExecutionHost, JobExecution, jobReportOf, type WorkerJob } from '../runs/execution.js'
+
+/** How many inline steps of one run execute at once. */
+const RUNNING_MAX = 100
+/** A report takes results up to this size, or a single larger one. */
+export const RESULTS_BYTES_TARGET = 128 * 1024
+const NO_ARGUMENTS = encode([]).slice()
+
+/** The end of an attempt, which the run has not recorded yet. */
+export interface InlineResult {
+  /** An encoded `JobReport`. Encoding it at once keeps later changes to the value out of it. */
+  readonly report: Uint8Array
+  /** Set if the attempt has succeeded. It lacks the value. */
+  readonly success: StoredOutcome | null
+  readonly key: string
+}
+
+export interface InlineStepsHost extends ExecutionHost {
+  nextSerial(): number
+  /** Sends an encoded report to the current owner of a job's run, retrying until it is committed. */
+  sendReport(job: Job, args: Uint8Array, respond: Respond): void
+}
+
+/**
+ * Runs the inline steps of one job of a durable function. Each attempt is a `JobExecution`, like that of a task. Its
+ * outcome goes into the function's next report, whereas its notices and late results are sent like those of a task.
+ */
+export class InlineSteps implements ExecutionHost {
+  readonly ports: ExecutionHost['ports']
+  readonly app: string
+  readonly client: ExecutionHost['client']
+  readonly name: string
+  readonly #worker: InlineStepsHost
+  readonly #job: Job
+  readonly #onResult: () => void
+  readonly #running = new Map<string, JobExecution>()
+  /** The results that have not been sent, oldest first. */
+  readonly #results: InlineResult[] = []
+
+  constructor(worker: InlineStepsHost, job: Job, onResult: () => void) {
+    this.ports = worker.ports
+    this.app = worker.app
+    this.client = worker.client
+    this.name = worker.name
+    this.#worker = worker
+    this.#job = job
+    this.#onResult = onResult
+  }
+
+  get isRunning(): boolean {
+    return this.#running.size > 0
+  }
+
+  get hasResults(): boolean {
+    return this.#results.length > 0
+  }
+
+  /** Aborts the attempts that the run no longer waits for. */
+  keepOnly(attempts: readonly InlineAttempt[]): void {
+    if (!this.isRunning) return
+    const wanted = new Set(attempts.map(keyOf))
+    for (const [key, execution] of this.#running) {
+      if (wanted.has(key)) continue
+      this.#running.delete(key)
+      execution.abort('the result of this step is no longer needed')
+    }
+  }
+
+  /** Starts the attempts that have not been started, as far as there is room. All earlier reports must be committed. */
+  start(attempts: readonly InlineAttempt[], bodyOf: (step: string) => TaskDefinition): void {
+    const ended = new Set(this.#results.map(({ key }) => key))
+    // The attempt keeps the name of the function's job, by which the owner finds it if the watchdog kills this host.
+    const { deferrals: _deferrals, progress: _progress, ...common } = this.#job
+    for (const attempt of attempts) {
+      const key = keyOf(attempt)
+      if (this.#running.size >= RUNNING_MAX) return
+      if (this.#running.has(key) || ended.has(key)) continue
+      const { name: task, ...own } = attempt
+      const job = { ...common, ...own, task, isSuspect: false, args: NO_ARGUMENTS }
+      const execution = new JobExecution(this, bodyOf(task), job, this.#worker.nextSerial())
+      this.#running.set(key, execution)
+      void execution.run()
+    }
+  }
+
+  takeResults(): InlineResult[] {
+    let bytes = 0
+    const firstExcess = this.#results.findIndex(({ report }, index) => {
+      bytes += report.length
+      return index > 0 && bytes > RESULTS_BYTES_TARGET
+    })
+    return this.#results.splice(0, firstExcess < 0 ? this.#results.length : firstExcess)
+  }
+
+  cancel(): void {
+    for (const execution of this.#running.values()) execution.cancel()
+  }
+
+  /** Gives up all attempts. Results that are at hand are still reported, so that their steps need not run again. */
+  abort(reason: string): void {
+    const running = [...this.#running.values()]
+    this.#running.clear()
+    for (const execution of running) execution.abort(reason)
+    this.resend(this.#results.splice(0).map(({ report }) => report))
+  }
+
+  /** Sends results one by one, like those of tasks, because no report of the function will carry them. */
+  resend(reports: readonly Uint8Array[]): void {
+    for (const report of reports) this.#worker.sendReport(this.#job, report, () => {})
+  }
+
+  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
+    if (isNotice(outcome) || outcome.type === 'late') return this.#worker.report(execution, outcome, durationMs)
+    const { jobId, task: step } = execution.job
+    const key = keyOf(execution.job)
+    const report = encode(jobReportOf(this.name, execution, outcome, durationMs))
+    const success = outcome.type === 'completed' ? { step, node: jobId.node, bytes: outcome.bytes } : null
+    // The names of steps may contain ids, and so are no labels for a metric.
+    this.ports.metrics?.onTaskAttempt(this.#job.task, outcome.type, durationMs)
+    this.#running.delete(key)
+    this.#results.push({ report, success, key })
+    this.#onResult()
+  }
+
+  /** An inline step has no slot of its own. */
+  onStopped(): void {}
+}
+
+function keyOf({ jobId }: Pick<InlineAttempt, 'jobId'>): string {
+  return `${jobId.node}.${jobId.jobNumber}`
+}

@@ -1,0 +1,40 @@
+/** Deletes the rows that a durable function no longer needs. All deletes go through the shard's fence. */
+import type { Commit, EntityKey } from '../../entity/rows.js'
+import { decode } from '../../entity/values.js'
+import { type JournalId, journalKeys } from '../../workflow/functions/journal.js'
+import { rowsOldestFirst } from '../log.js'
+import type { Shard } from '../owner/shard.js'
+import { eraseLog, eraseSpan } from '../runs/retention.js'
+
+/** Commits stay at least this long, because a repeated call is recognized by finding it in the log. */
+const LOG_KEPT_MS = 600_000
+
+/**
+ * Erases the rounds before the previous one, with their commits. If this is interrupted, the next round or the run's
+ * retention completes it.
+ */
+export async function eraseOldRounds(shard: Shard, current: JournalId): Promise<void> {
+  const { run, round } = current
+  if (round < 2) return
+  await shard.commits.flushed()
+  const previous = { ...current, round: round - 1 }
+  await eraseSpan(shard, { start: journalKeys.round({ ...current, round: 0 }), end: journalKeys.round(previous) })
+  const { db } = shard.host.ports
+  const [firstTurn] = (await shard.fetch(() => db.get<{ at: number }[]>(journalKeys.entries(previous, 0)))) ?? []
+  if (firstTurn === undefined) return
+  const beforeMs = Math.min(firstTurn.at, shard.nowMs() - LOG_KEPT_MS)
+  const revision = await shard.fetch(() => lastSnapshotBefore(shard, run, beforeMs))
+  if (revision > 1) await eraseLog(shard, run, revision - 1)
+}
+
+/** Returns the revision of the newest snapshot that is older than the given time, or 0. */
+async function lastSnapshotBefore({ host }: Shard, run: EntityKey, beforeMs: number): Promise<number> {
+  let found = 0
+  let snapshotRevision = 0
+  for await (const { rowType, revision, bytes } of rowsOldestFirst(host.ports.db, run)) {
+    if (rowType === 'snapshot') snapshotRevision = revision
+    else if (decode<Commit>(bytes).timeMs >= beforeMs) break
+    else found = snapshotRevision
+  }
+  return found
+}

@@ -1,0 +1,69 @@
+/** Reads the journals of durable functions. Their rows never change, so this does not require owning the shard. */
+import type { Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { entityName, type RowKey } from '../../entity/rows.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type StoredOutcome,
+} from '../../workflow/functions/journal.js'
+
+/** The number of spilled values that are read concurrently. */
+const VALUE_READS_MAX = 32
+
+/**
+ * Reads the entries with indexes in [`from`, `to`), with their spilled values. Both must be lengths that the journal has
+ * had.
+ *
+ * @throws HoldfastError `DATA_LOSS` if a row is missing.
+ */
+export async function readEntries(
+  db: Holdfast,
+  journal: JournalId,
+  { from, to }: { from: number; to: number },
+): Promise<JournalEntry[]> {
+  const entries: JournalEntry[] = []
+  if (from === to) return entries
+  const span = { start: journalKeys.entries(journal, from), end: journalKeys.entries(journal, to) }
+  for await (const { key, value } of db.scan<JournalEntry[]>(span)) {
+    if ((key as RowKey).at(-1) !== from + entries.length) break
+    entries.push(...value)
+  }
+  if (entries.length !== to - from) throw missingRow(journal, `entry ${from + entries.length}`)
+  return withSpilledValues(db, journal, entries)
+}
+
+export async function withSpilledValues(
+  db: Holdfast,
+  journal: JournalId,
+  entries: readonly JournalEntry[],
+): Promise<JournalEntry[]> {
+  const result = [...entries]
+  const remaining = entries.entries()
+  const readRemaining = async () => {
+    for (const [index, entry] of remaining) {
+      if (isWithdrawal(entry) || !entry.outcome?.isSpilled) continue
+      result[index] = { ...entry, outcome: await withValue(db, journal, entry.outcome) }
+    }
+  }
+  await Promise.all(Array.from({ length: VALUE_READS_MAX }, readRemaining))
+  return result
+}
+
+/** Reads the value of an outcome that is spilled. */
+export async function withValue(db: Holdfast, journal: JournalId, outcome: StoredOutcome): Promise<StoredOutcome> {
+  const { isSpilled: _, ...rest } = outcome
+  const row = await db.get<[unknown]>(journalKeys.value(journal, outcome.node))
+  if (row === undefined) throw missingRow(journal, `the result of ${outcome.step}`)
+  return { ...rest, value: row[0] }
+}
+
+export function isMissingRow(error: unknown): boolean {
+  return error instanceof HoldfastError && error.code === 'DATA_LOSS'
+}
+
+function missingRow({ run }: JournalId, what: string): HoldfastError {
+  return new HoldfastError('DATA_LOSS', `the journal of ${entityName(run)} lacks ${what}`)
+}

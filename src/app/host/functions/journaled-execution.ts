@@ -1,0 +1,186 @@
+import { messageOf } from '../../entity/outcome.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  type StoredOutcome,
+  validTurns,
+} from '../../workflow/functions/journal.js'
+import type { TurnReport } from '../../workflow/functions/protocol.js'
+import { journalTurnOf } from '../../workflow/functions/reports.js'
+import type { JournalTurn } from '../../workflow/types.js'
+import { callHandler, logUnhandledRejection } from '../call-handler.js'
+import { rethrowExpiredScan } from '../log.js'
+import type { AppPorts, HandlerScope } from '../ports.js'
+import { retryTransient } from '../timing.js'
+import { Execution, type Fault, type FunctionCall } from './execution.js'
+import { readEntries, withValue } from './journal-reader.js'
+import { repairOf, replayTurns, verifyEnding } from './replay.js'
+
+/** A report takes no further turn once its turns have this size. */
+const TURNS_BYTES_TARGET = 64 * 1024
+const TURNS_PER_REPORT_MAX = 200
+/** The assumed size of a turn in the journal, apart from its steps and its outcome's value. */
+const TURN_BYTES = 256
+
+/** An outcome that the function can receive now. Undefined stands for the start of the function. */
+export type Delivery = (StoredOutcome & { readonly isEarly?: true }) | undefined
+
+/** What a function's current job lends to its `JournaledExecution`. */
+export interface JobLink {
+  readonly watchdogJob: NonNullable<HandlerScope['job']>
+  isWanted(): boolean
+  onFault(): void
+}
+
+/**
+ * An `Execution` with its position in a journal. It reads the turns that it has missed from the store, and runs the
+ * function's code as a handler of the host. It can outlive a job in the `ExecutionCache`.
+ */
+export class JournaledExecution {
+  /** The length that the journal has once all turns of the execution are committed. */
+  entries = 0
+  readonly #ports: AppPorts
+  readonly #call: FunctionCall
+  readonly #journal: JournalId
+  readonly #scope: { -readonly [Name in keyof HandlerScope]: HandlerScope[Name] }
+  #execution: Execution
+  #link: JobLink | null = null
+
+  constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, task: string) {
+    const run = `${call.workflow}/${call.runId}`
+    const description = `the function of ${run}`
+    this.#ports = ports
+    this.#call = call
+    this.#journal = journal
+    this.#execution = this.#newExecution()
+    this.#scope = {
+      description,
+      logFields: { run, task },
+      // Code between steps gets no more time from the watchdog than an entity's handler does.
+      timeoutMs: 0,
+      // Whether Node.js reports a rejection depends on real time, which a replay does not repeat.
+      onUnhandledRejection: (error) => logUnhandledRejection(ports.logger, description, error),
+    }
+  }
+
+  get execution(): Execution {
+    return this.#execution
+  }
+
+  get bytes(): number {
+    return this.#execution.bytes
+  }
+
+  /** Pass null when the job ends. */
+  attach(link: JobLink | null): void {
+    this.#link = link
+    if (link !== null) this.#scope.job = link.watchdogJob
+  }
+
+  /**
+   * Replays the journal up to the given length.
+   *
+   * @throws HoldfastError if the journal cannot be read.
+   */
+  async catchUp(entries: number): Promise<void> {
+    if (this.entries === entries) return
+    let missed = await this.#read(this.entries, entries)
+    if (this.entries > 0 && missed.some(isWithdrawal)) {
+      missed = await this.#read(0, entries)
+      this.#execution = this.#newExecution()
+    }
+    const turns = validTurns(missed).map(([, turn]) => turn)
+    await this.#runUserCode(() => replayTurns(this.#execution, turns, this.#pause))
+    this.entries = entries
+  }
+
+  /**
+   * Takes a live turn for as many of the outcomes as fit into one report. A turn that has a fault is left out.
+   *
+   * @throws HoldfastError if the journal cannot be read.
+   */
+  async takeTurns(deliveries: readonly Delivery[], nowMs: () => number): Promise<TurnReport[]> {
+    const execution = this.#execution
+    const reports: TurnReport[] = []
+    const taken: JournalTurn[] = []
+    let bytes = 0
+    for (const delivery of deliveries.slice(0, TURNS_PER_REPORT_MAX)) {
+      if (execution.fault !== null || execution.ending !== null || bytes > TURNS_BYTES_TARGET) break
+      if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
+      const outcome = delivery?.isSpilled
+        ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
+        : delivery
+      const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), outcome))
+      if (actions === undefined || execution.fault !== null) break
+      const at = execution.nowMs
+      if (this.#ports.checksReplay) {
+        taken.push({ ...journalTurnOf(at, actions), ...(outcome && { outcome }) })
+        if (actions.ending !== undefined && !(await this.#verify(taken))) break
+      }
+      reports.push({
+        ...actions,
+        at,
+        ...(delivery && { node: delivery.node }),
+        ...(delivery?.isEarly && { isEarly: true }),
+      })
+      bytes += actions.steps.reduce(
+        (sum, step) => sum + step.bytes,
+        TURN_BYTES + (delivery?.isSpilled ? 0 : (delivery?.bytes ?? 0)),
+      )
+    }
+    this.entries += reports.length
+    return reports
+  }
+
+  /** See `repairOf`. All turns must be committed. */
+  async findRepair(step: string): ReturnType<typeof repairOf> {
+    const entries = await this.#read(0, this.entries)
+    return (await this.#runUserCode(() => repairOf(this.#call, { entries, step }, this.#pause))) ?? null
+  }
+
+  /** Replays the committed turns and the given ones, of which the last ends the function. */
+  async #verify(uncommitted: readonly JournalTurn[]): Promise<boolean> {
+    const execution = this.#execution
+    const committed = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
+    const round = { turns: [...committed, ...uncommitted], ending: execution.ending! }
+    const fault = await this.#runUserCode(() => verifyEnding(this.#call, round, this.#pause))
+    execution.fault ??= fault ?? null
+    return execution.fault === null
+  }
+
+  #newExecution(): Execution {
+    const execution = new Execution(this.#call)
+    execution.onFault = (fault) => this.#onFault(fault)
+    return execution
+  }
+
+  #onFault({ error }: Fault): void {
+    if (this.#link !== null) this.#link.onFault()
+    else this.#ports.logger.log('error', `${this.#scope.description} was suspended, but ${messageOf(error)}`)
+  }
+
+  /** Returns undefined, and sets a fault, if the code has changed a built-in object. */
+  async #runUserCode<T>(action: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await callHandler(this.#ports, this.#scope, action)
+    } catch (error) {
+      this.#execution.fault ??= { type: 'threw', error }
+      return undefined
+    }
+  }
+
+  #read(from: number, to: number): Promise<JournalEntry[]> {
+    return this.#retry(() => readEntries(this.#ports.db, this.#journal, { from, to }))
+  }
+
+  #retry<T>(read: () => Promise<T>): Promise<T> {
+    return retryTransient(
+      this.#ports,
+      () => this.#link?.isWanted() === true,
+      () => read().catch(rethrowExpiredScan),
+    )
+  }
+
+  readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+}

@@ -1,0 +1,74 @@
+/** Reads the journal and the steps of a durable function directly from the store. */
+import type { Holdfast } from '../../../client/types.js'
+import type { EntityKey } from '../../entity/rows.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type StoredTurn,
+  validTurns,
+} from '../../workflow/functions/journal.js'
+import { roundInputOf } from '../../workflow/functions/reports.js'
+import { nodesOf, type RunState } from '../../workflow/run.js'
+import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../workflow/types.js'
+import { readEntries, withSpilledValues } from '../functions/journal-reader.js'
+
+/** A graph shows this many delivered steps, or fewer if their values are large. */
+const SHOWN_MAX = { steps: 1_000, bytes: 2 * 1024 * 1024 }
+
+export async function journalOfRun(db: Holdfast, key: EntityKey, run: RunState): Promise<Journal> {
+  const { round, entries } = run.function!
+  const stored = await readEntries(db, journalIdOf(key, run), { from: 0, to: entries })
+  const turns = validTurns(stored).map(([, turn]) => publicTurnOf(turn))
+  return { workflow: key.shard[1], id: key.id, version: run.version, round, input: roundInputOf(run), turns }
+}
+
+/** Adds the steps that have left a run's state to the graph of that state. */
+export async function withDeliveredSteps(
+  db: Holdfast,
+  key: EntityKey,
+  run: RunState,
+  graph: RunGraph,
+): Promise<RunGraph> {
+  const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number!, graph.nodes[index]!]))
+  for (const { outcome, shown } of await readLastTurns(db, key, run)) {
+    if (outcome === undefined || (run.nodes[outcome.node] && run.nodes[outcome.node]!.delivery !== 'delivered'))
+      continue
+    const node = run.nodes[outcome.node] === undefined ? shown! : steps.get(outcome.node)!
+    steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
+  }
+  const nodes = [...steps].sort(([a], [b]) => a - b).map(([, node]) => node)
+  const names = new Set(nodes.map(({ name }) => name))
+  return {
+    ...graph,
+    nodes: nodes.map((node) => ({ ...node, inputs: node.inputs.filter(({ from }) => names.has(from)) })),
+  }
+}
+
+/** Returns the last turns, oldest first. */
+async function readLastTurns(db: Holdfast, key: EntityKey, run: RunState): Promise<StoredTurn[]> {
+  const journal = journalIdOf(key, run)
+  const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, run.function!.entries) }
+  const turns: StoredTurn[] = []
+  let bytes = 0
+  for await (const { value } of db.scan<JournalEntry[]>({ ...span, reverse: true, limit: SHOWN_MAX.steps })) {
+    for (const entry of value.reverse()) {
+      if (isWithdrawal(entry) || turns.length >= SHOWN_MAX.steps || bytes > SHOWN_MAX.bytes) continue
+      turns.push(entry)
+      bytes += entry.outcome?.bytes ?? 0
+    }
+    if (turns.length >= SHOWN_MAX.steps || bytes > SHOWN_MAX.bytes) break
+  }
+  return (await withSpilledValues(db, journal, turns.reverse())) as StoredTurn[]
+}
+
+function journalIdOf(key: EntityKey, run: RunState): JournalId {
+  return { run: key, startedAt: run.startedAt, round: run.function!.round }
+}
+
+function publicTurnOf({ shown: _shown, outcome, ...turn }: StoredTurn): JournalTurn {
+  if (outcome === undefined) return turn
+  const { node: _node, ...delivered } = outcome
+  return { ...turn, outcome: delivered }
+}

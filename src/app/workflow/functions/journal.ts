@@ -1,0 +1,59 @@
+/**
+ * The stored form of a durable function's journal. See decision 0083.
+ *
+ * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The journal lists the
+ * committed turns of one round. Its rows are written with the run's commits, and never change.
+ */
+import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
+import type { GraphNode, JournalOutcome, JournalTurn } from '../types.js'
+
+/** The limits of one round. A replay has to go through all of it. */
+export const ROUND_STEPS_MAX = 10_000
+export const ROUND_BYTES_MAX = 64 * 1024 * 1024
+
+/** Identifies a journal. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
+export interface JournalId {
+  readonly run: EntityKey
+  readonly startedAt: number
+  readonly round: number
+}
+
+export interface StoredOutcome extends JournalOutcome {
+  /** The number of the step. */
+  readonly node: number
+  /** The value is missing, because it has a row of its own. */
+  readonly isSpilled?: true
+}
+
+export interface StoredTurn extends JournalTurn {
+  readonly outcome?: StoredOutcome
+  /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */
+  readonly shown?: GraphNode
+}
+
+/** Takes back the turn at this index, which delivered a failure that the function did not catch. */
+export interface Withdrawal {
+  readonly withdraws: number
+}
+
+export type JournalEntry = StoredTurn | Withdrawal
+
+export const journalKeys = {
+  /** The prefix of all journals of a run id. */
+  all: ({ shard, id }: EntityKey): RowKey => keys.index(shard, 'journal', id),
+  round: ({ run, startedAt, round }: JournalId): RowKey => keys.index(run.shard, 'journal', run.id, startedAt, round),
+  /** The row of the entries that one commit has appended. `index` is that of the first. */
+  entries: (journal: JournalId, index: number): RowKey => [...journalKeys.round(journal), 'entries', index],
+  /** The row of a spilled value, which is wrapped in an array. */
+  value: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'values', node],
+}
+
+export function isWithdrawal(entry: JournalEntry): entry is Withdrawal {
+  return 'withdraws' in entry
+}
+
+/** Returns the turns of a whole journal that have not been withdrawn, each with its index. */
+export function validTurns(entries: readonly JournalEntry[]): [index: number, turn: StoredTurn][] {
+  const withdrawn = new Set(entries.filter(isWithdrawal).map(({ withdraws }) => withdraws))
+  return entries.flatMap((entry, index) => (isWithdrawal(entry) || withdrawn.has(index) ? [] : [[index, entry]]))
+}

@@ -1,0 +1,78 @@
+/**
+ * Derives what a durable function has to do from the state of its run.
+ *
+ * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
+ * step is open until a turn has delivered its outcome.
+ */
+import { isAction } from '../graph.js'
+import {
+  FUNCTION_NODE,
+  type FunctionState,
+  hasCompensation,
+  isSettled,
+  type NodeState,
+  nodesOf,
+  type RunState,
+  setStatus,
+} from '../run.js'
+
+/** Returns the steps that the function has asked for and that are still in the state, without their compensations. */
+export function functionSteps(run: RunState): NodeState[] {
+  return nodesOf(run).filter(({ number, spec }) => number !== FUNCTION_NODE && spec.compensates === undefined)
+}
+
+export function isRunningInline({ status, spec }: NodeState): boolean {
+  return status === 'running' && spec.type === 'step'
+}
+
+/** Whether the function needs a job. This is derived, so an outcome that races with a suspension cannot be lost. */
+export function hasWork(run: RunState, { entries, ready }: FunctionState): boolean {
+  return entries === 0 || ready.length > 0 || nodesOf(run).some(isRunningInline)
+}
+
+/** Ends a wait for a signal if one is queued. The signal stays in the queue until a turn delivers it. */
+export function matchSignal({ signals }: FunctionState, node: NodeState, at: number): void {
+  if (node.spec.type !== 'signal' || !signals.some(({ name }) => name === node.spec.target)) return
+  node.startedAt ??= at
+  setStatus(node, 'triggered', at)
+}
+
+/** Queues the outcome of a step for the function, if the step has just ended. */
+export function collectOutcome(run: RunState, state: FunctionState, node: NodeState, at: number): void {
+  // An operator has repaired the step, or the function has ended without it.
+  if (node.delivery === 'uncaught' && (node.status !== 'sidelined' || state.ending)) delete node.delivery
+  if (node.delivery !== undefined) return
+  if (node.status === 'sidelined') setStatus(node, 'failed', at)
+  if (!isSettled(node)) return
+  if (state.ending !== undefined) return markDelivered(run, node)
+  node.delivery = 'ready'
+  state.ready.push(node.number!)
+  state.wakeups++
+}
+
+/** Drops the value of a step, unless its compensation may need it. */
+export function markDelivered(run: RunState, node: NodeState): void {
+  node.delivery = 'delivered'
+  if (hasCompensation(run, node)) return
+  node.value = undefined
+  node.bytes = 0
+}
+
+/** After the function has returned, it receives nothing more. Steps that do work still run to their end. */
+export function dropWaits(run: RunState, state: FunctionState, at: number): void {
+  state.ready = []
+  for (const node of functionSteps(run)) {
+    if (!isAction(node.spec) && !isSettled(node)) setStatus(node, 'cancelled', at)
+    if (node.delivery === 'ready') markDelivered(run, node)
+  }
+}
+
+/** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */
+export function loseJob(run: RunState, state: FunctionState): void {
+  if (state.job === undefined) return
+  delete state.job
+  for (const node of nodesOf(run).filter(isRunningInline)) {
+    node.isUncertain = true
+    delete node.overdueOn
+  }
+}
