@@ -1,15 +1,18 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { RunHandle } from '../../src/app/host/caller/run.js'
-import { createApp, fn, type RunningApp, workflow } from '../../src/app/index.js'
+import { createApp, fn, limit, type RunningApp, workflow } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
+import { eventually } from '../support/eventually.js'
 import { CliHarness } from './harness.js'
 
 const greet = fn('greet', { shards: 1 }, (_, name: string) => `Hello, ${name.trim()}`)
 const waits = workflow('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
 const parent = workflow('parent', { shards: 1 }, (w) => w.child(waits, undefined))
+const perTenant = limit('per-tenant', { concurrency: 1, perKey: true })
+const serial = workflow('serial', { shards: 1, limit: perTenant }, (w) => w.waitForSignal('go'))
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -19,7 +22,7 @@ beforeAll(async () => {
   app = await createApp(cluster.db, {
     name: 'shop',
     functions: [greet],
-    workflows: [waits, parent],
+    workflows: [serial, waits, parent],
     watchdogTimeout: 0,
     logger: toLeveledLogger(silentLogger),
   })
@@ -54,6 +57,26 @@ describe('holdfast invoke', () => {
 
   it('prints only the name of the run with --async', async () => {
     expect((await holdfast('invoke greet "Bob" --id b --async')).out).toBe('greet/b\n')
+  })
+})
+
+describe('a limit', () => {
+  const output = async (line: string) => (await holdfast(line)).out
+  beforeAll(async () => {
+    await holdfast('workflow start serial/first --fairness-key ann')
+    await eventually(async () => (await output('limit list')).includes('ann'))
+    await holdfast('invoke serial --id second --fairness-key ann --priority 1 --async')
+    await eventually(async () => /shop +per-tenant +ann +1 +1 +1\n/.test(await output('limit list')))
+  })
+
+  it('is listed by name with its holders and waiters', async () => {
+    expect(await output('limit list per-tenant')).toMatch(
+      /ann +serial\/first +holds .*\nann +serial\/second +waits, priority 1/,
+    )
+  })
+
+  it('is shown by describe for a run that waits for it', async () => {
+    expect(await output('workflow describe serial/second')).toContain('waiting for the limit per-tenant/ann')
   })
 })
 

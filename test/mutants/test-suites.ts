@@ -52,7 +52,11 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/client/spans.test.ts' },
     { file: 'test/sim/client/transactions.slow.test.ts' },
   ],
-  workflows: [{ file: 'test/app/limit/limits.test.ts' }, { file: 'test/app/limit/tasks.slow.test.ts' }],
+  workflows: [
+    { file: 'test/app/limit/limiter.test.ts' },
+    { file: 'test/app/limit/limits.test.ts' },
+    { file: 'test/app/limit/tasks.slow.test.ts' },
+  ],
   ttl: [{ file: 'test/sim/client/ttl.test.ts' }, { file: 'test/sim/client/locks.test.ts' }],
   buckets: [{ file: 'test/sim/client/buckets.test.ts' }],
   tables: [{ file: 'test/sim/client/tables.test.ts' }],

@@ -20,9 +20,9 @@ interface LimitDefinition extends Limit {
  *
  * @example
  * ```ts
- * const bank = limit('bank', { rate: { count: 100, per: '1s' } })
+ * const provider = limit('provider', { rate: { count: 100, per: '1s' } })
  * const perTenant = limit('per-tenant', { concurrency: 2, perKey: true })
- * const charge = task('charge', { limit: [bank, perTenant] }, (ctx, cents: number) => payments.charge(cents))
+ * const lookUp = task('look-up', { limit: [provider, perTenant] }, (ctx, item: string) => catalog.priceOf(item))
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */

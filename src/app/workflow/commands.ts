@@ -83,10 +83,7 @@ export function start(
   const { graph, versions, keyOrigin, priority, ancestorLimits } = build()
   expectPriority(priority)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
-  if (blocked !== undefined) {
-    const { code, message } = selfDeadlock('the child run', blocked.id)
-    throw rejection(code, message)
-  }
+  if (blocked !== undefined) throw rejection('LIMIT_DEADLOCK', selfDeadlock('the child run', blocked.id).message)
   const stored = [graph, input, ...(versions ? [versions] : []), ...permitPlaceholders(graph, fairnessKey)]
   const bytes = sizeOf('the graph and input', ancestorLimits ? [...stored, ancestorLimits] : stored)
   const traceparent = HandlerContext.traceparentOf(ctx)

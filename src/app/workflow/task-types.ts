@@ -104,7 +104,8 @@ export interface Task<Args extends readonly unknown[] = never, Result = unknown>
    *
    * @example
    * ```ts
-   * w.run(charge.withLimit(perAccount.key(order.account)), order.cents)
+   * const perItem = limit('per-item', { concurrency: 1, perKey: true })
+   * w.run(price.withLimit(perItem.key('apple')), 'apple')
    * ```
    */
   withLimit(limit: Limits): Task<Args, Result>

@@ -257,6 +257,12 @@ describe('access', () => {
     })
   })
 
+  it("starts runs with the exposed priority, and the caller's name as their fairness key", async () => {
+    const request = clientOf({ expose: [expose(review, { priority: 2 })] })
+    const { json } = await request('/-/runs/review', post(undefined, { from: 'ann' }))
+    expect(await app.getRun(review, json.id).graph()).toMatchObject({ priority: 2, fairnessKey: 'ann' })
+  })
+
   it('does not reveal a result through wait', async () => {
     const request = clientOf({ expose: [expose(double, { operations: ['start'] })] })
     expect((await request('/-/runs/double?wait=1s', post({ n: 1 }))).status).toBe(403)

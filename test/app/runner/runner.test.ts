@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
 import { keys } from '../../../src/app/entity/rows.js'
 import { readRegistry } from '../../../src/app/host/routing/registry.js'
-import { consumer, entity, fn, task } from '../../../src/app/index.js'
+import { consumer, entity, fn, limit, task, workflow } from '../../../src/app/index.js'
 import { DueReader } from '../../../src/app/runner/next-due.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import type { Runtime } from '../../sim/serverless/machine.js'
@@ -35,6 +35,19 @@ describe('a sleeping app', () => {
       expect((status.wakeAt! - platform.clock.wallMs()) / HOUR_MS).toBeCloseTo(hours, 1)
     }),
   )
+
+  it('stays asleep while a run that waits for a signal holds a limit, and others wait for it', () =>
+    withRunner(async (platform) => {
+      const options = { shards: 1, limit: limit('one', { concurrency: 1 }) }
+      await platform.deploy(exporting(workflow('review', options, (w) => w.waitForSignal('verdict'))))
+      const app = await platform.addCaller()
+      const [first, second] = [await app.start('review'), await app.start('review')]
+      await second.signal('verdict', 'yes')
+      await platform.untilAsleep()
+      expect((await platform.status()).wakeAt! - platform.clock.wallMs()).toBeGreaterThan(HOUR_MS / 2)
+      await first.signal('verdict', 'no')
+      expect(await second.result()).toBe('yes')
+    }))
 
   it('wakes for a call without a backoff, and for an HTTP connection', () =>
     withRunner(async (platform, machine) => {

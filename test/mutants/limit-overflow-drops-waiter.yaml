@@ -1,0 +1,8 @@
+breaks: a full queue loses no request
+standsFor: a step that waits for ever behind a long backlog
+edits:
+  - file: src/app/limit/limiter.ts
+    text: |-
+      putRow(ctx, queue.front.at(-1)!)
+    replacement: |-
+      void queue

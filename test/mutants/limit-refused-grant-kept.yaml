@@ -1,0 +1,8 @@
+breaks: a grant that its run refuses is freed
+standsFor: a permit that no run will release
+edits:
+  - file: src/app/limit/limiter.ts
+    text: |-
+      else ctx.emit('released', name)
+    replacement: |-
+      else void name

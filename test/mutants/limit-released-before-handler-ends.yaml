@@ -1,0 +1,8 @@
+breaks: a cancelled attempt keeps its permit until its handler ends
+standsFor: two handlers under a concurrency of 1
+edits:
+  - file: src/app/workflow/advance.ts
+    text: |-
+      && node.spec.limits === undefined) setStatus
+    replacement: |-
+      && true) setStatus
