@@ -6,6 +6,7 @@ import type { Activated, DeployContext, DeployOptions } from '../../src/app/depl
 import { requirePermission } from '../../src/app/security.js'
 import { realClock } from '../../src/client/real-ports.js'
 import { ANYBODY } from '../../src/common/access/principal.js'
+import type { HoldfastError } from '../../src/common/base/errors.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
 import { type OutputOptions, type Terminal, writeResult } from '../output/terminal.js'
@@ -40,10 +41,15 @@ export async function deployFile(
   file: string,
   options: BundleOptions & DeployOptions,
 ): Promise<Activated> {
-  const { warnings, ...bundle } = await bundleApp(file, options)
+  const bundle = await bundleApp(file, options)
+  const warnings = [...bundle.warnings]
   const { user } = await deployment.db.auth.whoAmI()
   const author = user === ANYBODY.user ? hostname() : user
-  const activated = await deploy(deployment, { ...bundle, author }, options)
+  const activated = await deploy(deployment, { ...bundle, author }, options).catch((error: HoldfastError) => {
+    if (error.code !== 'DATA_LOSS') throw error
+    warnings.push('a stored file was corrupt, so all files were uploaded again')
+    return deploy(deployment, { ...bundle, author }, { ...options, uploadsAll: true })
+  })
   return { ...activated, warnings: [...warnings, ...activated.warnings] }
 }
 

@@ -1,11 +1,11 @@
 import { type Command, Option } from 'commander'
-import { type BundleOptions, expectAppFile } from '../../src/app/deploy/bundle.js'
+import { expectAppFile } from '../../src/app/deploy/bundle.js'
 import { rollback } from '../../src/app/deploy/operations.js'
 import type { ActivateOptions, DeployOptions } from '../../src/app/deploy/types.js'
 import { deployFile, printActivation, withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
-import { appArgument, appName, externalOption } from '../input/apps.js'
+import { appArgument, appName } from '../input/apps.js'
 import { type ClusterOptions, commaList, duration, integer } from '../input/arguments.js'
 
 const dropOption = () =>
@@ -18,14 +18,15 @@ export function deployCommand(context: Context): Command {
   return clusterCommand('deploy', {
     summary: 'bundle a TypeScript file, and make it the active release of an app',
     details: `
-Everything that the file exports is deployed, with the npm packages that it imports. Types are not
-checked. A runner first loads the release; if that fails, or if the release is incompatible with the
+Everything that the file exports is deployed, with the files and npm packages of its project. Hidden
+files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
+
+A runner first loads the release; if that fails, or if the release is incompatible with the
 stored data, the previous one keeps serving. The command returns once old code takes no new work.`,
-    examples: ['holdfast deploy app.ts --app shop', 'holdfast deploy app.ts --app images --external sharp'],
+    examples: ['holdfast deploy app.ts --app shop'],
   })
     .argument('<file>', "the file that exports the app's definitions")
     .requiredOption('--app <name>', 'the app, which is created if it does not exist', appName)
-    .addOption(externalOption())
     .addOption(dropOption())
     .option('--raise-version', 'allow higher entity versions, which rules out a rollback to earlier releases')
     .option(
@@ -33,7 +34,7 @@ stored data, the previous one keeps serving. The command returns once old code t
       "time limit of the app's migrate hook (default: 1m, or a longer --timeout)",
       duration(),
     )
-    .action(async (file: string, options: ClusterOptions & BundleOptions & DeployOptions & { app: string }) => {
+    .action(async (file: string, options: ClusterOptions & DeployOptions & { app: string }) => {
       const { app } = options
       await expectAppFile(file)
       await withDeployment(context, options, { app, permission: 'deploy', mayBeNew: true }, async (deployment) =>

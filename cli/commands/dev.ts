@@ -14,7 +14,7 @@ import { greeting } from '../dev/greeting.js'
 import { checkPortsFree, choosePorts } from '../dev/ports.js'
 import { isServing } from '../dev/status-changes.js'
 import { Supervisor } from '../dev/supervisor.js'
-import { appName, externalOption, httpOption, modulesOption } from '../input/apps.js'
+import { appName, httpOption } from '../input/apps.js'
 import { integer } from '../input/arguments.js'
 import { interruptible } from '../interrupt.js'
 import { HTTP_PORT_OFFSET } from '../node/start-config.js'
@@ -50,8 +50,7 @@ The data and ports are kept for the next start. With a different --port the clus
 but gets a new identity, so a copy of the directory can run beside the original.
 
 With a file, it also deploys that app whenever you save it, prints its logs, and serves its HTTP
-gateway on a port 400 higher. After a failed build, the previous release keeps running. --modules
-defaults to ./node_modules.`,
+gateway on a port 400 higher. After a failed build, the previous release keeps running.`,
     examples: [
       'holdfast dev',
       'holdfast dev app.ts --env-file .env',
@@ -81,8 +80,6 @@ defaults to ./node_modules.`,
     .argument('[file]', "the file that exports an app's definitions")
     .option('--app <name>', "the name of that app (default: the name of the file's folder)", appName)
     .option('--env-file <file>', 'environment variables of that app, as lines of NAME=VALUE')
-    .addOption(externalOption())
-    .addOption(modulesOption())
     .addOption(httpOption())
     .action((file: string | undefined, options: DevOptions) => runDev({ ...options, file }, context))
 }
@@ -111,11 +108,11 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
   }
 }
 
-async function checkAppOptions({ file, app, envFile, external }: DevAppOptions): Promise<void> {
+async function checkAppOptions({ file, app, envFile }: DevAppOptions): Promise<void> {
   if (envFile !== undefined) accessSync(envFile)
   if (file !== undefined) return expectAppFile(file)
-  if ((app ?? envFile ?? external) === undefined) return
-  throw new HoldfastError('INVALID_ARGUMENT', '--app, --env-file and --external need a file: `holdfast dev app.ts`')
+  if ((app ?? envFile) === undefined) return
+  throw new HoldfastError('INVALID_ARGUMENT', '--app and --env-file need a file: `holdfast dev app.ts`')
 }
 
 interface ServeDeps {

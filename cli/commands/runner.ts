@@ -6,7 +6,7 @@ import { SecretsKey } from '../../src/app/deploy/secrets.js'
 import { defaultMemoryMb, type RunnerServiceOptions, startRunnerService } from '../../src/app/runner/node/service.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
-import { appName, existingFolder, httpOption, modulesOption } from '../input/apps.js'
+import { appName, existingFolder, httpOption } from '../input/apps.js'
 import {
   address,
   type ClusterOptions,
@@ -63,7 +63,7 @@ SIGTERM the runner hands its apps over to other runners. If it is killed, its ho
       'the key from "holdfast env create-key"',
       (file) => new SecretsKey(readFileSync(file, 'utf8'), file),
     )
-    .addOption(modulesOption())
+    .option('--modules <folder>', 'the node_modules folder for releases that 0.2 deployed with --external', existingFolder)
     .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics', (text) => splitAddress(address(text)))
     .addOption(
       new Option('--shutdown-timeout <duration>', 'how long running tasks may take to finish after SIGTERM')

@@ -27,8 +27,6 @@ export interface DevAppOptions {
   readonly file?: string | undefined
   readonly app?: string
   readonly envFile?: string
-  readonly external?: readonly string[]
-  readonly modules?: string
   readonly http?: ReadonlyMap<string, number>
 }
 
@@ -42,7 +40,7 @@ interface DevAppDeps {
 
 /** Starts the runner. `follow` then deploys the app and prints its logs, until `stop` aborts. */
 export async function startDevApps({ db, secretsKeyFile, httpPort, log }: DevAppDeps, options: DevAppOptions) {
-  const { file, app = defaultAppName(file ?? ''), modules = 'node_modules' } = options
+  const { file, app = defaultAppName(file ?? '') } = options
   if (!existsSync(secretsKeyFile)) writeFileSync(secretsKeyFile, generateSecretsKey(), { mode: 0o600, flush: true })
   const runner = await startRunnerService(db, {
     apps: null,
@@ -53,7 +51,7 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, log }: DevApp
     spares: 1,
     nodeEnv: 'development',
     maxGraceMs: GRACE_MS,
-    modules,
+    modules: 'node_modules',
     secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),
     logger: {
       log(level, message) {
@@ -83,7 +81,7 @@ function defaultAppName(file: string): string {
 
 function deployOnSave(
   deployment: DeployContext,
-  { file, envFile, external }: DevAppOptions & { file: string },
+  { file, envFile }: DevAppOptions & { file: string },
   log: DevAppDeps['log'],
 ): SourceWatcher {
   const envNames = new Set<string>()
@@ -92,7 +90,7 @@ function deployOnSave(
     log(`deploying ${file}`)
     // The old release may fail with the new variables, which must not keep the new release from being deployed.
     if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
-    const options = { external, onFile: (path: string) => watcher.add(path), drop: 'any', raiseVersion: true } as const
+    const options = { onFile: (path: string) => watcher.add(path), drop: 'any', raiseVersion: true } as const
     const activated = await deployFile(deployment, file, options).catch(report)
     watcher.includesSiblings = !activated
     if (!activated) return log('waiting for changes')

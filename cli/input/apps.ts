@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs'
 import { Argument, InvalidArgumentError, Option } from 'commander'
 import { expectName } from '../../src/app/entity/definition.js'
-import { commaList, integer } from './arguments.js'
+import { integer } from './arguments.js'
 
 export function appName(text: string): string {
   expectName('the name of the app', text)
@@ -9,17 +9,6 @@ export function appName(text: string): string {
 }
 
 export const appArgument = () => new Argument('<app>', 'the app').argParser(appName)
-
-export const externalOption = () =>
-  new Option(
-    '--external <package,…>',
-    "leave these out of the bundle, and load them from the runner's --modules",
-  ).argParser(commaList)
-
-export const modulesOption = () =>
-  new Option('--modules <folder>', 'a node_modules folder with the packages that apps deploy as --external').argParser(
-    existingFolder,
-  )
 
 export const httpOption = () =>
   new Option('--http <app=port>', "serve the app's HTTP gateway on this port; can be repeated").argParser(

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 
@@ -7,10 +7,15 @@ export class ProjectFolder {
   readonly path = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-project-')))
 
   /** Writes a file, and returns its absolute path. */
-  write(name: string, content: string): string {
+  write(name: string, content: string | Uint8Array): string {
     const file = this.#prepare(name)
     writeFileSync(file, content)
     return file
+  }
+
+  /** Creates a symbolic link. `target` is relative to the link's folder. */
+  link(name: string, target: string): void {
+    symlinkSync(target, this.#prepare(name))
   }
 
   remove(): void {

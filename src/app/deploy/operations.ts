@@ -13,22 +13,22 @@ import { rejectIfRestored } from '../host/register.js'
 import { readRegistry } from '../host/routing/registry.js'
 import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
 import type { Manifest } from './manifest.js'
-import { codeRows, collectGarbage, eraseRelease, noSuchRelease, readManifests, releasesToKeep } from './releases.js'
+import { expectPlatform } from './platform.js'
+import { uploadRelease } from './release-data.js'
+import { collectGarbage, eraseRelease, noSuchRelease, readManifests, releasesToKeep } from './releases.js'
 import { type AppSpec, DEPLOY_HEARTBEAT_MS, type EnvValue, type ManifestRow, type ReleaseRow } from './rows.js'
 import { readSpec, tryBatch, updateSpec } from './spec.js'
 import type { Activated, ActivateOptions, Bundle, DeployContext, DeployOptions } from './types.js'
 import { expectRunner, poll, readAppRunners, waitForRollout } from './waiting.js'
 
-const MiB = 1024 * 1024
-const BUNDLE_BYTES_MAX = 32 * MiB
 const ENV_BYTES_MAX = 64 * 1024
 
 /**
  * Stores a bundle as a new release, has a runner load it, and activates it. Resolves once no host of an earlier release
  * takes new work. Of two concurrent deploys, the one that started later wins.
  *
- * @throws HoldfastError `TOO_LARGE`; `INVALID_ARGUMENT` if the release does not load; `FAILED_PRECONDITION` if it is
- * incompatible;
+ * @throws HoldfastError `INVALID_ARGUMENT` if the release does not load; `FAILED_PRECONDITION` if it is incompatible
+ * with the data or a runner's platform; `DATA_LOSS` if a runner finds it corrupt;
  * `CONDITION_FAILED` if another deploy has started since; `UNAVAILABLE` if there is no runner or the hosts do not start.
  */
 export async function deploy(context: DeployContext, bundle: Bundle, options: DeployOptions = {}): Promise<Activated> {
@@ -36,7 +36,7 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
   let manifest: Manifest
   let spec: AppSpec
   try {
-    await upload(context, release, bundle.code)
+    await upload(context, release, bundle, options)
     await sendHeartbeat(context, release)
     await updateSpec(context, (current) => ({ ...expectReserved(context, current, release), candidate: release }))
     manifest = await waitForManifest({ ...context, timeoutMs: options.migrateTimeout ?? context.timeoutMs }, release)
@@ -45,7 +45,7 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
     )
   } catch (error) {
     // If this fails too, the next deploy collects the garbage.
-    await abandon(context, release, bundle).catch(() => {})
+    await abandon(context, release).catch(() => {})
     throw error
   }
   const warnings = [...manifest.warnings, ...(await waitForRollout(context, spec))]
@@ -102,15 +102,13 @@ export async function setStopped(context: DeployContext, isStopped: boolean): Pr
 }
 
 /** Takes the next release number, which also supersedes any deploy in progress. */
-async function reserve(context: DeployContext, { code, sha256, libraryVersion, author }: Bundle): Promise<number> {
+async function reserve(context: DeployContext, bundle: Bundle): Promise<number> {
   const { app } = context
+  const { sha256, bytes, fileCount, libraryVersion, author, native = [] } = bundle
+  const row: ReleaseRow = { sha256, bytes, libraryVersion, author, ...(fileCount !== undefined && { fileCount }) }
   expectName('the app', app)
-  if (code.length > BUNDLE_BYTES_MAX) {
-    const problem = `the bundle takes ${(code.length / MiB).toFixed(1)} MiB; expected at most ${BUNDLE_BYTES_MAX / MiB}`
-    throw new HoldfastError('TOO_LARGE', `${problem}. Leave large packages out with --external`)
-  }
   await Promise.all([rejectIfRestored(context, app), expectRunner(context)])
-  const row: ReleaseRow = { sha256, libraryVersion, author, bytes: code.length }
+  for (const { platform } of await readAppRunners(context)) if (platform) expectPlatform(native, platform)
   const reserved = await updateSpec(
     context,
     ({ lastReserved }) => ({ lastReserved: lastReserved + 1, candidate: null }),
@@ -128,14 +126,13 @@ function expectReserved({ app }: DeployContext, spec: AppSpec, release: number):
   )
 }
 
-async function upload(context: DeployContext, release: number, code: Uint8Array): Promise<void> {
+async function upload(context: DeployContext, release: number, bundle: Bundle, options: DeployOptions): Promise<void> {
   const { db, app } = context
   // A restore pauses the apps in this index, which must include one whose first host has not started yet.
   await db.put(keys.apps(app), null, { codec: 'msgpack' })
-  for (const { key, value } of codeRows(app, release, code)) {
-    expectReserved(context, await readSpec(context), release)
-    await db.put(key, value, { codec: 'bytes' })
-  }
+  const { history } = await readSpec(context)
+  const beforeWrite = async () => expectReserved(context, await readSpec(context), release)
+  await uploadRelease(context, { release, bundle, bases: options.uploadsAll ? [] : history, beforeWrite })
 }
 
 /** Tells the runners that this deploy has not been killed. It never recreates an erased release. */
@@ -165,7 +162,7 @@ async function waitForManifest(context: DeployContext, release: number): Promise
   }
   if ('manifest' in row) return row.manifest
   const what = `release ${release} of ${app} failed to load, and was not activated; fix this and deploy again`
-  throw new HoldfastError('INVALID_ARGUMENT', `${what}: ${row.error}`)
+  throw new HoldfastError(row.code ?? 'INVALID_ARGUMENT', `${what}: ${row.error}`)
 }
 
 /** `precondition` throws if the release may not replace the given spec. */
@@ -204,7 +201,8 @@ function activate(
 }
 
 /** Erases the release of a failed deploy. Rewriting the spec first settles an activation whose outcome is unknown. */
-async function abandon(context: DeployContext, release: number, { code }: Bundle): Promise<void> {
+async function abandon(context: DeployContext, release: number): Promise<void> {
   const { history } = await updateSpec(context, ({ candidate }) => (candidate === release ? { candidate: null } : {}))
-  if (!history.includes(release)) await eraseRelease(context, { release, bytes: code.length })
+  if (!history.includes(release)) await eraseRelease(context, release)
+  await collectGarbage(context)
 }

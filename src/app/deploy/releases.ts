@@ -7,36 +7,16 @@ import type { RowKey } from '../entity/rows.js'
 import { readEntityTypes } from '../host/inspect/lists.js'
 import { countRuns } from '../host/inspect/runs.js'
 import type { Manifest } from './manifest.js'
+import { sweepReleaseData } from './release-data.js'
 import type { ManifestRow, ReleaseRow } from './rows.js'
 import { readSpec, updateSpec } from './spec.js'
 import type { DeployContext, ReleaseInfo } from './types.js'
 
-const PART_BYTES = 512 * 1024
 const RELEASES_KEPT = 20
 
 type AppStore = Pick<DeployContext, 'db' | 'app'>
 /** Manifests by release, most recently active first. */
 export type Manifests = ReadonlyMap<number, Manifest>
-type StoredCode = Pick<ReleaseInfo, 'release' | 'bytes'>
-
-/** Splits a bundle into the rows that store it. */
-export function codeRows(app: string, release: number, code: Uint8Array): { key: RowKey; value: Uint8Array }[] {
-  return partKeys(app, { release, bytes: code.length }).map((key, part) => ({
-    key,
-    value: code.subarray(part * PART_BYTES, (part + 1) * PART_BYTES),
-  }))
-}
-
-/** Downloads a bundle. */
-export async function readCode({ db, app }: AppStore, stored: StoredCode): Promise<Uint8Array> {
-  const code = new Uint8Array(stored.bytes)
-  for (const [part, key] of partKeys(app, stored).entries()) {
-    const value = await db.get<Uint8Array>(key)
-    if (value === undefined) throw noSuchRelease(app, stored.release)
-    code.set(value, part * PART_BYTES)
-  }
-  return code
-}
 
 /** Reads the manifests of the given releases, leaving out those that have been deleted. */
 export async function readManifests({ db, app }: AppStore, releases: readonly number[]): Promise<Manifests> {
@@ -101,23 +81,18 @@ export async function deleteRelease(context: DeployContext, release: number): Pr
 export async function collectGarbage(context: AppStore): Promise<void> {
   const { history, lastReserved } = await readSpec(context)
   for (const row of await readReleaseRows(context))
-    if (row.release < lastReserved && !history.includes(row.release)) await eraseRelease(context, row)
+    if (row.release < lastReserved && !history.includes(row.release)) await eraseRelease(context, row.release)
+  await sweepReleaseData(context)
 }
 
-/** Deletes the release's row last, so that `collectGarbage` finds an interrupted deletion. */
-export async function eraseRelease({ db, app }: AppStore, stored: StoredCode): Promise<void> {
-  const { release } = stored
-  await Promise.all(partKeys(app, stored).map((key) => db.delete(key)))
+/** Deletes the rows that describe a release. `collectGarbage` then deletes its content. */
+export async function eraseRelease({ db, app }: AppStore, release: number): Promise<void> {
   await db.batch([{ delete: deployKeys.manifest(app, release) }, { delete: deployKeys.release(app, release) }])
 }
 
 export function noSuchRelease(app: string, release: number): HoldfastError {
   const advice = `see \`holdfast release list ${app}\``
   return new HoldfastError('NOT_FOUND', `the app ${app} has no release ${release}; ${advice}`)
-}
-
-function partKeys(app: string, { release, bytes }: StoredCode): RowKey[] {
-  return Array.from({ length: Math.ceil(bytes / PART_BYTES) }, (_, part) => deployKeys.code(app, release, part))
 }
 
 async function readReleaseRows({ db, app }: AppStore) {

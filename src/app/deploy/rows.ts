@@ -11,7 +11,9 @@
  * | `[D, 'deployed', app]` | null: tells callers, who may not read the spec, that they can wake the app | deployer |
  * | `[D, 'releases', app, release]` | `ReleaseRow` | deployer |
  * | `[D, 'manifests', app, release]` | `ManifestRow` | the app's scaler; deleted by the deployer |
- * | `[['$app', '$code', app, release], part]` | a part of the bundle | deployer |
+ * | `[['$app', '$code', app, release], part]` | a part of the release's code: its `FileIndex` | deployer |
+ * | `[['$app', '$code', app, release], 'chunks', at]` | a page of its chunk list (see release-data.ts) | deployer |
+ * | `[['$app', '$code', app, owner, hash]]` | a compressed chunk of a file | deployer |
  * | `[R, 'members', name]` | `RunnerRow` | runners |
  * | `[R, 'membersChanged']` | null: rewritten with every change to `members` | runners |
  * | `[R, 'heartbeats', name]` | `RunnerHeartbeat` | runners |
@@ -21,6 +23,7 @@
  */
 import type { HostLoad } from '../host/load.js'
 import type { Manifest } from './manifest.js'
+import type { Platform } from './platform.js'
 
 /** An environment variable: plain text, or a secret that is encrypted to the runners' public key. */
 export type EnvValue = { readonly value: string } | { readonly secret: string }
@@ -49,18 +52,21 @@ export const DEPLOY_HEARTBEAT_MS = 5_000
 /** Runners give up a candidate whose last heartbeat is older than this. */
 export const DEPLOY_EXPIRY_MS = 30_000
 
-/** Describes an immutable bundle. It is written before the bundle's parts, and deleted after them. */
+/** Describes an immutable bundle. It is written before the bundle's content. */
 export interface ReleaseRow {
-  /** The SHA-256 of the bundle, in hex. */
+  /** The SHA-256 of the bundle's code, in hex. The code has the hashes of all files. */
   readonly sha256: string
+  /** The size of its files. */
   readonly bytes: number
+  /** Absent in a release of Holdfast 0.2, whose code is a single ES module. */
+  readonly fileCount?: number
   /** The version of Holdfast that made the bundle. */
   readonly libraryVersion: string
   readonly author: string
 }
 
 /** The result of loading a release without starting it. */
-export type ManifestRow = { readonly manifest: Manifest } | { readonly error: string }
+export type ManifestRow = { readonly manifest: Manifest } | { readonly error: string; readonly code?: 'DATA_LOSS' | 'FAILED_PRECONDITION' }
 
 /** A host process that a runner should run. */
 export interface PlannedHost {
@@ -118,6 +124,8 @@ export interface RunnerRow {
   readonly memoryMb: number
   /** The key to which secrets are encrypted, or null if the runner has none. */
   readonly publicKey: string | null
+  /** What native addons must be built for. Runners of Holdfast 0.2 do not report it. */
+  readonly platform?: Platform | undefined
 }
 
 /** What a runner reports about one planned host. */

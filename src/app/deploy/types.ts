@@ -2,6 +2,7 @@ import type { Holdfast } from '../../client/types.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { HostLoad } from '../host/load.js'
 import type { Manifest } from './manifest.js'
+import type { NativePackage } from './platform.js'
 import type { PlannedHost, ReleaseRow } from './rows.js'
 
 /** The app that a deploy operation acts on, and the ports that it uses. */
@@ -17,9 +18,20 @@ export interface DeployContext {
   readonly timeoutMs?: number | undefined
 }
 
-/** The code of a release. Only the `Processes` port interprets `code`. */
-export interface Bundle extends Omit<ReleaseRow, 'bytes'> {
+/** The content of a release. Only the `Processes` port interprets `code` and `chunks`. */
+export interface Bundle extends ReleaseRow {
   readonly code: Uint8Array
+  /** By hash. A chunk that an earlier release of the app has is not uploaded again. */
+  readonly chunks?: ReadonlyMap<string, Chunk>
+  readonly native?: readonly NativePackage[]
+}
+
+/** A part of a file. */
+export interface Chunk {
+  /** Its size before compression. */
+  readonly bytes: number
+  /** Returns its stored form. */
+  read(): Promise<Uint8Array>
 }
 
 /** Confirms changes that a deploy or rollback otherwise refuses. */
@@ -31,6 +43,8 @@ export interface ActivateOptions {
 }
 
 export interface DeployOptions extends ActivateOptions {
+  /** Also uploads the chunks that are already stored, in order to replace corrupt ones. */
+  readonly uploadsAll?: boolean | undefined
   /**
    * How many milliseconds a runner may take to load the release and run its `migrate` hook.
    *

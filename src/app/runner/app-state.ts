@@ -1,6 +1,7 @@
 import type { Entry, Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
-import { type Manifests, noSuchRelease, readCode, readManifests } from '../deploy/releases.js'
+import { openChunks, readCode } from '../deploy/release-data.js'
+import { type Manifests, noSuchRelease, readManifests } from '../deploy/releases.js'
 import { type AppSpec, EMPTY_PLAN, type Plan, type ReleaseRow } from '../deploy/rows.js'
 import type { RowKey } from '../entity/rows.js'
 import type { ReleaseSource } from './ports.js'
@@ -47,7 +48,7 @@ export class AppState {
     const { db, app } = this
     const entry = await db.getEntry<ReleaseRow>(deployKeys.release(app, release))
     if (entry === undefined) throw noSuchRelease(app, release)
-    const stored = { ...entry.value, release }
-    return { source: { ...stored, app, env, readCode: () => readCode(this, stored) }, version: entry.version }
+    const content = { readCode: () => readCode(this, release), openChunks: () => openChunks(this, release) }
+    return { source: { ...entry.value, ...content, app, release, env }, version: entry.version }
   }
 }

@@ -75,7 +75,7 @@ export class Inspector {
   async #write(release: number, row: ManifestRow): Promise<void> {
     const { membership } = this.#services
     const where = membership.runnersOf(this.#state.app).length > 1 ? `on the runner ${membership.name}, ` : ''
-    const value = 'error' in row ? { error: where + row.error.slice(0, ERROR_LENGTH_MAX).toWellFormed() } : row
+    const value = 'error' in row ? { ...row, error: where + row.error.slice(0, ERROR_LENGTH_MAX).toWellFormed() } : row
     do {
       const heartbeat = await this.#readHeartbeat(release)
       if (heartbeat === undefined || (await this.#tryWrite(value, { release, heartbeat }))) return

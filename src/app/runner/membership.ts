@@ -42,10 +42,11 @@ export class Membership {
   #steadySinceMs = 0
   #hasLeft = false
 
-  constructor(ports: RunnerPorts, { name, apps, memoryMb, publicKey }: RunnerOptions, report: () => RunnerHeartbeat) {
+  constructor(ports: RunnerPorts, options: RunnerOptions, report: () => RunnerHeartbeat) {
+    const { name, apps, memoryMb, publicKey, platform } = options
     this.name = name
     this.#ports = ports
-    this.#row = { apps, memoryMb, publicKey }
+    this.#row = { apps, memoryMb, publicKey, ...(platform && { platform }) }
     this.#report = report
   }
 

@@ -1,5 +1,6 @@
 import type { Holdfast } from '../../client/types.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
+import type { ChunkReader } from '../deploy/release-data.js'
 import type { Env, ManifestRow, ReleaseRow } from '../deploy/rows.js'
 import type { HostLoad } from '../host/load.js'
 
@@ -8,8 +9,10 @@ export interface ReleaseSource extends ReleaseRow {
   readonly app: string
   readonly release: number
   readonly env: Env
-  /** Downloads the bundle. The caller verifies it against `sha256`, and may cache it. */
+  /** Downloads the bundle's code. The caller verifies it against `sha256`, and may cache it. */
   readCode(): Promise<Uint8Array>
+  /** Prepares to download the chunks of its files, which the caller verifies too. */
+  openChunks(): Promise<ChunkReader>
 }
 
 export interface HostLaunch extends ReleaseSource {

@@ -27,8 +27,6 @@ describe('a deploy', () => {
         [exporting(cart()), 'deploy code with version 2 or higher'],
       ] as const
       for (const [program, advice] of refused) await expect(platform.deploy(program)).rejects.toThrow(advice)
-      const huge = { ...platform.bundle(exporting()), code: new Uint8Array(33 << 20) }
-      await expect(deploy(platform.context(), huge)).rejects.toThrow('33.0 MiB; expected at most 32')
       expect(await listReleases(platform.context())).toMatchObject([{ release: 1, status: 'active', author: 'ada' }])
       expect(await (await platform.addCaller()).entity('cart', 'a').ping!()).toBe('pong')
     }))

@@ -1,13 +1,13 @@
+import { createHash } from 'node:crypto'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { bundleApp } from '../../../src/app/deploy/bundle.js'
 import type { LogLine } from '../../../src/app/deploy/logs.js'
 import { encryptSecret, generateSecretsKey, SecretsKey } from '../../../src/app/deploy/secrets.js'
 import { readHosts } from '../../../src/app/host/inspect/lists.js'
 import { createApp } from '../../../src/app/index.js'
 import { mergeMetrics } from '../../../src/app/runner/node/metrics.js'
 import { NodeProcesses } from '../../../src/app/runner/node/processes.js'
-import type { ReleaseSource } from '../../../src/app/runner/ports.js'
+import { releaseSourceOf } from '../../support/release-source.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
@@ -39,13 +39,10 @@ function setUp(timeouts = {}, memoryMb = 192, extras = {}) {
   return { processes, lines }
 }
 
-async function sourceOf(text: string): Promise<ReleaseSource> {
-  const { code, ...bundle } = await bundleApp(project.write('app.ts', text), { external: ['native'] })
-  return { ...bundle, app: 'shop', release: 1, author: '', bytes: code.length, env: {}, readCode: async () => code }
-}
+const sourceOf = (text: string) => releaseSourceOf(project.write('app.ts', text))
 
-it('loads a release with its external packages and NODE_OPTIONS, and warns of a task that is not exported', async () => {
-  project.write('lib/native/index.js', 'module.exports = process.title')
+it('loads a release with its packages and NODE_OPTIONS, and warns of a task that is not exported', async () => {
+  project.write('node_modules/native/index.js', 'module.exports = process.title')
   const source = await sourceOf(`${APP}import name from 'native'\ntask(name, () => {})`)
   expect(
     await setUp().processes.inspect({ ...source, env: { NODE_OPTIONS: { value: '--title=hidden' } } }),
@@ -127,12 +124,21 @@ it("does not pass on the runner's environment", async () => {
 })
 
 it.each([
-  ['half a bundle', { readCode: async () => Buffer.from('import') }, 'does not match its checksum'],
-  ['a bundle for a newer library', { libraryVersion: '100.0.0' }, 'upgrade the runners'],
-  ['a secret without a key', { env: { KEY: { secret: '…' } } }, 'start the runner with --secrets-key'],
-])('refuses %s', async (_, change, message) => {
+  ['half a bundle', { readCode: async () => Buffer.from('import') }, 'does not match its checksum', 'DATA_LOSS'],
+  ['a bundle for a newer library', { libraryVersion: '100.0.0' }, 'upgrade the runners', 'FAILED_PRECONDITION'],
+  ['a secret without a key', { env: { KEY: { secret: '…' } } }, 'start the runner with --secrets-key', undefined],
+])('refuses %s', async (_, change, message, code) => {
   const result = await setUp().processes.inspect({ ...(await sourceOf(APP)), ...change })
-  expect(result).toEqual({ error: expect.stringContaining(message) })
+  expect(result).toEqual({ error: expect.stringContaining(message), code })
+})
+
+it('runs a release of 0.2, which is a single module, with the packages that it left external', async () => {
+  project.write('lib/external/index.js', "module.exports = 'from-modules'")
+  const code = Buffer.from(`${APP}import name from 'external'\nexport const c = fn(name, () => 3)`)
+  const { fileCount: _, ...source } = await sourceOf(APP)
+  const sha256 = createHash('sha256').update(code).digest('hex')
+  const result = await setUp().processes.inspect({ ...source, sha256, readCode: async () => code })
+  expect(result).toMatchObject({ manifest: { tasks: [{ id: 'a@1' }, { id: 'b@1' }, { id: 'from-modules@1' }] } })
 })
 
 it('runs only the named tasks of an old release; after a crash, keeps its last lines and ends its subprocesses', async () => {

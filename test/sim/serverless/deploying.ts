@@ -1,10 +1,12 @@
 /** Scenarios in which releases change. */
 import { deploy, rollback, updateEnv } from '../../../src/app/deploy/operations.js'
-import { listReleases, readCode, readManifests } from '../../../src/app/deploy/releases.js'
+import { readCode } from '../../../src/app/deploy/release-data.js'
+import { listReleases, readManifests } from '../../../src/app/deploy/releases.js'
 import { readSpec } from '../../../src/app/deploy/spec.js'
 import type { App } from '../../../src/app/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
+import { chunkNames, storedChunks } from './chunks.js'
 import { intercept } from './machine.js'
 import { CAUSES, type Model } from './model.js'
 import { APP, MAX_HOSTS, type Platform } from './platform.js'
@@ -82,7 +84,10 @@ export async function killedDeploys(platform: Platform, model: Model): Promise<v
     const { release, candidate } = await readSpec(context)
     platform.check([before.release, before.lastReserved + 1].includes(release), `release ${release} became active`)
     for (const stored of await listReleases(context))
-      if (stored.release === release || stored.release === candidate) await readCode(context, stored)
+      if (stored.release === release || stored.release === candidate) {
+        const { length } = await readCode(context, stored.release)
+        platform.check(length === stored.bytes, `release ${stored.release} is incomplete`)
+      }
     const isServed = async () => ((await counter.describe!()) as { release: number }).release === release
     await platform.until(`release ${release} serves`, isServed)
   }
@@ -98,6 +103,9 @@ export async function killedDeploys(platform: Platform, model: Model): Promise<v
       `release ${release} is partly stored`,
     )
   }
+  const used = await Promise.all(history.map(async (release) => chunkNames(await readCode(context, release))))
+  const stored = await storedChunks(context)
+  platform.check(`${stored}` === `${[...new Set(used.flat())].sort()}`, `the stored chunks are ${stored}`)
 }
 
 /** However deploys and rollbacks interleave, the version of an entity type never goes down. */

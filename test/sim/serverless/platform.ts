@@ -4,6 +4,8 @@ import { EMPTY_PLAN, isActive, type Plan } from '../../../src/app/deploy/rows.js
 import { readAppStatus } from '../../../src/app/deploy/status.js'
 import type { ActivateOptions, Bundle, DeployContext } from '../../../src/app/deploy/types.js'
 import type { RowKey } from '../../../src/app/entity/rows.js'
+import type { HoldfastError } from '../../../src/common/base/errors.js'
+import { chunkNames, chunksNamed } from './chunks.js'
 import type { ReleaseSource } from '../../../src/app/runner/ports.js'
 import type { RunnerOptions } from '../../../src/app/runner/types.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
@@ -81,7 +83,7 @@ export class Platform implements MachineWorld {
   bundle(program: Program, bytes = 100): Bundle {
     const code = Buffer.alloc(bytes, `program ${this.#programs.size};`)
     this.#programs.set(sha256(code), program)
-    return { code, sha256: sha256(code), libraryVersion: '1.0.0', author: 'ada' }
+    return { code, chunks: chunksNamed(chunkNames(code)), sha256: sha256(code), bytes, libraryVersion: '1.0.0', author: 'ada' }
   }
 
   deploy(program: Program, { app = APP, ...options }: ActivateOptions & { app?: string } = {}) {
@@ -92,9 +94,15 @@ export class Platform implements MachineWorld {
     return readAppStatus(this.db, app, this.clock.wallMs())
   }
 
-  async programOf({ readCode }: ReleaseSource): Promise<Program> {
-    const program = this.#programs.get(sha256(await readCode()))
+  async programOf({ readCode, openChunks }: ReleaseSource): Promise<Program> {
+    const code = await readCode()
+    const program = this.#programs.get(sha256(code))
     this.check(program !== undefined, 'a runner has read a damaged bundle')
+    const readChunks = await openChunks()
+    await readChunks(chunkNames(code)).catch((error: HoldfastError) => {
+      this.check(error.code !== 'DATA_LOSS', 'a release has lost a chunk')
+      throw error
+    })
     return program!
   }
 

@@ -1,106 +1,168 @@
-import { createHash, randomUUID } from 'node:crypto'
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
-import { rename, rm, writeFile } from 'node:fs/promises'
+import { createHash } from 'node:crypto'
+import { existsSync, mkdirSync, mkdtempSync, symlinkSync } from 'node:fs'
+import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { Clock } from '../../../common/base/ports.js'
 import { packageRoot, packageVersion } from '../../../common/process/package.js'
+import { corruptRelease, decodeIndex } from '../../deploy/file-index.js'
+import { expectPlatform } from '../../deploy/platform.js'
 import type { ReleaseSource } from '../ports.js'
+import { currentPlatform } from './platform.js'
 import { removeOnExit } from './process-group.js'
+import type { LoadRequest } from './protocol.js'
+import { ReleaseFolder } from './release-folder.js'
 
-/** Bundles that no process uses are kept up to this total size. */
-const UNUSED_BYTES_MAX = 256 * 2 ** 20
+/** Releases that no process uses are kept up to this total size and number. */
+const UNUSED_LIMITS = { bytes: 2 * 2 ** 30, releases: 100 }
+/** Systems delete temporary files after some days. Checking all files at each cold start would be too slow. */
+const CHECK_INTERVAL_MS = 3_600_000
+
+type Location = Pick<LoadRequest, 'file' | 'cwd'>
 
 interface CacheEntry {
-  readonly file: string
-  readonly bytes: number
+  /** Identifies the app and the content. It is null once the entry has been found unusable. */
+  key: string | null
+  readonly folder: ReleaseFolder
+  readonly unpacked: Promise<Location>
+  checkedAtMs: number
   users: number
 }
 
+interface BundleCacheDeps {
+  readonly clock: Clock
+  /** The packages that releases of Holdfast 0.2 left out with `--external`. */
+  readonly modules?: string | undefined
+}
+
 /**
- * Keeps verified bundles in a temporary folder. Its layout makes Node.js resolve their imports:
+ * Keeps verified releases in a temporary folder. Its layout makes Node.js resolve their imports of `holdfast`:
  *
  * ```text
- * bundles/SHA256.mjs
- * bundles/node_modules/holdfast -> the runner's own copy of the library
- * node_modules                  -> the --modules folder
+ * node_modules/holdfast -> the runner's own copy of the library
+ * 1/, 2/, …                the files of each release
  * ```
  */
 export class BundleCache {
+  readonly #deps: BundleCacheDeps
+  readonly #limits: typeof UNUSED_LIMITS
   readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
-  readonly #modules: string | undefined
-  /** By hash, least recently used first. */
-  readonly #entries = new Map<string, CacheEntry>()
-  /** Deletes the folder. */
-  readonly close = removeOnExit(this.#folder)
+  readonly #remove = removeOnExit(this.#folder)
+  /** Least recently used first. */
+  readonly #entries = new Set<CacheEntry>()
+  #lastFolder = 0
+  #isClosed = false
 
-  constructor(modules: string | undefined) {
-    this.#modules = modules && resolve(modules)
+  constructor(deps: BundleCacheDeps, limits = UNUSED_LIMITS) {
+    this.#deps = deps
+    this.#limits = limits
   }
 
   /**
-   * Returns the path of a release's bundle, which is kept at least until `unused` resolves.
+   * Returns where a release's files are. They are kept at least until `unused` resolves.
    *
-   * @throws HoldfastError `INVALID_ARGUMENT` if the bundle is corrupt, or needs a newer library.
+   * @throws HoldfastError `DATA_LOSS` if the release is corrupt. `FAILED_PRECONDITION` if it needs a newer library or
+   * another platform.
    */
-  async fetch(source: ReleaseSource, unused: Promise<unknown>): Promise<string> {
-    const { sha256, bytes, libraryVersion } = source
-    if (isNewer(libraryVersion, packageVersion())) {
-      const problem = `it was bundled by Holdfast ${libraryVersion}, but the runner has ${packageVersion()}`
-      throw new HoldfastError('INVALID_ARGUMENT', `${problem}; upgrade the runners, or deploy with their version`)
-    }
-    const file = join(this.#folder, 'bundles', `${encodeURIComponent(sha256)}.mjs`)
-    const entry = this.#entries.get(sha256) ?? { file, bytes, users: 0 }
-    this.#entries.delete(sha256)
-    this.#entries.set(sha256, entry)
+  async fetch(source: ReleaseSource, unused: Promise<unknown>): Promise<Location> {
+    checkLibraryVersion(source)
+    this.#linkLibrary()
+    // Apps do not share a folder, because it is their working directory.
+    const key = `${source.app} ${source.sha256}`
+    const cached = [...this.#entries].find((entry) => entry.key === key)
+    const entry = cached ?? this.#create(key, source)
+    this.#entries.delete(entry)
+    this.#entries.add(entry)
     entry.users++
     try {
-      // Check the disk every time, because systems delete old temporary files.
-      this.#createLinks()
-      if (!existsSync(file)) await download(source, file)
-      this.#evict()
-      return file
+      const location = await entry.unpacked
+      if (cached === undefined || (await this.#isIntact(entry, location))) return location
+      entry.key = null
+    } catch (error) {
+      entry.key = null
+      throw error
     } finally {
-      void unused.then(() => entry.users--)
+      void unused.then(() => this.#release(entry))
     }
+    return this.fetch(source, unused)
   }
 
-  #createLinks(): void {
-    mkdirSync(join(this.#folder, 'bundles/node_modules'), { recursive: true, mode: 0o700 })
-    const links = { 'bundles/node_modules/holdfast': packageRoot(), node_modules: this.#modules }
-    for (const [name, target] of Object.entries(links)) {
-      const path = join(this.#folder, name)
-      if (target !== undefined && existsSync(target) && !existsSync(path)) symlinkSync(target, path)
-    }
+  /** Deletes the folder. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.#remove()
   }
 
-  #evict(): void {
-    let unusedBytes = 0
-    for (const [sha256, { file, bytes, users }] of [...this.#entries].reverse()) {
-      if (users === 0) unusedBytes += bytes
-      if (users > 0 || unusedBytes <= UNUSED_BYTES_MAX) continue
-      this.#entries.delete(sha256)
-      rmSync(file, { force: true })
+  #create(key: string, source: ReleaseSource): CacheEntry {
+    this.#lastFolder++
+    const folder = new ReleaseFolder(join(this.#folder, String(this.#lastFolder)))
+    const unpacked = this.#unpack(source, folder).finally(async () => {
+      // A download that outlasts `close` may have created the folder again.
+      if (this.#isClosed) await rm(this.#folder, { recursive: true, force: true })
+    })
+    return { key, folder, unpacked, checkedAtMs: this.#deps.clock.wallMs(), users: 0 }
+  }
+
+  async #unpack(source: ReleaseSource, folder: ReleaseFolder): Promise<Location> {
+    const code = await source.readCode()
+    const sha256 = createHash('sha256').update(code).digest('hex')
+    if (sha256 !== source.sha256) throw corruptRelease('it does not match its checksum')
+    if (source.fileCount === undefined) return this.#unpackSingleModule(code, folder)
+    const index = decodeIndex(code)
+    expectPlatform(index.native, currentPlatform())
+    const others = [...this.#entries].reverse().map((entry) => entry.folder)
+    await folder.unpack(index, source.openChunks, others)
+    return { file: join(folder.path, index.entry), cwd: join(folder.path, index.cwd) }
+  }
+
+  /** A release of Holdfast 0.2 is one module. It finds the library before the other packages, and keeps its `cwd`. */
+  async #unpackSingleModule(code: Uint8Array, folder: ReleaseFolder): Promise<Location> {
+    const { modules } = this.#deps
+    await folder.addFile('app/bundle.mjs', code)
+    await folder.addLink('app/node_modules/holdfast', packageRoot())
+    if (modules !== undefined) await folder.addLink('node_modules', resolve(modules))
+    return { file: join(folder.path, 'app/bundle.mjs'), cwd: null }
+  }
+
+  async #isIntact(entry: CacheEntry, { file }: Location): Promise<boolean> {
+    const nowMs = this.#deps.clock.wallMs()
+    if (nowMs - entry.checkedAtMs < CHECK_INTERVAL_MS) return existsSync(file)
+    if (!(await entry.folder.isIntact())) return false
+    entry.checkedAtMs = nowMs
+    return true
+  }
+
+  #linkLibrary(): void {
+    const link = join(this.#folder, 'node_modules/holdfast')
+    if (existsSync(link)) return
+    mkdirSync(join(this.#folder, 'node_modules'), { recursive: true, mode: 0o700 })
+    symlinkSync(packageRoot(), link)
+  }
+
+  async #release(entry: CacheEntry): Promise<void> {
+    entry.users--
+    const evicted: CacheEntry[] = []
+    const kept = { bytes: 0, releases: 0 }
+    for (const each of [...this.#entries].reverse()) {
+      if (each.users > 0) continue
+      if (each.key !== null) {
+        kept.bytes += each.folder.bytes
+        kept.releases++
+        if (kept.bytes <= this.#limits.bytes && kept.releases <= this.#limits.releases) continue
+      }
+      this.#entries.delete(each)
+      evicted.push(each)
     }
+    // What cannot be deleted now goes with the whole cache, when the runner ends.
+    for (const { folder } of evicted) await rm(folder.path, { recursive: true, force: true }).catch(() => {})
   }
 }
 
-async function download(source: ReleaseSource, file: string): Promise<void> {
-  const code = await source.readCode()
-  if (createHash('sha256').update(code).digest('hex') !== source.sha256) {
-    throw new HoldfastError('INVALID_ARGUMENT', 'the stored bundle does not match its checksum; deploy it again')
-  }
-  const temporary = `${file}.${randomUUID()}`
-  try {
-    await writeFile(temporary, code)
-    await rename(temporary, file)
-  } finally {
-    await rm(temporary, { force: true })
-  }
-}
-
-/** Compares major and minor versions. A patch release adds nothing that a bundle could depend on. */
-function isNewer(version: string, than: string): boolean {
+/** Compares major and minor versions. A patch release adds nothing that an app could depend on. */
+function checkLibraryVersion({ libraryVersion }: ReleaseSource): void {
   const minor = (text: string) => text.split('.', 2).join('.')
-  return minor(version).localeCompare(minor(than), 'en', { numeric: true }) > 0
+  if (minor(libraryVersion).localeCompare(minor(packageVersion()), 'en', { numeric: true }) <= 0) return
+  const problem = `it was bundled by Holdfast ${libraryVersion}, but the runner has ${packageVersion()}`
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade the runners, or deploy with their version`)
 }

@@ -27,7 +27,7 @@ export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
   readonly spares: number
   /** The memory of all hosts together. It also limits a release that is being checked, whose own limit is unknown. */
   readonly memoryMb: number
-  /** A node_modules folder with the packages that bundles left external. */
+  /** A node_modules folder with the packages that releases of Holdfast 0.2 left out with `--external`. */
   readonly modules?: string | undefined
 }
 
@@ -63,7 +63,7 @@ export class NodeProcesses implements Processes {
   constructor(deps: ProcessesDeps, timeouts = TIMEOUTS) {
     this.#deps = deps
     this.#timeouts = timeouts
-    this.#cache = new BundleCache(deps.modules)
+    this.#cache = new BundleCache(deps)
     this.#spares = new SparePool(deps.spares)
   }
 
@@ -100,7 +100,10 @@ export class NodeProcesses implements Processes {
       if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
       return manifest === undefined ? { error: `${subject} ${reason}` } : { manifest }
     } catch (error) {
-      if (error instanceof HoldfastError && error.code === 'INVALID_ARGUMENT') return { error: error.message }
+      if (!(error instanceof HoldfastError)) throw error
+      const { code, message } = error
+      if (code === 'INVALID_ARGUMENT') return { error: message }
+      if (code === 'DATA_LOSS' || code === 'FAILED_PRECONDITION') return { error: message, code }
       throw error
     }
   }
@@ -168,12 +171,12 @@ export class NodeProcesses implements Processes {
     // A new process loads the library while the bundle is downloaded.
     const child = this.#spares.take(env)
     signal.addEventListener('abort', () => child.kill(String(signal.reason)))
-    const file = await this.#cache.fetch(source, child.exited).catch((error: unknown) => {
+    const location = await this.#cache.fetch(source, child.exited).catch((error: unknown) => {
       child.kill(messageOf(error))
       throw error
     })
     child.assign({
-      request: request({ file, env, maskedTexts: logs.maskedTexts }),
+      request: request({ ...location, env, maskedTexts: logs.maskedTexts }),
       memoryMb,
       heartbeatTimeoutMs: this.#timeouts.heartbeatMs,
       logs,

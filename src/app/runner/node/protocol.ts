@@ -4,8 +4,10 @@ import type { Manifest } from '../../deploy/manifest.js'
 import type { HostLoad } from '../../host/load.js'
 
 export interface LoadRequest {
-  /** The path of the verified bundle. */
+  /** The path of the release's entry module. */
   readonly file: string
+  /** The working directory, or null to keep the runner's. */
+  readonly cwd: string | null
   readonly env: Readonly<Record<string, string>>
   /** The secrets to hide in errors, in all their spellings. */
   readonly maskedTexts: readonly string[]

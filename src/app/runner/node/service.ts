@@ -16,6 +16,7 @@ import { startRunner } from '../runner.js'
 import type { Runner, RunnerOptions } from '../types.js'
 import { LogStore } from './log-store.js'
 import { mergeMetrics, renderRunnerMetrics } from './metrics.js'
+import { currentPlatform } from './platform.js'
 import { NodeProcesses, type ProcessOptions } from './processes.js'
 import { HttpProxy } from './proxy.js'
 
@@ -65,7 +66,8 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
     }
   }
   try {
-    const runner = await startRunner({ db, clock, logger, processes }, { name, apps, memoryMb, publicKey, maxGraceMs })
+    const registration = { name, apps, memoryMb, publicKey, platform: currentPlatform() }
+    const runner = await startRunner({ db, clock, logger, processes }, { ...registration, maxGraceMs })
     started = runner
     closers.push(every(clock, TRIM_INTERVAL_MS, () => void logs.trim(runner.demand().map(({ app }) => app))))
     const proxies = [...options.http.keys()].map((app) => new HttpProxy(runner, app))

@@ -1,9 +1,9 @@
-import { bundleApp } from '../../../../src/app/deploy/bundle.js'
 import { NodeProcesses } from '../../../../src/app/runner/node/processes.js'
 import type { Holdfast } from '../../../../src/client/index.js'
 import { realClock } from '../../../../src/client/real-ports.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import type { ProjectFolder } from '../../../support/project-folder.js'
+import { releaseSourceOf } from '../../../support/release-source.js'
 import type { Runner } from '../place.js'
 
 export function createRunner(db: Holdfast, project: ProjectFolder): Runner {
@@ -17,11 +17,10 @@ export function createRunner(db: Holdfast, project: ProjectFolder): Runner {
         "export const greet = fn('greet', () => 'hello')",
         `export default defineApp({ migrate: ${hook} })`,
       ]
-      const { code, ...bundle } = await bundleApp(project.write('app.js', lines.join('\n')), {})
-      const source = { ...bundle, app: 'shop', release: 1, author: '', bytes: code.length, env: {} }
+      const source = await releaseSourceOf(project.write('app.js', lines.join('\n')))
       const processes = new NodeProcesses({ ...options, ...ports }, { loadMs: 60_000, heartbeatMs })
       try {
-        const result = await processes.inspect({ ...source, readCode: async () => code }, () => !hasTimedOut)
+        const result = await processes.inspect(source, () => !hasTimedOut)
         return 'error' in result ? result.error : 'accepted'
       } finally {
         await processes.close()

@@ -34,9 +34,10 @@ process.on('uncaughtExceptionMonitor', (error) => {
 
 async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
   Object.assign(process.env, request.env)
+  if (request.cwd !== null) process.chdir(request.cwd)
   setMaskedTexts(request.maskedTexts)
   markReleaseProcess()
-  // Enabled this late, Node.js parses the source map of the bundle but not those of the library.
+  // Enabled this late, Node.js parses the source maps of the app but not those of the library.
   process.setSourceMapsEnabled(true)
   captureConsole()
   send({ kind: 'loading' })
@@ -55,7 +56,7 @@ function describeError(error: unknown): string {
   if (!(error instanceof Error)) return maskSecrets(inspect(error)).slice(0, TEXT_LENGTH_MAX)
   const [, missing] = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(error.message) ?? []
   if (missing !== undefined) {
-    return `the package ${missing} is not in the bundle; install it in the folder that the runner's --modules names`
+    return `the package ${missing} is not in the release; add it to the dependencies in package.json, and install it`
   }
   const places = ['node:', `${packageRoot()}/dist/src/`, `${serverRoot}/dist/src/`, `${serverRoot}/dist/holdfast/`]
   const isInternal = (line: string) => /^\s+at /.test(line) && places.some((place) => line.includes(place))

@@ -1,0 +1,189 @@
+/**
+ * Compiles the app's own TypeScript and ES modules. Each becomes one file beside its source, and nothing is linked, so
+ * Node.js gives every module its own location, one instance, and the usual order of evaluation.
+ */
+import { isUtf8 } from 'node:buffer'
+import { readFile } from 'node:fs/promises'
+import { dirname, isAbsolute, relative, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { stripVTControlCharacters } from 'node:util'
+import type { ImportKind, Plugin } from 'rolldown'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { installedPackageOf, isProvided, packageNameOf } from './packages.js'
+import { displayPath } from './paths.js'
+import { isCommonJs, isDeclaredEsm, loadRolldown } from './syntax.js'
+
+const RAW_SUFFIX = '?raw'
+const EXPORT_ALL = /\bexport\s*\*\s*from\s*['"]([^'"]+)/g
+const CONCURRENCY = 8
+/** The prefixes of virtual modules: one that requires a file, and one that also loads it in the order of the imports. */
+const REQUIRE = '\0require:'
+const IMPORT = '\0import:'
+
+type LinkKind = ImportKind | 'export-all'
+
+export interface CompiledApp {
+  /** The app's source file. */
+  readonly source: string
+  /** The path of its compiled form. */
+  readonly entry: string
+  /** The compiled modules, by the paths that they get in the release. */
+  readonly outputs: ReadonlyMap<string, Uint8Array>
+  /** The source file and all that compiled modules import, including files of packages. */
+  readonly modules: ReadonlySet<string>
+  readonly warnings: readonly string[]
+}
+
+/** @throws HoldfastError `INVALID_ARGUMENT` for a syntax error or an unresolved import. */
+export function compileApp(source: string, onFile: (path: string) => void): Promise<CompiledApp> {
+  return new Compiler(onFile).run(source)
+}
+
+class Compiler {
+  readonly #onFile: (path: string) => void
+  readonly #outputs = new Map<string, Uint8Array>()
+  /** For each module that has been found, whether it is CommonJS. */
+  readonly #modules = new Map<string, Promise<boolean>>()
+  readonly #queue: string[] = []
+  readonly #queued = new Set<string>()
+  readonly #problems = new Set<string>()
+  readonly #warnings: string[] = []
+
+  constructor(onFile: (path: string) => void) {
+    this.#onFile = onFile
+  }
+
+  async run(source: string): Promise<CompiledApp> {
+    const entry = this.#enqueue(source)
+    while (this.#queue.length > 0)
+      await Promise.all(this.#queue.splice(0, CONCURRENCY).map((file) => this.#compile(file)))
+    if (this.#problems.size > 0) {
+      const what = `${displayPath(source)} cannot be compiled; fix this and deploy again`
+      throw new HoldfastError('INVALID_ARGUMENT', `${what}:\n${[...this.#problems].join('\n')}`)
+    }
+    const modules = new Set([source, ...this.#modules.keys()])
+    return { source, entry, outputs: this.#outputs, modules, warnings: this.#warnings }
+  }
+
+  /** Returns the path that the compiled module will have. */
+  #enqueue(file: string): string {
+    if (!this.#queued.has(file)) this.#queue.push(file)
+    this.#queued.add(file)
+    return outputPathOf(file)
+  }
+
+  async #compile(file: string): Promise<void> {
+    const { build } = await loadRolldown()
+    try {
+      const { output } = await build({
+        input: file,
+        write: false,
+        platform: 'node',
+        makeAbsoluteExternalsRelative: false,
+        transform: {
+          // Runners may have an older Node.js than the machine that deploys.
+          target: 'node20.19',
+          define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
+        },
+        plugins: [this.#imports(file), rawText(this.#onFile)],
+        onLog: (level, { code, exporter, message }) => {
+          if (code === 'UNRESOLVED_IMPORT')
+            this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
+          else if (level === 'warn' && code !== 'PLUGIN_TIMINGS') this.#warnings.push(plain(message))
+        },
+        output: {
+          format: 'esm',
+          codeSplitting: false,
+          keepNames: true,
+          comments: false,
+          sourcemap: 'inline',
+          sourcemapExcludeSources: true,
+          // A relative path would be resolved against the runner's cache folder.
+          sourcemapPathTransform: (source, map) => pathToFileURL(resolve(dirname(map), source)).href,
+        },
+      })
+      this.#outputs.set(outputPathOf(file), Buffer.from(output[0].code))
+    } catch (error) {
+      const { errors = [error as Error] } = error as { errors?: Error[] }
+      for (const { message } of errors) this.#problems.add(plain(message))
+    }
+  }
+
+  /** Turns each import of `file` into the relative path of a file in the release. JSON and text are inlined. */
+  #imports(file: string): Plugin {
+    const link = (target: string, kind: LinkKind) => this.#link(file, target, kind)
+    const reexported = new Set<string>()
+    return {
+      name: 'holdfast-imports',
+      transform(code) {
+        for (const [, specifier] of code.matchAll(EXPORT_ALL)) reexported.add(specifier!)
+      },
+      async resolveId(specifier, importer, { kind }) {
+        if (specifier.startsWith(REQUIRE)) return specifier
+        if (importer?.startsWith(REQUIRE) || importer?.startsWith(IMPORT)) return false
+        if (importer !== file || specifier.endsWith(RAW_SUFFIX)) return null
+        if (isProvided(packageNameOf(specifier))) return false
+        const resolved = await this.resolve(specifier, importer, { kind })
+        if (resolved === null || !isAbsolute(resolved.id) || resolved.id.endsWith('.json')) return resolved
+        return link(resolved.id, reexported.has(specifier) ? 'export-all' : kind)
+      },
+      load: interopModule,
+    }
+  }
+
+  async #link(importer: string, target: string, kind: LinkKind) {
+    if (!this.#modules.has(target)) this.#modules.set(target, isCommonJs(target))
+    const isRequired = await this.#modules.get(target)
+    const runsAsItIs = isRequired || (installedPackageOf(target) !== null && /\.m?js$/.test(target))
+    const path = `./${relative(dirname(importer), runsAsItIs ? target : this.#enqueue(target))}`
+    if (kind === 'require-call') return { id: path, external: true }
+    // Only Node.js itself can pass on names that are unknown here.
+    if (!isRequired || kind === 'export-all') return { id: toUrl(path), external: true }
+    if (kind === 'dynamic-import' || target.endsWith('.node')) return `${REQUIRE}${path}.cjs`
+    // The extension decides what a default import means, and must decide it as the importer's does.
+    return `${IMPORT}${path}${isDeclaredEsm(importer) ? '.mjs' : '.mod'}`
+  }
+}
+
+/** An ES module in JavaScript keeps its name, so that an import with a computed path gets the same instance. */
+function outputPathOf(file: string): string {
+  return /\.m?js$/.test(file) && isDeclaredEsm(file) ? file : `${file}.mjs`
+}
+
+/**
+ * Node.js finds only some of the named exports of a CommonJS module, whereas TypeScript code may import any, as in
+ * `import { get } from 'lodash'`. These virtual modules make the compiler read them from `module.exports`.
+ */
+function interopModule(id: string): { code: string; moduleType: 'js' } | null {
+  const path = id.slice(id.indexOf(':') + 1, id.lastIndexOf('.'))
+  if (id.startsWith(REQUIRE)) return { code: `module.exports = require(${JSON.stringify(path)})`, moduleType: 'js' }
+  if (!id.startsWith(IMPORT)) return null
+  const required = JSON.stringify(`${REQUIRE}${path}.cjs`)
+  const lines = [`import ${JSON.stringify(toUrl(path))}`, `export * from ${required}`, `export { default } from ${required}`]
+  return { code: lines.join('\n'), moduleType: 'js' }
+}
+
+/** Reports the files of the build, and implements Vite's `import text from './page.html?raw'`. */
+function rawText(onFile: (path: string) => void): Plugin {
+  return {
+    name: 'holdfast-raw-text',
+    async load(id) {
+      const path = id.endsWith(RAW_SUFFIX) ? id.slice(0, -RAW_SUFFIX.length) : id
+      if (isAbsolute(path)) onFile(path)
+      if (path === id) return null
+      const content = await readFile(path)
+      if (isUtf8(content)) return { code: `export default ${JSON.stringify(content.toString())}`, moduleType: 'js' }
+      const advice = 'read its bytes with readFileSync(new URL(path, import.meta.url))'
+      return this.error(`${displayPath(path)} is not UTF-8 text, so ${RAW_SUFFIX} would corrupt it; ${advice}`)
+    },
+  }
+}
+
+/** Escapes the characters of a path that have a meaning in the specifier of an import. */
+function toUrl(path: string): string {
+  return path.replace(/[%?#]/g, encodeURIComponent)
+}
+
+function plain(message: string): string {
+  return stripVTControlCharacters(message).trim()
+}

@@ -1,0 +1,123 @@
+/** Decides which of the user's own files stay out of a release. */
+import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
+import { basename, dirname, join, relative } from 'node:path'
+import ignore, { type Ignore } from 'ignore'
+import { ancestorsOf, isWithin, locate } from './paths.js'
+
+export const IGNORE_FILE = '.holdfastignore'
+const SECRET_NAME = /\.(env|key|p12|pfx|jks|keystore|tfvars|tfstate(\.backup)?)$/
+const DATA_NAME = /\.(log|rdb|(db|sqlite3?)(-wal|-shm|-journal)?)$/
+/** A key in PEM format, also inside JSON. Code that merely mentions the header has no key after it. */
+const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY( BLOCK)?-----(\s|\\[rn])+([\w+/]{32}|[\w-]+: )/
+const KEY_SEARCH_BYTES = 64 * 1024
+/** The files that identify the folders of a node, `holdfast dev`, LevelDB, PostgreSQL, MySQL and MongoDB. */
+const DATA_MARKERS = [
+  ['FORMAT', 'node.json'],
+  ['dev.json', 'node-1'],
+  ['CURRENT', 'LOCK'],
+  ['PG_VERSION'],
+  ['ibdata1'],
+  ['WiredTiger'],
+]
+
+/** Why a path is left out. `isExplicit` means that the user has asked for that in the ignore file. */
+export interface Exclusion {
+  readonly path: string
+  readonly reason: string
+  readonly isExplicit: boolean
+}
+
+/** `forced` is a path that is deployed although Git ignores it, or that lies in such a folder. */
+type Verdict = Exclusion | 'included' | 'forced'
+
+/** In order of precedence, the rules are `.holdfastignore`, the built-in ones for secrets and data, and `.gitignore`. */
+export class Exclusions {
+  readonly #root: string
+  readonly #codeFolders: ReadonlySet<string>
+  /** The highest folder whose ignore files count: the root of the repository, or else of the project. */
+  readonly #top: string
+  readonly #verdicts = new Map<string, Verdict>()
+  readonly #matchers = new Map<string, Ignore | null>()
+
+  /** `codeFolders` contain modules that the app imports. If Git ignores such a folder, it is the output of a build. */
+  constructor(root: string, codeFolders: ReadonlySet<string>) {
+    this.#root = root
+    this.#codeFolders = codeFolders
+    this.#top = ancestorsOf(root).find((folder) => existsSync(join(folder, '.git'))) ?? root
+  }
+
+  /** Returns the exclusion of a path or of a folder above it, or null if it may be deployed. */
+  of(path: string): Exclusion | null {
+    const verdict = this.#verdictOf(path)
+    return typeof verdict === 'string' ? null : verdict
+  }
+
+  #verdictOf(path: string): Verdict {
+    const verdict = this.#verdicts.get(path) ?? this.#judge(path)
+    this.#verdicts.set(path, verdict)
+    return verdict
+  }
+
+  #judge(path: string): Verdict {
+    if (path === '/') return 'included'
+    const inherited = this.#verdictOf(dirname(path))
+    const isFolder = locate(path)?.stats.isDirectory() ?? false
+    if (isWithin(this.#root, path)) {
+      // A project that Git ignores as a whole must not lose all its files.
+      return inherited === 'forced' || this.#isListed('.gitignore', path, isFolder) ? 'forced' : 'included'
+    }
+    if (typeof inherited !== 'string') return inherited
+    const isListed = this.#isListed(IGNORE_FILE, path, isFolder)
+    if (isListed !== undefined) return isListed ? { path, reason: `is in ${IGNORE_FILE}`, isExplicit: true } : 'forced'
+    const reason = isFolder ? folderRisk(path) : fileRisk(path)
+    if (reason !== null) return { path, reason, isExplicit: false }
+    if (inherited === 'forced' || !this.#isListed('.gitignore', path, isFolder)) return inherited
+    return this.#codeFolders.has(path) ? 'forced' : { path, reason: 'is in .gitignore', isExplicit: false }
+  }
+
+  /** Asks the ignore files of that name, nearest first. Returns false for a rule with `!`, and undefined without a rule. */
+  #isListed(name: string, path: string, isFolder: boolean): boolean | undefined {
+    for (const folder of ancestorsOf(dirname(path))) {
+      if (folder !== this.#top && isWithin(this.#top, folder)) break
+      const result = this.#matcherOf(join(folder, name))?.test(relative(folder, path) + (isFolder ? '/' : ''))
+      if (result?.ignored || result?.unignored) return result.ignored
+    }
+    return undefined
+  }
+
+  #matcherOf(file: string): Ignore | null {
+    if (!this.#matchers.has(file)) {
+      const options = { ignorecase: false, allowRelativePaths: true }
+      this.#matchers.set(file, existsSync(file) ? ignore(options).add(readFileSync(file, 'utf8')) : null)
+    }
+    return this.#matchers.get(file) ?? null
+  }
+}
+
+function folderRisk(path: string): string | null {
+  if (isHidden(path)) return 'is hidden'
+  const holdsData = DATA_MARKERS.some((names) => names.every((name) => existsSync(join(path, name))))
+  return holdsData ? 'is the folder of a database' : null
+}
+
+function fileRisk(path: string): string | null {
+  if (isHidden(path)) return 'is hidden'
+  if (DATA_NAME.test(path)) return 'looks like a database or a log'
+  return SECRET_NAME.test(path) || PRIVATE_KEY.test(readStart(path)) ? 'looks like a secret' : null
+}
+
+function isHidden(path: string): boolean {
+  return basename(path).startsWith('.') && basename(path) !== '.well-known'
+}
+
+function readStart(path: string): string {
+  // Opening a named pipe would block.
+  if (!locate(path)?.stats.isFile()) return ''
+  const descriptor = openSync(path, 'r')
+  try {
+    const buffer = Buffer.allocUnsafe(KEY_SEARCH_BYTES)
+    return buffer.toString('latin1', 0, readSync(descriptor, buffer))
+  } finally {
+    closeSync(descriptor)
+  }
+}

@@ -1,0 +1,265 @@
+/**
+ * Selects the files of a release: the project's folder, and whole packages with all their dependencies. No analysis can
+ * tell which files a package reads, so strings in the app's code only ever add to the selection.
+ */
+import { readdirSync } from 'node:fs'
+import { createRequire, isBuiltin } from 'node:module'
+import { homedir } from 'node:os'
+import { basename, dirname, join, relative } from 'node:path'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { RELEASE_FILES_MAX } from '../file-index.js'
+import type { CompiledApp } from './compile.js'
+import { Exclusions, IGNORE_FILE } from './exclusions.js'
+import {
+  findPackage,
+  installedPackageOf,
+  isProvided,
+  linkedPackagesIn,
+  packageNameOf,
+  readPackageJson,
+  runtimeDependencies,
+  scopesOf,
+  searchPathsOf,
+} from './packages.js'
+import { ancestorsOf, displayPath, isWithin, locate } from './paths.js'
+import { referencesOf } from './syntax.js'
+
+const SCRIPT = /\.([cm]?[jt]s|[jt]sx)$/
+/** Hosts have source maps enabled for the app's sake, and would otherwise parse those of every package. */
+const SOURCE_MAP = /\.[cm]?[jt]s\.map$/
+const PATH_LENGTH_MAX = 256
+
+/** All paths are absolute. */
+export interface Selection {
+  readonly cwd: string
+  readonly files: ReadonlySet<string>
+  /** The targets of symbolic links, by their paths. */
+  readonly links: ReadonlyMap<string, string>
+  /** The folders of the selected packages. */
+  readonly packages: ReadonlySet<string>
+  readonly warnings: readonly string[]
+}
+
+interface SelectOptions {
+  readonly cwd: string
+  onFile(path: string): void
+}
+
+/** @throws HoldfastError `TOO_LARGE` if there are too many files. */
+export function selectFiles(app: CompiledApp, options: SelectOptions): Promise<Selection> {
+  return new Selector(app, options).run()
+}
+
+class Selector {
+  readonly #app: CompiledApp
+  readonly #options: SelectOptions
+  /** The app's project, or the folder of its file if it has none. */
+  readonly #root: string
+  #exclusions: Exclusions
+  /** The user's own modules. The set grows while `run` iterates over it. */
+  readonly #modules = new Set<string>()
+  readonly #codeFolders = new Set<string>()
+  /** The user's own packages: the app's project, and the workspaces that it uses. */
+  readonly #projects = new Set<string>()
+  readonly #packages = new Set<string>()
+  /** The paths that strings in the code name, each with a module that does so. */
+  readonly #named = new Map<string, string>()
+  readonly #files = new Set<string>()
+  readonly #links = new Set<string>()
+  readonly #warnings = new Map<string, string>()
+  #cwd: string
+
+  constructor(app: CompiledApp, options: SelectOptions) {
+    this.#app = app
+    this.#options = options
+    this.#root = projectOf(app.source) ?? dirname(app.source)
+    this.#exclusions = new Exclusions(this.#root, this.#codeFolders)
+    this.#cwd = isWithin(options.cwd, this.#root) ? options.cwd : this.#root
+  }
+
+  async run(): Promise<Selection> {
+    for (const file of this.#app.modules) this.#addModule(file)
+    for (const file of this.#modules) await this.#followReferences(file)
+    // The exclusions depend on where modules are, which is known only now.
+    this.#exclusions = new Exclusions(this.#root, this.#codeFolders)
+    for (const folder of this.#projects) this.#addProjectFolder(folder)
+    for (const [path, module] of this.#named) this.#addNamed(path, module)
+    const links = this.#resolveLinks()
+    const warnings = [...this.#warnings.values()]
+    return { cwd: this.#cwd, files: this.#files, links, packages: this.#packages, warnings }
+  }
+
+  /** A module that the app imports is always deployed, with the package or project around it. */
+  #addModule(file: string): void {
+    const installed = installedPackageOf(file)
+    if (installed !== null) return this.#addPackage(installed)
+    this.#options.onFile(file)
+    this.#modules.add(file)
+    this.#addFile(file)
+    for (const folder of ancestorsOf(dirname(file))) this.#codeFolders.add(folder)
+    // The nearest package.json tells Node.js what kind of module this is.
+    const [scope] = scopesOf(dirname(file))
+    if (scope !== undefined && !isProvided(readPackageJson(scope).name)) this.#addFile(join(scope, 'package.json'))
+    const project = projectOf(file)
+    if (project !== null) this.#addPackage(project)
+  }
+
+  #addPackage(folder: string): void {
+    if (this.#packages.has(folder)) return
+    this.#packages.add(folder)
+    if (installedPackageOf(folder) === null) this.#projects.add(folder)
+    else this.#addInstalledFolder(folder)
+    for (const name of runtimeDependencies(readPackageJson(folder))) this.#addDependency(name, folder)
+  }
+
+  #addDependency(name: string, from: string): void {
+    const found = isProvided(name) ? null : findPackage(name, from)
+    if (found === null) return
+    if (found.path !== found.real) this.#links.add(found.path)
+    this.#addPackage(found.real)
+    // The main file of a workspace shows where its build output is.
+    if (this.#projects.has(found.real)) this.#addRequired(name, join(from, 'package.json'))
+  }
+
+  #addRequired(specifier: string, importer: string): void {
+    let file: string
+    try {
+      file = createRequire(importer).resolve(specifier)
+    } catch {
+      // The module is optional, or the compiler has resolved it.
+      return
+    }
+    if (!isBuiltin(file) && !this.#modules.has(file)) this.#addModule(file)
+  }
+
+  async #followReferences(module: string): Promise<void> {
+    if (!SCRIPT.test(module)) return
+    const folder = dirname(module)
+    const { specifiers, strings } = await referencesOf(module)
+    for (const specifier of specifiers) {
+      if (/^[./#]/.test(specifier)) this.#addRequired(specifier, module)
+      else if (!isBuiltin(specifier)) this.#addDependency(packageNameOf(specifier), folder)
+    }
+    const { devDependencies = {} } = readPackageJson(projectOf(module) ?? folder)
+    for (const text of strings) {
+      if (text.length > PATH_LENGTH_MAX) continue
+      if (Object.hasOwn(devDependencies, packageNameOf(text))) this.#addDependency(packageNameOf(text), folder)
+      this.#followPath(text, module)
+    }
+  }
+
+  /** Tries a string as a path, relative to its module and to the working directory. */
+  #followPath(text: string, module: string): void {
+    const { cwd } = this.#options
+    const find = (base: string) => {
+      const path = join(base, text).replace(/\/$/, '')
+      // A string such as '..' or '/' says where to start, and not what to read.
+      const isStart = /^[./]*$/.test(text) || isWithin(module, path)
+      return !isStart && locate(path) !== null ? [path] : []
+    }
+    const paths = [dirname(module), this.#cwd].flatMap(find)
+    // The app is started from a folder above its project, and its paths rely on that.
+    if (paths.length === 0 && isWithin(this.#root, cwd) && find(cwd).some((path) => isWithin(path, this.#root))) {
+      this.#cwd = cwd
+      paths.push(...find(cwd))
+    }
+    for (const path of paths) {
+      const found = locate(path)!
+      const installed = installedPackageOf(found.path)
+      if (found.path !== path) this.#links.add(path)
+      if (installed !== null) this.#addPackage(installed)
+      else if (basename(path) !== 'node_modules') this.#named.set(found.path, module)
+      // A worker, for example, has imports of its own.
+      const isScript = installed === null && found.stats.isFile() && SCRIPT.test(path)
+      if (isScript && this.#exclusions.of(found.path) === null) this.#modules.add(found.path)
+    }
+  }
+
+  #addProjectFolder(folder: string): void {
+    if (isWithin(homedir(), folder)) {
+      const problem = `${join(folder, 'package.json')} would make your whole home folder a project`
+      const effect = 'so only the files that the code names are deployed'
+      this.#warnings.set(folder, `${problem}, ${effect}; give the app a folder and a package.json of its own`)
+    } else this.#addOwnFolder(folder)
+  }
+
+  #addNamed(path: string, module: string): void {
+    const exclusion = this.#exclusions.of(path)
+    if (exclusion === null) {
+      const files = locate(path)!.stats.isDirectory() ? this.#addOwnFolder(path) : this.#addOwnFile(path)
+      for (const file of files) this.#options.onFile(file)
+    } else if (!exclusion.isExplicit && !this.#files.has(path)) {
+      const problem = `${displayPath(module)} names ${displayPath(path)}, which is not deployed`
+      const why = `${displayPath(exclusion.path)} ${exclusion.reason}`
+      const rule = relative(this.#root, exclusion.path)
+      const line = rule.startsWith('../') ? basename(rule) : `/${rule}`
+      const file = displayPath(join(rule.startsWith('../') ? dirname(exclusion.path) : this.#root, IGNORE_FILE))
+      const advice = `In ${file}, write !${line} to deploy it, or ${line} to confirm that it stays out`
+      this.#warnings.set(exclusion.path, `${problem}, because ${why}. ${advice}`)
+    }
+  }
+
+  /** Adds the files below a folder that are not excluded, and returns them. */
+  #addOwnFolder(folder: string): string[] {
+    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+      const path = join(folder, entry.name)
+      if (entry.name === 'node_modules' || this.#exclusions.of(path) !== null) return []
+      if (entry.isSymbolicLink()) this.#links.add(path)
+      if (entry.isDirectory()) return this.#addOwnFolder(path)
+      return entry.isFile() ? this.#addOwnFile(path) : []
+    })
+  }
+
+  #addOwnFile(path: string): string[] {
+    if (!locate(path)?.stats.isFile()) return []
+    this.#addFile(path)
+    return [path]
+  }
+
+  /** Leaves out the packages that are nested in this one. Those that are needed are found as dependencies. */
+  #addInstalledFolder(folder: string, isTop = true): void {
+    for (const entry of readdirSync(folder, { withFileTypes: true })) {
+      const path = join(folder, entry.name)
+      if (isTop && (entry.name === 'node_modules' || entry.name === '.git')) continue
+      if (entry.isDirectory()) this.#addInstalledFolder(path, false)
+      else if (entry.isSymbolicLink()) this.#links.add(path)
+      else if (entry.isFile() && !SOURCE_MAP.test(path)) this.#addFile(path)
+    }
+  }
+
+  #addFile(path: string): void {
+    this.#files.add(path)
+    if (this.#files.size <= RELEASE_FILES_MAX) return
+    const problem = `the app has more than ${RELEASE_FILES_MAX} files, among them ${displayPath(path)}`
+    throw new HoldfastError('TOO_LARGE', `${problem}; list what it does not need in ${IGNORE_FILE}`)
+  }
+
+  /** Keeps the links that lead to something in the release. Through those of pnpm, packages find undeclared ones. */
+  #resolveLinks(): Map<string, string> {
+    for (const folder of new Set([...this.#packages].flatMap(searchPathsOf)))
+      for (const path of linkedPackagesIn(folder)) this.#links.add(path)
+    const folders = new Set([...this.#files].map((file) => dirname(file)))
+    const present = new Set([...folders].flatMap(ancestorsOf))
+    const links = new Map<string, string>()
+    for (const path of this.#links) {
+      const target = locate(path)?.path
+      if (target === undefined || isWithin(this.#root, target)) continue
+      if (this.#files.has(target) || present.has(target)) links.set(path, target)
+    }
+    // A path below another link is reached through that one.
+    for (const path of links.keys()) if (ancestorsOf(dirname(path)).some((each) => links.has(each))) links.delete(path)
+    return links
+  }
+}
+
+/**
+ * Returns the project of one of the user's files. A package.json that only sets `type`, as in a build's output, does not
+ * start a project of its own.
+ */
+function projectOf(file: string): string | null {
+  const scopes = scopesOf(dirname(file))
+  const declares = (folder: string) => Object.keys(readPackageJson(folder)).some((key) => key !== 'type')
+  const project = scopes.find(declares) ?? scopes[0]
+  if (project === undefined) return null
+  return isProvided(readPackageJson(project).name) ? null : project
+}

@@ -1,0 +1,73 @@
+/** Reads what the packaging needs to know from the syntax of a module. */
+import { readFileSync } from 'node:fs'
+import { dirname, extname } from 'node:path'
+import type { ESTree } from 'rolldown/utils'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { readPackageJson, scopesOf } from './packages.js'
+
+export interface References {
+  /** What the module imports or requires. */
+  readonly specifiers: ReadonlySet<string>
+  /** Its other strings. Any of them may name a file or a package. */
+  readonly strings: ReadonlySet<string>
+}
+
+/** Loads the compiler, which nothing but a deploy needs. */
+export async function loadRolldown() {
+  try {
+    const [{ build }, { parseSync, Visitor }] = await Promise.all([import('rolldown'), import('rolldown/utils')])
+    return { build, parseSync, Visitor }
+  } catch (cause) {
+    const message = 'deploying needs the optional dependency rolldown; run `npm install rolldown`'
+    throw new HoldfastError('INVALID_ARGUMENT', message, { cause })
+  }
+}
+
+/** Whether a file's extension or package.json makes it an ES module. */
+export function isDeclaredEsm(file: string): boolean {
+  if (!/\.[jt]sx?$/.test(file)) return /\.m[jt]s$/.test(file)
+  const [scope] = scopesOf(dirname(file))
+  return scope !== undefined && readPackageJson(scope).type === 'module'
+}
+
+/** Whether Node.js loads a file with `require`, as it does CommonJS modules and addons. */
+export async function isCommonJs(file: string): Promise<boolean> {
+  if (extname(file) !== '.js') return /\.(cjs|node)$/.test(file)
+  if (isDeclaredEsm(file)) return false
+  const { parseSync } = await loadRolldown()
+  return !parseSync(file, readFileSync(file, 'utf8')).module.hasModuleSyntax
+}
+
+export async function referencesOf(file: string): Promise<References> {
+  const { parseSync, Visitor } = await loadRolldown()
+  const specifiers = new Set<string>()
+  const strings = new Set<string>()
+  // A node is visited before its children, so it can claim a string before that is taken for an ordinary one.
+  const claimed = new Set<ESTree.Node>()
+  const claim = (node: ESTree.Node | null | undefined, isLoaded: boolean) => {
+    if (!isString(node)) return
+    claimed.add(node)
+    if (isLoaded) specifiers.add(node.value)
+  }
+  new Visitor({
+    ImportDeclaration: ({ source, importKind }) => claim(source, importKind !== 'type'),
+    ExportNamedDeclaration: ({ source, exportKind }) => claim(source, exportKind !== 'type'),
+    ExportAllDeclaration: ({ source, exportKind }) => claim(source, exportKind !== 'type'),
+    ImportExpression: ({ source }) => claim(source, true),
+    CallExpression({ callee, arguments: args }) {
+      if (callee.type === 'Identifier' && callee.name === 'require') return claim(args[0], true)
+      // These may be the segments of a path, as in join(__dirname, '..', 'logo.png').
+      const segments = args.flatMap((arg) => (isString(arg) ? [arg.value] : []))
+      if (segments.length > 1) strings.add(segments.join('/'))
+    },
+    Literal(node) {
+      if (isString(node) && !claimed.has(node)) strings.add(node.value)
+    },
+    TemplateElement: ({ value }) => void strings.add(value.raw),
+  }).visit(parseSync(file, readFileSync(file, 'utf8')).program)
+  return { specifiers, strings }
+}
+
+function isString(node: ESTree.Node | null | undefined): node is ESTree.StringLiteral {
+  return node?.type === 'Literal' && typeof node.value === 'string'
+}

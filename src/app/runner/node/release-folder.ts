@@ -1,0 +1,170 @@
+import { constants, type Stats } from 'node:fs'
+import { appendFile, copyFile, link, lstat, mkdir, symlink, writeFile } from 'node:fs/promises'
+import { dirname, join, relative } from 'node:path'
+import { inflateRawSync } from 'node:zlib'
+import { CHUNK_BYTES, corruptRelease, type FileIndex, hashChunk, type IndexedFile } from '../../deploy/file-index.js'
+import { batchesOf, type ChunkReader } from '../../deploy/release-data.js'
+
+/** Every file takes at least one block of the disk. */
+const BLOCK_BYTES = 4_096
+
+/** A file as it was when its content had been verified. */
+interface VerifiedFile {
+  readonly path: string
+  readonly size: number
+  readonly mtimeMs: number
+}
+
+/** One chunk of a file. An empty file has a single one, without a hash. */
+interface Piece {
+  readonly file: IndexedFile
+  readonly hash: string | undefined
+  readonly bytes: number
+}
+
+/** The files of one release on a runner's disk. */
+export class ReleaseFolder {
+  readonly path: string
+  /** The space that the files take, counting those that are shared with other folders. */
+  bytes = 0
+  readonly #files: VerifiedFile[] = []
+  readonly #byContent = new Map<string, VerifiedFile>()
+  readonly #links: string[] = []
+
+  constructor(path: string) {
+    this.path = path
+  }
+
+  /**
+   * Creates the files of a validated index. Those that one of `others` has are not downloaded.
+   *
+   * @throws HoldfastError `DATA_LOSS` if a chunk is missing, or does not match its hash.
+   */
+  async unpack(index: FileIndex, openChunks: () => Promise<ChunkReader>, others: readonly ReleaseFolder[]) {
+    const parents = [...index.files, ...index.links].map(({ path }) => dirname(path))
+    for (const folder of new Set([index.cwd, ...parents])) await mkdir(join(this.path, folder), { recursive: true })
+    const missing: IndexedFile[] = []
+    await forEach(index.files, async (file) => {
+      if (!(await this.#reuse(file, others))) missing.push(file)
+    })
+    if (missing.length > 0) await this.#download(missing, await openChunks())
+    // Links come last, so nothing is written through one. Their parents are real folders, so their targets stay inside.
+    for (const { path, target } of index.links) await this.addLink(path, target)
+  }
+
+  /** Adds a file whose content the caller has verified. */
+  async addFile(path: string, content: Uint8Array): Promise<void> {
+    await mkdir(dirname(join(this.path, path)), { recursive: true })
+    await writeFile(join(this.path, path), content, { flag: 'wx' })
+    await this.#record(path)
+  }
+
+  /** `target` is absolute, or relative to this folder. */
+  async addLink(path: string, target: string): Promise<void> {
+    const from = join(this.path, path)
+    await mkdir(dirname(from), { recursive: true })
+    await symlink(target.startsWith('/') ? target : relative(dirname(from), join(this.path, target)) || '.', from)
+    this.#links.push(from)
+  }
+
+  /** Whether no file has been deleted or changed. */
+  async isIntact(): Promise<boolean> {
+    let isIntact = true
+    await forEach(this.#files, async (file) => {
+      if (!(await isUnchanged(file))) isIntact = false
+    })
+    await forEach(this.#links, async (path) => {
+      if ((await statsOf(path)) === null) isIntact = false
+    })
+    return isIntact
+  }
+
+  /** The files of packages are shared as hard links, as pnpm does. The app's own are copied, since it may write to them. */
+  async #reuse(file: IndexedFile, others: readonly ReleaseFolder[]): Promise<boolean> {
+    const key = contentKey(file)
+    const path = join(this.path, file.path)
+    for (const other of others) {
+      const original = other.#byContent.get(key)
+      if (original === undefined || !(await isUnchanged(original))) continue
+      const created = isInPackage(file)
+        ? link(original.path, path)
+        : copyFile(original.path, path, constants.COPYFILE_EXCL | constants.COPYFILE_FICLONE)
+      // The other folder may have been evicted meanwhile, or the file system may have no hard links.
+      if (!(await created.then(() => true).catch(() => false))) continue
+      await this.#record(file.path, key)
+      return true
+    }
+    return false
+  }
+
+  async #download(files: readonly IndexedFile[], readChunks: ChunkReader): Promise<void> {
+    const pieces = files.flatMap((file): Piece[] =>
+      (file.bytes === 0 ? [undefined] : file.chunks).map((hash, at) => ({
+        file,
+        hash,
+        bytes: Math.min(CHUNK_BYTES, file.bytes - at * CHUNK_BYTES),
+      })),
+    )
+    const started = new Set<IndexedFile>()
+    for (const batch of batchesOf(pieces, ({ bytes }) => bytes)) {
+      const hashes = [...new Set(batch.flatMap(({ hash }) => hash ?? []))]
+      const values = hashes.length === 0 ? [] : await readChunks(hashes)
+      const stored = new Map(hashes.map((hash, at) => [hash, values[at]!]))
+      const contents = new Map<IndexedFile, Uint8Array[]>()
+      for (const piece of batch) contents.set(piece.file, [...(contents.get(piece.file) ?? []), verify(piece, stored)])
+      await forEach([...contents], async ([file, parts]) => {
+        const options = { flag: started.has(file) ? 'a' : 'wx', mode: file.isExecutable ? 0o755 : 0o644 }
+        started.add(file)
+        await appendFile(join(this.path, file.path), Buffer.concat(parts), options)
+      })
+    }
+    await forEach(files, (file) => this.#record(file.path, contentKey(file)))
+  }
+
+  async #record(name: string, key?: string): Promise<void> {
+    const path = join(this.path, name)
+    const { size, mtimeMs } = await lstat(path)
+    const file = { path, size, mtimeMs }
+    this.#files.push(file)
+    if (key !== undefined) this.#byContent.set(key, file)
+    this.bytes += size + BLOCK_BYTES
+  }
+}
+
+function verify({ file, hash, bytes }: Piece, stored: ReadonlyMap<string, Uint8Array>): Uint8Array {
+  if (hash === undefined) return new Uint8Array()
+  try {
+    const content = inflateRawSync(stored.get(hash)!, { maxOutputLength: bytes })
+    if (content.length === bytes && hashChunk(content) === hash) return content
+  } catch {
+    // A chunk that cannot be decompressed is reported like any other that is wrong.
+  }
+  throw corruptRelease(`${file.path} does not match its checksum`)
+}
+
+/** Files with the same key are interchangeable. */
+function contentKey(file: IndexedFile): string {
+  return [isInPackage(file), file.isExecutable, file.bytes, ...file.chunks].join()
+}
+
+function isInPackage({ path }: IndexedFile): boolean {
+  return /(^|\/)node_modules\//.test(path)
+}
+
+async function isUnchanged({ path, size, mtimeMs }: VerifiedFile): Promise<boolean> {
+  const stats = await statsOf(path)
+  return stats?.size === size && stats.mtimeMs === mtimeMs
+}
+
+function statsOf(path: string): Promise<Stats | null> {
+  return lstat(path).catch(() => null)
+}
+
+/** Runs a few actions at a time. After a failure it waits for the others, so that none writes to a deleted folder. */
+async function forEach<T>(items: readonly T[], action: (item: T) => Promise<void>): Promise<void> {
+  const concurrency = 32
+  for (let at = 0; at < items.length; at += concurrency) {
+    const results = await Promise.allSettled(items.slice(at, at + concurrency).map(action))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+  }
+}
