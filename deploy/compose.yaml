@@ -119,8 +119,8 @@ services:
     logging:
       driver: local
     environment: { HOLDFAST_ENDPOINTS: *endpoints }
-    tmpfs: [/tmp]
-    volumes: ["runner-keys:/etc/holdfast/runner:ro"]
+    # Releases are unpacked in /tmp. A tmpfs would count as memory, and would not let their addons run.
+    volumes: ["runner-keys:/etc/holdfast/runner:ro", /tmp]
 
 volumes:
   authority:

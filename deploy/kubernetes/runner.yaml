@@ -97,8 +97,9 @@ spec:
             - { name: runner, mountPath: /etc/holdfast/runner, readOnly: true }
             - { name: app-shop, mountPath: /etc/holdfast/apps/shop, readOnly: true }
       volumes:
+        # Has the files of running releases, and up to 2 GiB of others.
         - name: tmp
-          emptyDir: { sizeLimit: 1Gi }
+          emptyDir: { sizeLimit: 10Gi }
         - name: runner
           secret: { secretName: holdfast-runner, defaultMode: 288 } # 0440
         - name: app-shop

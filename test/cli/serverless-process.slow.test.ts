@@ -163,7 +163,6 @@ describe.sequential('a runner and a project in an empty folder', { timeout: 200_
     ['a syntax error', 'export const = 1', /cannot be bundled.*app\.ts:1:/s],
     ['code that throws at load', "\nthrow new Error('no config')", /failed to load.*no config\n.*app\.ts:2:/],
     ['a higher entity version', shopSource('v99', { version: 2 }), /counter.*--raise-version/],
-    ...(isFullVolume ? [['too much code', `export default '${'x'.repeat(33 << 20)}'`, /--external/] as const] : []),
   ])('refuses %s, and keeps serving', async (_, source, message) => {
     expect((await deploy(source)).err).toMatch(message)
     expect(await shop.invoke('greet', 'Ada')).toBe(`Ada! v${DEPLOYS - 1}`)

@@ -209,6 +209,7 @@ const restrictedPackages: readonly {
       'src/app/watchdog-worker.ts',
       'src/app/console/assets.ts',
       'src/app/deploy/bundle.ts',
+      'src/app/deploy/packaging/',
       'src/app/runner/node/',
       'src/app/subprocess/main.ts',
       'src/server/backup/stores/open.ts',

@@ -51,7 +51,9 @@ export async function uploadRelease(store: AppStore, upload: Upload): Promise<vo
   const list: ListPage = chunks.map(([hash]) => [hash, owners.get(hash) ?? release])
   for (let at = 0; at < list.length; at += LIST_PAGE_CHUNKS) {
     await beforeWrite()
-    await db.put([...deployKeys.chunkList(app, release), at], list.slice(at, at + LIST_PAGE_CHUNKS), { codec: 'msgpack' })
+    await db.put([...deployKeys.chunkList(app, release), at], list.slice(at, at + LIST_PAGE_CHUNKS), {
+      codec: 'msgpack',
+    })
   }
   for (let part = 0; part * PART_BYTES < bundle.code.length; part++) {
     const value = bundle.code.subarray(part * PART_BYTES, (part + 1) * PART_BYTES)

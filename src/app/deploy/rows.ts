@@ -66,7 +66,9 @@ export interface ReleaseRow {
 }
 
 /** The result of loading a release without starting it. */
-export type ManifestRow = { readonly manifest: Manifest } | { readonly error: string; readonly code?: 'DATA_LOSS' | 'FAILED_PRECONDITION' }
+export type ManifestRow =
+  | { readonly manifest: Manifest }
+  | { readonly error: string; readonly code?: 'DATA_LOSS' | 'FAILED_PRECONDITION' }
 
 /** A host process that a runner should run. */
 export interface PlannedHost {

@@ -99,7 +99,11 @@ describe('a release', () => {
   })
 
   it('has only the files that its code names if there is no package.json', async () => {
-    const project = projectWith({ 'app.ts': "export const a = ['./a.txt', '.', '..', '/']", 'a.txt': '', 'taxes.pdf': '' })
+    const project = projectWith({
+      'app.ts': "export const a = ['./a.txt', '.', '..', '/']",
+      'a.txt': '',
+      'taxes.pdf': '',
+    })
     expect((await bundle(project)).paths).toEqual(['a.txt', 'app.ts', 'app.ts.mjs'])
   })
 
@@ -122,7 +126,12 @@ describe('a release', () => {
 describe('native code', () => {
   const RUNNER = { os: 'linux', cpu: 'x64', libc: 'glibc', abi: '115' }
   const elf = (machine: number, ...names: string[]) =>
-    Buffer.concat([Buffer.from('\x7fELF\x02\x01'), Buffer.alloc(12), Buffer.of(machine, 0), Buffer.from(`${names.join('\0')}\0`)])
+    Buffer.concat([
+      Buffer.from('\x7fELF\x02\x01'),
+      Buffer.alloc(12),
+      Buffer.of(machine, 0),
+      Buffer.from(`${names.join('\0')}\0`),
+    ])
   const fitting = elf(62, 'libc.so.6', 'napi_register_module_v1')
   const macOs = Buffer.from('cffaedfe0c000001'.padEnd(64, '0'), 'hex')
   const optional = (variants: Record<string, object>): Files => ({
@@ -148,7 +157,9 @@ describe('native code', () => {
   ])('is refused if it is built for %s', async (platform, files) => {
     await expect(check(files)).rejects.toMatchObject({
       code: 'FAILED_PRECONDITION',
-      message: expect.stringContaining(`a runner is linux-x64-glibc with Node.js ABI 115, but a is built for ${platform}.`),
+      message: expect.stringContaining(
+        `a runner is linux-x64-glibc with Node.js ABI 115, but a is built for ${platform}.`,
+      ),
     })
   })
 

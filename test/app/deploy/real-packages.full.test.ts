@@ -46,7 +46,13 @@ beforeAll(async () => {
   endpoints = cluster.endpoints.join()
   db = await connect({ endpoints: cluster.endpoints, timeout: '1m' })
   const network = { listen: '127.0.0.1', insecure: false, http: new Map() }
-  const runner = await startRunnerService(db, { ...network, apps: null, spares: 1, memoryMb: 16_384, logger: silentLogger })
+  const runner = await startRunnerService(db, {
+    ...network,
+    apps: null,
+    spares: 1,
+    memoryMb: 16_384,
+    logger: silentLogger,
+  })
   return async () => {
     await runner.close(0)
     await db.close()
@@ -56,14 +62,27 @@ beforeAll(async () => {
   }
 }, 300_000)
 
-it.each(Object.entries(REAL_PACKAGES))('%s works in a deployed app', { timeout: 200_000 }, async (name, { expected }) => {
-  const file = join(project.path, 'apps', name, 'app.ts')
-  const deployed = await new CliHarness(connect).run(['deploy', file, '--app', name, '-e', endpoints, '--timeout', '1m'])
-  expect(deployed).toMatchObject({ exit: 0, err: expect.not.stringContaining('warning') })
-  // The host must not depend on the project, which happens to be on the same machine.
-  renameSync(project.path, `${project.path}-away`)
-  onTestFinished(() => renameSync(`${project.path}-away`, project.path))
-  const app = await createApp(db, { name, timeout: '1m' })
-  onTestFinished(() => app.close())
-  expect(await app.invoke('run', postgresPort)).toEqual(expected)
-})
+it.each(Object.entries(REAL_PACKAGES))(
+  '%s works in a deployed app',
+  { timeout: 200_000 },
+  async (name, { expected }) => {
+    const file = join(project.path, 'apps', name, 'app.ts')
+    const deployed = await new CliHarness(connect).run([
+      'deploy',
+      file,
+      '--app',
+      name,
+      '-e',
+      endpoints,
+      '--timeout',
+      '1m',
+    ])
+    expect(deployed).toMatchObject({ exit: 0, err: expect.not.stringContaining('warning') })
+    // The host must not depend on the project, which happens to be on the same machine.
+    renameSync(project.path, `${project.path}-away`)
+    onTestFinished(() => renameSync(`${project.path}-away`, project.path))
+    const app = await createApp(db, { name, timeout: '1m' })
+    onTestFinished(() => app.close())
+    expect(await app.invoke('run', postgresPort)).toEqual(expected)
+  },
+)

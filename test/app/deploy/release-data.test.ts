@@ -73,20 +73,22 @@ it('a refused deploy leaves no chunk', () =>
     expect(await storedChunks(platform.context())).toEqual([])
   }))
 
-it.each(['deploy', 'deletion'])('a deploy keeps the chunks of a release that is deleted at any step of the %s', (paused) =>
-  withRunner(async (platform) => {
-    const context = platform.context()
-    for (let at = 0, isInterleaved = true; isInterleaved && at < 16; at++) {
-      const name = `logo ${at}`
-      const { release: old } = await deploy(context, bundleWith(platform, name))
-      await deploy(context, bundleWith(platform, 'other'))
-      const redeploy = (via = context) => deploy(via, bundleWith(platform, name))
-      const remove = (via = context) => deleteRelease(via, old)
-      const [action, other] = paused === 'deploy' ? [redeploy, remove] : [remove, redeploy]
-      isInterleaved = await interleave(context, at, action, other)
-      if (isInterleaved) expect(await readChunk(context, old + 2, name)).toBe(name)
-    }
-  }),
+it.each(['deploy', 'deletion'])(
+  'a deploy keeps the chunks of a release that is deleted at any step of the %s',
+  (paused) =>
+    withRunner(async (platform) => {
+      const context = platform.context()
+      for (let at = 0, isInterleaved = true; isInterleaved && at < 16; at++) {
+        const name = `logo ${at}`
+        const { release: old } = await deploy(context, bundleWith(platform, name))
+        await deploy(context, bundleWith(platform, 'other'))
+        const redeploy = (via = context) => deploy(via, bundleWith(platform, name))
+        const remove = (via = context) => deleteRelease(via, old)
+        const [action, other] = paused === 'deploy' ? [redeploy, remove] : [remove, redeploy]
+        isInterleaved = await interleave(context, at, action, other)
+        if (isInterleaved) expect(await readChunk(context, old + 2, name)).toBe(name)
+      }
+    }),
 )
 
 it('a lost chunk is reported as such, and a deploy that uploads everything replaces it for good', () =>

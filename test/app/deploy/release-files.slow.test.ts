@@ -51,7 +51,11 @@ const CASES: Record<string, Case> = {
     entry: 'shop/app.ts',
   },
   'a file outside the project': {
-    files: { 'shop/package.json': '{"name":"a"}', 'shop/app.ts': print("join(__dirname, '..', 'b', 'c')"), 'b/c': 'ok' },
+    files: {
+      'shop/package.json': '{"name":"a"}',
+      'shop/app.ts': print("join(__dirname, '..', 'b', 'c')"),
+      'b/c': 'ok',
+    },
     entry: 'shop/app.ts',
     cwd: 'shop',
   },
@@ -209,14 +213,17 @@ const CASES: Record<string, Case> = {
   },
 }
 
-it.each(Object.entries(CASES))('a release supports %s', async (_, { files, links = {}, entry = 'app.ts', cwd = '' }) => {
-  const project = new ProjectFolder()
-  for (const [name, content] of Object.entries({ 'package.json': '{"name":"shop"}', ...files }))
-    chmodSync(project.write(name, content), name.endsWith('.sh') ? 0o755 : 0o644)
-  for (const [name, target] of Object.entries(links)) project.link(name, target)
-  const location = await releaseSourceOf(join(project.path, entry), { cwd: join(project.path, cwd) })
-    .then((source) => cache.fetch(source, Promise.resolve()))
-    .finally(() => project.remove())
-  const { stdout } = await promisify(execFile)(process.execPath, [location.file], { cwd: location.cwd!, env: {} })
-  expect(stdout).toBe('ok\n')
-})
+it.each(Object.entries(CASES))(
+  'a release supports %s',
+  async (_, { files, links = {}, entry = 'app.ts', cwd = '' }) => {
+    const project = new ProjectFolder()
+    for (const [name, content] of Object.entries({ 'package.json': '{"name":"shop"}', ...files }))
+      chmodSync(project.write(name, content), name.endsWith('.sh') ? 0o755 : 0o644)
+    for (const [name, target] of Object.entries(links)) project.link(name, target)
+    const location = await releaseSourceOf(join(project.path, entry), { cwd: join(project.path, cwd) })
+      .then((source) => cache.fetch(source, Promise.resolve()))
+      .finally(() => project.remove())
+    const { stdout } = await promisify(execFile)(process.execPath, [location.file], { cwd: location.cwd!, env: {} })
+    expect(stdout).toBe('ok\n')
+  },
+)

@@ -23,7 +23,12 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
     const files = Object.entries({ 'app.mjs': '', ...contents }).map(([path, text]) => {
       const parts = text.match(new RegExp(`.{1,${CHUNK_BYTES}}`, 'gs')) ?? []
       for (const part of parts) stored.set(hashChunk(Buffer.from(part)), part)
-      return { path, bytes: text.length, isExecutable: false, chunks: parts.map((part) => hashChunk(Buffer.from(part))) }
+      return {
+        path,
+        bytes: text.length,
+        isExecutable: false,
+        chunks: parts.map((part) => hashChunk(Buffer.from(part))),
+      }
     })
     const code = encodeIndex({ entry: 'app.mjs', cwd: '', files, links: [], native: [], ...changes })
     const readChunks = async (hashes: readonly string[]) => {
@@ -36,7 +41,8 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
     return { ...row, app: 'shop', release: 1, env: {}, readCode: async () => code, openChunks: async () => readChunks }
   }
 
-  const fetch = async (source: ReleaseSource, unused: Promise<unknown> = IN_USE) => (await cache.fetch(source, unused)).cwd!
+  const fetch = async (source: ReleaseSource, unused: Promise<unknown> = IN_USE) =>
+    (await cache.fetch(source, unused)).cwd!
   return { time, downloaded, release, fetch }
 }
 
@@ -57,11 +63,14 @@ it('downloads a release once for concurrent hosts, and of the next release only 
   expect([read(folder, 'node_modules/a/a.js'), read(folder, 'logo')]).toEqual(['package', 'logo'])
 })
 
-it.each(['logo', 'node_modules/a/a.js'])('does not pass on %s to the next release once a host has changed it', async (name) => {
-  const { release, fetch } = setUp()
-  writeFileSync(join(await fetch(release({ [name]: 'original' })), name), 'changed')
-  expect(read(await fetch(release({ [name]: 'original', other: '' })), name)).toBe('original')
-})
+it.each(['logo', 'node_modules/a/a.js'])(
+  'does not pass on %s to the next release once a host has changed it',
+  async (name) => {
+    const { release, fetch } = setUp()
+    writeFileSync(join(await fetch(release({ [name]: 'original' })), name), 'changed')
+    expect(read(await fetch(release({ [name]: 'original', other: '' })), name)).toBe('original')
+  },
+)
 
 it('restores files that a cleaner of temporary files has deleted', async () => {
   const { release, fetch, time } = setUp()
@@ -104,7 +113,7 @@ it.each([
   const cacheFolder = dirname(await fetch(release({})))
   const corrupt = { ...release({ logo: 'logo' }), openChunks: async () => async () => [chunk] }
   await expect(fetch(corrupt, UNUSED)).rejects.toMatchObject({ code: 'DATA_LOSS' })
-  await eventually(() => readdirSync(cacheFolder).join() === '1,node_modules')
+  await eventually(() => readdirSync(cacheFolder).join() === '1,node_modules,owner')
   expect(read(await fetch(release({ logo: 'logo' })), 'logo')).toBe('logo')
 })
 

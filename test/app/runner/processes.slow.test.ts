@@ -7,7 +7,6 @@ import { readHosts } from '../../../src/app/host/inspect/lists.js'
 import { createApp } from '../../../src/app/index.js'
 import { mergeMetrics } from '../../../src/app/runner/node/metrics.js'
 import { NodeProcesses } from '../../../src/app/runner/node/processes.js'
-import { releaseSourceOf } from '../../support/release-source.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
@@ -15,6 +14,7 @@ import { startLocalCluster } from '../../../src/testing/index.js'
 import { eventually } from '../../support/eventually.js'
 import { haveEnded } from '../../support/process-table.js'
 import { ProjectFolder } from '../../support/project-folder.js'
+import { releaseSourceOf } from '../../support/release-source.js'
 
 const APP = "import { fn, task } from 'holdfast/app'\nexport const a = fn('a', () => 1), b = fn('b', () => 2)\n"
 const project = new ProjectFolder()

@@ -4,19 +4,19 @@ import { EMPTY_PLAN, isActive, type Plan } from '../../../src/app/deploy/rows.js
 import { readAppStatus } from '../../../src/app/deploy/status.js'
 import type { ActivateOptions, Bundle, DeployContext } from '../../../src/app/deploy/types.js'
 import type { RowKey } from '../../../src/app/entity/rows.js'
-import type { HoldfastError } from '../../../src/common/base/errors.js'
-import { chunkNames, chunksNamed } from './chunks.js'
 import type { ReleaseSource } from '../../../src/app/runner/ports.js'
 import type { RunnerOptions } from '../../../src/app/runner/types.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
+import type { HoldfastError } from '../../../src/common/base/errors.js'
 import { limits } from '../../../src/common/base/limits.js'
 import type { Clock } from '../../../src/common/base/ports.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimClusterOptions } from '../../../src/testing/simulator/cluster-options.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { chunkNames, chunksNamed } from './chunks.js'
 import { type Child, Machine, type MachineWorld, type Program } from './machine.js'
 
 export const APP = 'shop'
@@ -83,7 +83,14 @@ export class Platform implements MachineWorld {
   bundle(program: Program, bytes = 100): Bundle {
     const code = Buffer.alloc(bytes, `program ${this.#programs.size};`)
     this.#programs.set(sha256(code), program)
-    return { code, chunks: chunksNamed(chunkNames(code)), sha256: sha256(code), bytes, libraryVersion: '1.0.0', author: 'ada' }
+    return {
+      code,
+      chunks: chunksNamed(chunkNames(code)),
+      sha256: sha256(code),
+      bytes,
+      libraryVersion: '1.0.0',
+      author: 'ada',
+    }
   }
 
   deploy(program: Program, { app = APP, ...options }: ActivateOptions & { app?: string } = {}) {

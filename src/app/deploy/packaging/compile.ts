@@ -58,7 +58,7 @@ class Compiler {
     while (this.#queue.length > 0)
       await Promise.all(this.#queue.splice(0, CONCURRENCY).map((file) => this.#compile(file)))
     if (this.#problems.size > 0) {
-      const what = `${displayPath(source)} cannot be compiled; fix this and deploy again`
+      const what = `${displayPath(source)} cannot be bundled; fix this and deploy again`
       throw new HoldfastError('INVALID_ARGUMENT', `${what}:\n${[...this.#problems].join('\n')}`)
     }
     const modules = new Set([source, ...this.#modules.keys()])
@@ -159,7 +159,11 @@ function interopModule(id: string): { code: string; moduleType: 'js' } | null {
   if (id.startsWith(REQUIRE)) return { code: `module.exports = require(${JSON.stringify(path)})`, moduleType: 'js' }
   if (!id.startsWith(IMPORT)) return null
   const required = JSON.stringify(`${REQUIRE}${path}.cjs`)
-  const lines = [`import ${JSON.stringify(toUrl(path))}`, `export * from ${required}`, `export { default } from ${required}`]
+  const lines = [
+    `import ${JSON.stringify(toUrl(path))}`,
+    `export * from ${required}`,
+    `export { default } from ${required}`,
+  ]
   return { code: lines.join('\n'), moduleType: 'js' }
 }
 

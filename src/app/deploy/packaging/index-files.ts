@@ -48,7 +48,10 @@ export async function indexFiles(selection: Selection, { entry, outputs }: Compi
     entry: relative(base, entry),
     cwd: relative(base, selection.cwd),
     files,
-    links: [...selection.links].map(([path, target]) => ({ path: relative(base, path), target: relative(base, target) })),
+    links: [...selection.links].map(([path, target]) => ({
+      path: relative(base, path),
+      target: relative(base, target),
+    })),
     native: await findNativePackages(selection),
   }
   return { index, chunks }

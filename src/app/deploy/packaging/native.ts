@@ -38,7 +38,8 @@ export async function findNativePackages({ files, packages }: Selection): Promis
       if (variant === undefined || json.os === undefined) continue
       variants.add(variant)
       // A package such as fsevents has no counterpart on other systems, where its dependents do without it.
-      if (listOf(json.os).some((os) => name.includes(os ?? ''))) add(folder, builds.get(variant) ?? declaredBuilds(json))
+      if (listOf(json.os).some((os) => name.includes(os ?? '')))
+        add(folder, builds.get(variant) ?? declaredBuilds(json))
     }
   }
   return [...builds]

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, mkdtempSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -10,9 +10,9 @@ import { corruptRelease, decodeIndex } from '../../deploy/file-index.js'
 import { expectPlatform } from '../../deploy/platform.js'
 import type { ReleaseSource } from '../ports.js'
 import { currentPlatform } from './platform.js'
-import { removeOnExit } from './process-group.js'
 import type { LoadRequest } from './protocol.js'
 import { ReleaseFolder } from './release-folder.js'
+import { createTemporaryFolder } from './temporary-folder.js'
 
 /** Releases that no process uses are kept up to this total size and number. */
 const UNUSED_LIMITS = { bytes: 2 * 2 ** 30, releases: 100 }
@@ -47,8 +47,7 @@ interface BundleCacheDeps {
 export class BundleCache {
   readonly #deps: BundleCacheDeps
   readonly #limits: typeof UNUSED_LIMITS
-  readonly #folder = mkdtempSync(join(tmpdir(), 'holdfast-runner-'))
-  readonly #remove = removeOnExit(this.#folder)
+  readonly #folder = createTemporaryFolder(tmpdir())
   /** Least recently used first. */
   readonly #entries = new Set<CacheEntry>()
   #lastFolder = 0
@@ -91,15 +90,15 @@ export class BundleCache {
   /** Deletes the folder. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.#remove()
+    await this.#folder.remove()
   }
 
   #create(key: string, source: ReleaseSource): CacheEntry {
     this.#lastFolder++
-    const folder = new ReleaseFolder(join(this.#folder, String(this.#lastFolder)))
+    const folder = new ReleaseFolder(join(this.#folder.path, String(this.#lastFolder)))
     const unpacked = this.#unpack(source, folder).finally(async () => {
       // A download that outlasts `close` may have created the folder again.
-      if (this.#isClosed) await rm(this.#folder, { recursive: true, force: true })
+      if (this.#isClosed) await rm(this.#folder.path, { recursive: true, force: true })
     })
     return { key, folder, unpacked, checkedAtMs: this.#deps.clock.wallMs(), users: 0 }
   }
@@ -134,9 +133,9 @@ export class BundleCache {
   }
 
   #linkLibrary(): void {
-    const link = join(this.#folder, 'node_modules/holdfast')
+    const link = join(this.#folder.path, 'node_modules/holdfast')
     if (existsSync(link)) return
-    mkdirSync(join(this.#folder, 'node_modules'), { recursive: true, mode: 0o700 })
+    mkdirSync(join(this.#folder.path, 'node_modules'), { recursive: true, mode: 0o700 })
     symlinkSync(packageRoot(), link)
   }
 
