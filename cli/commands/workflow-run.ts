@@ -33,6 +33,7 @@ import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { pointInTime } from '../input/arguments.js'
 import { printable } from '../output/printable.js'
+import { afterOutput } from '../output/run-output.js'
 import { oneLine, table } from '../output/tables.js'
 import { writeJson, writeLine, writeResult } from '../output/terminal.js'
 
@@ -66,12 +67,15 @@ export function inspectRunCommands(context: Context): Command[] {
         for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
       },
     ),
-    runCommand('result', 'wait for the result of a run, up to --timeout if given, and print it', '--timeout 5m').action(
-      async (name: EntityName, options: AppCommandOptions, command: Command) => {
-        const result = await withRun(name, options, (run) => run.result({ timeout: resultTimeout(command) }))
+    runCommand('result', 'wait for the result of a run, up to --timeout if given, and print it', '--timeout 5m')
+      .option('--output', 'first print what its steps write, as they do')
+      .action(async (name: EntityName, options: AppCommandOptions & { output?: true }, command: Command) => {
+        const result = await withRun(name, options, (run) => {
+          const outcome = run.result({ timeout: resultTimeout(command) })
+          return options.output ? afterOutput(terminal, run, outcome, Boolean(options.json)) : outcome
+        })
         await writeJson(terminal, valueToJson(result ?? null))
-      },
-    ),
+      }),
     runCommand('graph', 'draw the steps of a run', '--format svg > run.svg')
       .addOption(
         new Option('--format <format>', 'the diagram format')

@@ -35,6 +35,8 @@ export { cloneValue } from './entity/values.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
 export type {
   InvokeOptions,
+  OutputEvent,
+  OutputOptions,
   RetryRunOptions,
   Run,
   RunCounts,

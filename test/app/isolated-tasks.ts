@@ -23,6 +23,10 @@ const actions = {
       trace: trace.getActiveSpan()?.spanContext().traceId,
     }
   },
+  stream({ write }: TaskContext) {
+    for (const chunk of ['a', { b: 1 }]) write(chunk)
+    write('x'.repeat(70_000))
+  },
   decline: () => Promise.reject(new NonRetryableError('declined')),
   returnFunction: () => () => {},
   awaitSignal: ({ signal, log }: TaskContext) => once(signal, 'abort').then(() => log.warn('aborted', { block })),

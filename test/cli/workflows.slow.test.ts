@@ -9,6 +9,11 @@ import { eventually } from '../support/eventually.js'
 import { CliHarness } from './harness.js'
 
 const greet = fn('greet', { shards: 1 }, (_, name: string) => `Hello, ${name.trim()}`)
+const streams = fn('streams', { shards: 1, maxAttempts: 2, backoff: { initial: 1 } }, ({ write, attempt }) => {
+  for (const chunk of attempt === 1 ? ['Hel'] : ['Hello', '\u001b\n', { n: 1 }]) write(chunk)
+  if (attempt === 1) throw new Error('no')
+  return 7
+})
 const waits = workflow('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
 const parent = workflow('parent', { shards: 1 }, (w) => w.child(waits, undefined))
 const perTenant = limit('per-tenant', { concurrency: 1, perKey: true })
@@ -21,7 +26,7 @@ beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   app = await createApp(cluster.db, {
     name: 'shop',
-    functions: [greet],
+    functions: [greet, streams],
     workflows: [serial, waits, parent],
     watchdogTimeout: 0,
     logger: toLeveledLogger(silentLogger),
@@ -86,6 +91,12 @@ describe('holdfast workflow', () => {
     const result = spyOnResult()
     expect((await cli.run(['workflow', 'result', 'greet/a'])).json).toEqual(['Hello, Ada'])
     expect(result.mock.calls).toEqual([[{ timeout: Number.POSITIVE_INFINITY }]])
+  })
+
+  it('result --output prints what the steps write before the result', async () => {
+    await app.start(streams, undefined, { id: 's' })
+    const { out } = await holdfast('workflow result streams/s --output')
+    expect(out).toBe('[streams]\nHel\n[streams starts again]\nHello\\u001b\n{"n":1}\n7\n')
   })
 
   it('cancel ends a run together with the child run that describe shows', async () => {

@@ -85,6 +85,12 @@ const defaults = {
   inlineWaitersMax: 128,
   /** Budget for the suspended durable functions on a worker, by the size of the results that they have received. */
   executionBytesMax: 128 * MiB,
+  /** Maximum size of the chunks that a worker sends at once. A single chunk that is larger gets a batch of its own. */
+  outputBatchBytesMax: 64 * KiB,
+  /** Maximum size of the chunks on a worker that have not been stored yet. Above it, `ctx.write` throws OVERLOADED. */
+  unsentOutputBytesMax: 128 * MiB,
+  /** Maximum number of small rows at the end of an output stream. See `OutputTail`. */
+  looseOutputRowsMax: 64,
   /** If no host has offered to execute a task for this long, the runs that wait for the task become stuck. */
   noWorkerMs: 10_000,
   /**

@@ -25,6 +25,7 @@
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
+ * | `[S, ['output'], id, revision, offset]` | the events of a run's output up to this position; see output-rows.ts |
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
@@ -318,6 +319,7 @@ export type ShardIndex =
   | 'idempotency'
   | 'journal'
   | 'outbox'
+  | 'output'
   | 'receipts'
   | 'waiters'
   | 'suspended'

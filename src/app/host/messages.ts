@@ -7,6 +7,8 @@ import type { MessagePosition } from '../entity/message.js'
 import { messageOf } from '../entity/outcome.js'
 import type { KeyOrigin } from '../workflow/child-protocol.js'
 import type { JobId } from '../workflow/jobs.js'
+import type { Position } from '../workflow/output-rows.js'
+import type { RunStatus } from '../workflow/types.js'
 
 export const HOST_PROTOCOL_VERSION = 4
 
@@ -70,7 +72,28 @@ export interface PollRequest extends EntityAddress {
   readonly isFirst: boolean
 }
 
+/** A reader's long poll for a run's output. The reply is the outcome of an `OutputPage`. */
+export interface OutputRequest extends EntityAddress {
+  readonly op: 'output'
+  /** Identifies the run that `after` belongs to. Null if the reader has not seen any of it. */
+  readonly startedAt: number | null
+  readonly after: Position
+  /** The first poll of a reader does not wait for events. */
+  readonly isFirst: boolean
+}
+
+export interface OutputPage {
+  readonly startedAt: number
+  /** The first row may begin with events that the reader has seen. */
+  readonly rows: readonly Uint8Array[]
+  /** The `after` of the next poll. */
+  readonly upTo: Position
+  /** Set if the run has ended, and these are its last rows. */
+  readonly endedAs?: RunStatus
+}
+
 export type RunRequest =
+  | OutputRequest
   /** Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. */
   | (EntityAddress & { readonly op: 'result' })
   /** Delivers a `JobReport` or `FunctionReport`, encoded in `args`. It is idempotent. */
@@ -214,6 +237,10 @@ const ITEM_BYTES = 64
 /** Estimates the encoded size of a call, allowing three bytes per character. */
 export function callBytes({ id, name, caller, args, traceparent = '' }: Call): number {
   return ITEM_BYTES + 3 * (id.length + name.length + (caller?.length ?? 0) + traceparent.length) + args.length
+}
+
+export function isLongPoll({ op }: HostRequest): boolean {
+  return op === 'poll' || op === 'result' || op === 'output'
 }
 
 export function requestBytes(request: HostRequest): number {

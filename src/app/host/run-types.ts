@@ -52,6 +52,18 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
   /**
+   * Yields what the run's steps pass to `ctx.write`, from the start or after a position, and ends when the run does. Call
+   * `result` for how it has ended. Every reader sees the same events in the same order, and may read at its own pace.
+   *
+   * @example
+   * ```ts
+   * for await (const event of run.output()) if (event.type === 'chunk') console.log(event.step, event.chunk)
+   * ```
+   * @throws RejectedError `NOT_FOUND` if the run does not exist, or `after` belongs to a deleted run with the same id.
+   * @throws HoldfastError `COMPACTED` if the next events have been deleted, or `CANCELLED` if the app closes.
+   */
+  output(options?: OutputOptions): AsyncIterable<OutputEvent>
+  /**
    * Sends the signal that `waitForSignal(name)` waits for.
    *
    * A durable function queues its signals, so equal data is a second signal unless it has the same `idempotencyKey`. The
@@ -122,6 +134,46 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   journal(): Promise<Journal>
 }
+
+/** The options of `run.output`. */
+export interface OutputOptions {
+  /**
+   * The `position` of the last event that the reader has handled.
+   * @defaultValue the stream is read from its start
+   */
+  readonly after?: string | undefined
+  /** Ends the iteration without an error. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** An event of a run's output. After a step's last `reset`, its chunks are those of the attempt that gave its result. */
+export type OutputEvent = {
+  /** The name of the step. */
+  readonly step: string
+  /** An opaque value for the option `after`. */
+  readonly position: string
+} & (
+  | {
+      /** The step has called `ctx.write`. */
+      readonly type: 'chunk'
+      /** The value that it has written. */
+      readonly chunk: unknown
+    }
+  | {
+      /** The step has started again, or got its result in another way. Discard its earlier chunks. */
+      readonly type: 'reset'
+    }
+  | {
+      /** A child of the step has output, which is a stream of its own. It replaces an earlier child of the same `item`. */
+      readonly type: 'child'
+      /** The child's workflow, for `app.getRun`. */
+      readonly workflow: string
+      /** The id of the child run. */
+      readonly id: string
+      /** The index of the item, if the step is a map. */
+      readonly item?: number
+    }
+)
 
 /** The options of `run.retry`. */
 export interface RetryRunOptions {

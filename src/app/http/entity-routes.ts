@@ -34,7 +34,7 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
       summary: `Query or watch the view ${name}`,
       parameters: ['args', 'mode'],
       statuses: [200],
-      canStream: true,
+      stream: 'view',
     },
     serve: (context) => serveView(context, type, name),
   })

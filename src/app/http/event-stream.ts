@@ -13,23 +13,34 @@ const RETRY_MS = 500
 export const STREAM_MODES = ['values', 'patches', 'splices'] as const
 export type StreamMode = (typeof STREAM_MODES)[number]
 
-export interface ViewStream {
-  readonly updates: AsyncIterable<{ revision: number; value: unknown }>
-  readonly mode: StreamMode
+interface EventStream {
+  /** Each text has any number of formatted events. The iteration must end when the exchange is interrupted. */
+  readonly texts: AsyncIterable<string>
   readonly access: Access
   readonly action: Action
 }
 
-/**
- * Streams view updates as server-sent events. The next update is pulled only after the previous one is written, so a
- * slow client skips values instead of growing a buffer.
- */
-export async function sendStream(exchange: Exchange, stream: ViewStream): Promise<void> {
-  const { clock, limits, streamMsMax } = exchange.shared
+export interface ViewStream extends Omit<EventStream, 'texts'> {
+  readonly updates: AsyncIterable<{ revision: number; value: unknown }>
+  readonly mode: StreamMode
+}
+
+/** Streams view updates as server-sent events. A slow client skips values. */
+export function sendStream(exchange: Exchange, stream: ViewStream): Promise<void> {
   const dataOf =
     stream.mode === 'values'
       ? (json: unknown) => json
       : createDiffer(exchange, { isStandard: stream.mode === 'patches' })
+  async function* texts() {
+    for await (const { revision, value } of stream.updates)
+      yield `id: ${revision}\ndata: ${JSON.stringify(dataOf(valueToJson(value)))}\n\n`
+  }
+  return sendEvents(exchange, { ...stream, texts: texts() })
+}
+
+/** Sends server-sent events. The next text is pulled only after the previous one is written, so no buffer grows. */
+export async function sendEvents(exchange: Exchange, stream: EventStream): Promise<void> {
+  const { clock, limits, streamMsMax } = exchange.shared
   let denial: unknown
   await begin(exchange)
   const timerCancels = [
@@ -41,11 +52,11 @@ export async function sendStream(exchange: Exchange, stream: ViewStream): Promis
     }),
   ]
   try {
-    for await (const { revision, value } of stream.updates) {
+    for await (const text of stream.texts) {
       await stream.access.expectValid()
       if (exchange.signal.aborted) break
       exchange.admit()
-      await exchange.send('write', `id: ${revision}\ndata: ${JSON.stringify(dataOf(valueToJson(value)))}\n\n`)
+      if (text !== '') await exchange.send('write', text)
     }
   } finally {
     for (const cancel of timerCancels) cancel()
@@ -55,7 +66,7 @@ export async function sendStream(exchange: Exchange, stream: ViewStream): Promis
 }
 
 /** Checks the caller's access periodically. A check that hangs counts as failed. Returns a function that stops this. */
-function keepRenewingAccess({ shared }: Exchange, { access, action }: ViewStream, onDenied: (error: unknown) => void) {
+function keepRenewingAccess({ shared }: Exchange, { access, action }: EventStream, onDenied: (error: unknown) => void) {
   let isChecking = false
   return every(shared.clock, shared.limits.reauthenticateMs, () => {
     if (isChecking) return onDenied(new HoldfastError('UNAVAILABLE', "the caller's access was not confirmed in time"))
@@ -67,12 +78,13 @@ function keepRenewingAccess({ shared }: Exchange, { access, action }: ViewStream
 }
 
 /**
- * Ends a stream with a `failure` event. Its empty id makes the browser reconnect at the current value, since resuming
- * from the same revision might fail forever.
+ * Ends a stream with a `failure` event. For a view, an empty id makes the browser reconnect at the current value, since
+ * resuming from the same revision might fail forever. Output must resume where it was, or chunks would appear twice.
  */
 export async function failStream(exchange: Exchange, { body }: ErrorResponse): Promise<void> {
   if (exchange.status === null) await begin(exchange)
-  await exchange.send('end', `event: failure\nid:\ndata: ${JSON.stringify(body)}\n\n`)
+  const id = exchange.stream === 'view' ? 'id:\n' : ''
+  await exchange.send('end', `event: failure\n${id}data: ${JSON.stringify(body)}\n\n`)
 }
 
 function begin(exchange: Exchange): Promise<void> {

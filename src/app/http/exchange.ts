@@ -23,7 +23,8 @@ export class Exchange {
   readonly headers: Record<string, string> = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
   /** Null until the response has been started. */
   status: number | null = null
-  wantsStream = false
+  /** Set if errors are sent as server-sent events. */
+  stream: 'view' | 'output' | undefined
   readonly #interrupted = new AbortController()
   /** Resolves each write in progress. */
   readonly #writes = new Set<() => void>()

@@ -9,6 +9,7 @@ import type { AnySignals, Workflow } from '../workflow/types.js'
 export type RunOperation =
   | 'start'
   | 'result'
+  | 'output'
   | 'list'
   | 'graph'
   | 'history'
@@ -23,6 +24,7 @@ export type RunOperation =
 export const RUN_PERMISSIONS = {
   start: 'call',
   result: 'view',
+  output: 'view',
   list: 'inspect',
   graph: 'inspect',
   history: 'inspect',

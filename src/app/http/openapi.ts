@@ -12,7 +12,9 @@ const PARAMETERS = {
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
   status: { in: 'query', description: 'Lists only the runs with this status.' },
   since: { in: 'query', description: 'Milliseconds since the Unix epoch.', schema: { type: 'integer' } },
-  after: { in: 'query', description: 'The "next" of the previous page.' },
+  after: { in: 'query', description: 'The "next" of the previous page, or the id of the last event of a stream.' },
+  'Last-Event-ID': { in: 'header', description: 'The id of the last event that the client has received.' },
+  child: { in: 'query', description: 'Selects the output of a descendant, by the field "child" of a child event.' },
 }
 const ERROR = {
   type: 'object',
@@ -60,10 +62,10 @@ function describeBody(schemas: Components, { body, operationId }: RouteDescripti
   }
 }
 
-function describeResponses(schemas: Components, { operationId, statuses, output, canStream }: RouteDescription) {
+function describeResponses(schemas: Components, { operationId, statuses, output, stream }: RouteDescription) {
   const result = json(addSchema(schemas, operationId, output, 'output'))
   const all = {
-    200: { description: 'The result.', content: canStream ? { ...result, 'text/event-stream': {} } : result },
+    200: { description: 'The result.', content: { ...(stream !== 'output' && result), ...(stream && { 'text/event-stream': {} }) } },
     202: { description: 'The run has no result yet.', content: json({ type: 'object', properties: { id: STRING } }) },
     204: { description: 'Done.' },
   }

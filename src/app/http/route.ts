@@ -31,12 +31,13 @@ export interface Route extends ExposeOptions {
 export interface RouteDescription {
   readonly operationId: string
   readonly summary: string
-  readonly parameters?: readonly ('Idempotency-Key' | 'args' | 'mode' | 'wait' | 'status' | 'since' | 'after')[]
+  readonly parameters?: readonly ('Idempotency-Key' | 'args' | 'mode' | 'wait' | 'status' | 'since' | 'after' | 'Last-Event-ID' | 'child')[]
   readonly body?:
     | { readonly arguments: readonly Schema[] | undefined }
     | { readonly value: Schema | undefined }
     | { readonly jsonSchema: object }
   readonly statuses: readonly (200 | 202 | 204)[]
   readonly output?: Schema | undefined
-  readonly canStream?: true
+  /** The response is a stream of server-sent events: of a view if the client asks for that, or of a run's output. */
+  readonly stream?: 'view' | 'output'
 }

@@ -12,6 +12,7 @@ import type { WorkflowDefinition } from '../workflow/workflow.js'
 import { toErrorResponse } from './errors.js'
 import { currentNameOf, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
 import { validateCopy } from './hooks.js'
+import { serveOutput } from './output-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
 import { generatedRunId } from './run-ids.js'
@@ -44,7 +45,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
     description: { ...description, operationId: `${type}.${description.operationId}` },
     serve: (context) =>
       serve({ ...context, workflow, operations, priority }).catch((error: unknown) => {
-        if (!(error instanceof RejectedError && error.code === 'NOT_FOUND')) throw error
+        if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null) throw error
         return context.exchange.sendJson(404, toErrorResponse(error).body)
       }),
   })
@@ -75,6 +76,17 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
       return [
         { ...get, summary: 'Get the result', parameters: ['wait'], statuses: [200, 202], output, serve: serveResult },
       ]
+    case 'output':
+      return [
+        {
+          ...get,
+          summary: 'Stream the output',
+          parameters: ['Last-Event-ID', 'after', 'child'],
+          statuses: [200, 204],
+          stream: 'output',
+          serve: (context) => serveOutput(context, context.workflow.type),
+        },
+      ]
     case 'list':
       return [{ ...get, path: '', summary: 'List runs', parameters: ['status', 'since', 'after'], serve: serveList }]
     case 'graph':
@@ -86,7 +98,7 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
   }
 }
 
-function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'list' | 'graph' | 'history'>): RunRoute {
+function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history'>): RunRoute {
   const endsRun = operation === 'cancel' || operation === 'terminate'
   return {
     method: 'POST',

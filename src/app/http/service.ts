@@ -106,7 +106,7 @@ export class HttpService {
     return async (exchange) => {
       const { app, guard } = this.#deps
       const { request } = exchange
-      exchange.wantsStream = route.description.canStream === true && wantsStream(request)
+      if (wantsStream(request)) exchange.stream = route.description.stream
       this.#origins.admit(request, exchange.headers)
       if (request.method === 'OPTIONS') return exchange.sendNoContent()
       exchange.admit()
@@ -189,7 +189,7 @@ export class HttpService {
     if (!isKnown || (hasPrivateMessage(error) && error.code !== 'SUSPENDED')) this.#shared.logError(error)
     const problem = toErrorResponse(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
-    if (exchange.wantsStream && (exchange.status !== null || problem.status >= 500))
+    if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))
       return failStream(exchange, problem)
     if (problem.status === 401 && this.#options.authenticate === undefined)
       exchange.headers[CHALLENGE[0]] = CHALLENGE[1]

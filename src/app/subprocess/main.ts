@@ -13,6 +13,7 @@ import { encode } from '../entity/values.js'
 import { logUnhandledRejection } from '../host/call-handler.js'
 import { UnstorableResultError } from '../host/isolation.js'
 import { callTask } from '../host/runs/call-task.js'
+import { ChunkEncoder } from '../host/runs/chunk-encoder.js'
 import { encodeProgress } from '../host/runs/heartbeats.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
 import { sizeOfResult } from '../workflow/commands.js'
@@ -92,15 +93,16 @@ async function load(request: LoadRequest) {
 
 async function run({ task, args, fields, traceparent }: RunRequest): Promise<unknown> {
   const { tasks, db, app } = loaded
-  const { progress, close } = progressSender()
+  const { progress, write, close } = noticeSender()
   controller = new AbortController()
-  const context: TaskContext = { ...fields, db, app, log, progress, signal: controller.signal }
+  const context: TaskContext = { ...fields, db, app, log, progress, write, signal: controller.signal }
   const { handler } = tasks.get(task)!
   const call = () => callTask(handler, context, args)
   return (traceparent === undefined ? call() : runInTrace(traceparent, call)).finally(close)
 }
 
-function progressSender() {
+function noticeSender() {
+  const chunks = new ChunkEncoder()
   let value: Uint8Array | undefined
   let timer: NodeJS.Timeout | undefined
   let sentMs = Number.NEGATIVE_INFINITY
@@ -118,6 +120,9 @@ function progressSender() {
       if (checkpoint !== undefined) value = encodeProgress(checkpoint).slice()
       if (performance.now() - sentMs >= PROGRESS_INTERVAL_MS) flush()
       else timer ??= setTimeout(flush, PROGRESS_INTERVAL_MS)
+    },
+    write(chunk: unknown) {
+      if (!isClosed) send({ kind: 'chunk', value: chunks.encode(chunk).slice() })
     },
     close() {
       isClosed = true

@@ -2,6 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { availableParallelism } from 'node:os'
 import type { HoldfastError } from '../../common/base/errors.js'
 import { inCleanContext } from '../async-context.js'
+import { messageOf } from '../entity/outcome.js'
 import { decode } from '../entity/values.js'
 import type { IsolatedAttempt, TaskIsolation } from '../host/isolation.js'
 import type { LoadRequest } from './protocol.js'
@@ -43,13 +44,14 @@ export class SubprocessPool implements TaskIsolation {
   }
 
   async run({ task, context, args, traceparent, onStart }: IsolatedAttempt): Promise<unknown> {
-    const { signal, log, progress, db: _db, app: _app, ...fields } = context
+    const { signal, log, progress, write, db: _db, app: _app, ...fields } = context
     const reused = this.#takeIdle(task.id)
     const subprocess = reused ?? this.#spawn(task)
     // A runner's log takes the run and task from the async context.
     subprocess.onNotice = AsyncResource.bind((notice: Notice) => {
       if (notice.kind === 'log') log[notice.level](notice.text, notice.fields)
-      else progress(notice.value && decode(notice.value))
+      else if (notice.kind === 'progress') progress(notice.value && decode(notice.value))
+      else forwardChunk(notice.value, write, subprocess)
     })
     const stopForwarding = forwardAbort(signal, subprocess)
     try {
@@ -123,5 +125,14 @@ function forwardAbort(signal: AbortSignal, subprocess: Subprocess): () => void {
   return () => {
     clearTimeout(timer)
     signal.removeEventListener('abort', onAbort)
+  }
+}
+
+/** The handler has already gone on, so it cannot be told that the host has no room for its chunk. */
+function forwardChunk(chunk: Uint8Array, write: (chunk: unknown) => void, subprocess: Subprocess): void {
+  try {
+    write(decode(chunk))
+  } catch (error) {
+    subprocess.kill(`was stopped: ${messageOf(error)}`, { cause: error })
   }
 }

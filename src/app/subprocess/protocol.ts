@@ -37,7 +37,7 @@ export interface RunRequest {
   readonly task: string
   readonly args: Uint8Array
   readonly traceparent: string | undefined
-  readonly fields: Omit<TaskContext, 'signal' | 'db' | 'app' | 'log' | 'progress'>
+  readonly fields: Omit<TaskContext, 'signal' | 'db' | 'app' | 'log' | 'progress' | 'write'>
 }
 
 export type ToSubprocess =
@@ -50,6 +50,7 @@ export type FromSubprocess =
   | { readonly kind: 'returned'; readonly value?: Uint8Array }
   | { readonly kind: 'threw' | 'crashed'; readonly error: PackedError }
   | { readonly kind: 'progress'; readonly value: Uint8Array | undefined }
+  | { readonly kind: 'chunk'; readonly value: Uint8Array }
   | { readonly kind: 'log'; readonly level: LogLevel; readonly text: string; readonly fields: object }
 
 /** Encodes a message as one line of text. */

@@ -20,7 +20,7 @@ const OUTPUT_TIMEOUT_MS = 1_000
 /** The options of Node.js that affect how modules load. Others, such as `--eval` or `--inspect`, must not be inherited. */
 const LOADER_OPTION = /^(-r|-C|--(import|require|loader|conditions|preserve-symlinks|experimental-[\w-]+))(=|$)/
 
-export type Notice = Extract<FromSubprocess, { kind: 'log' | 'progress' }>
+export type Notice = Extract<FromSubprocess, { kind: 'log' | 'progress' | 'chunk' }>
 
 /** The host's side of one subprocess. The subprocess and its descendants end when the host does, however that happens. */
 export class Subprocess {
@@ -101,7 +101,7 @@ export class Subprocess {
   }
 
   #onMessage(message: FromSubprocess): void {
-    if (message.kind === 'log' || message.kind === 'progress') this.onNotice(message)
+    if (message.kind === 'log' || message.kind === 'progress' || message.kind === 'chunk') this.onNotice(message)
     else if (message.kind === 'returned') this.#pending?.resolve(message.value)
     else if (message.kind === 'threw') this.#pending?.reject(unpackError(message.error))
     else this.kill(`crashed: ${message.error.message}`, { cause: unpackError(message.error) })

@@ -19,6 +19,7 @@ import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
 import { inAcquisitionOrder, permitPlaceholders, selfDeadlock } from './permit-state.js'
+import { maybeResetOutput } from './output.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,
@@ -235,7 +236,9 @@ export const commands = {
         `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
       )
     }
-    ctx.emit('completed', { ...baseEvent, ...checkedValue(run, node, value) })
+    const result = checkedValue(run, node, value)
+    maybeResetOutput(ctx, run, baseEvent.node)
+    ctx.emit('completed', { ...baseEvent, ...result })
   },
 
   cancel(ctx: RunContext): void {

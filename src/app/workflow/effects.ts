@@ -4,6 +4,7 @@ import { type RunContext, requireRun } from './commands.js'
 import { applyFunctionEffects } from './functions/effects.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
 import { maybeResolveWaiter, syncPermits } from './permits.js'
+import { resetRestartedSteps } from './output.js'
 import { findNumber, isFinished, nodesOf, type RunEntityState } from './run.js'
 
 /** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
@@ -17,6 +18,7 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   while (maybeResolveWaiter(ctx, run))
   if (run.function !== undefined) applyFunctionEffects(ctx, run, run.function, wasFinished)
   syncPermits(ctx, run)
+  resetRestartedSteps(ctx, run)
   maybeReportStuck(ctx, run)
   if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)
   const dueMs = nextDueMs(ctx)

@@ -11,6 +11,7 @@ import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } f
 import { describeFailure } from './failure.js'
 import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
 import { onLimiterResponse } from './permits.js'
+import { linkChildOutput } from './output.js'
 import { errorKindOf, isRefused, isStopping, type NodeState, type RunEntityState, type RunState } from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
 
@@ -76,6 +77,12 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
       repeatedSteps: 'every step',
       error: `a round of ${node.name} must return either { next } or { done }`,
     })
+}
+
+/** The command with which a child reports that it has begun to write output. */
+export function childWrote(ctx: RunContext, index: number): void {
+  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+  if (event !== null) linkChildOutput(ctx, event)
 }
 
 /** The command with which a child reports whether it is stuck. */

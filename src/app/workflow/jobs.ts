@@ -10,6 +10,8 @@ import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
 import { reportLateResult } from './outgoing.js'
 import { recordStart, unreportedStarts } from './permits.js'
+import { hasCompleteOutput, isWriter, maybeResetOutput } from './output.js'
+import type { ChunkBatch } from './output-rows.js'
 import {
   type AttemptFailure,
   inputValues,
@@ -58,6 +60,8 @@ export type JobOutcome = (
 ) & {
   /** Set if the handler returned, but the attempt has another outcome, because the result may be partial. */
   readonly late?: LateResult
+  /** Set if the handler has written output: whether the run has acknowledged all of it. */
+  readonly output?: 'stored' | 'refused'
 }
 
 export interface JobReport {
@@ -68,10 +72,16 @@ export interface JobReport {
   readonly durationMs: number
   readonly outcome: JobOutcome
   readonly progress?: Progress
+  /** Output, which comes with the outcome 'progressed', so that an owner of release 0.2.0 ignores it. */
+  readonly chunks?: ChunkBatch
 }
 
 export function isNotice({ type }: JobOutcome): boolean {
   return type === 'started' || type === 'suspected' || type === 'progressed' || type === 'interrupted'
+}
+
+function isResult({ type }: JobOutcome): boolean {
+  return type === 'completed' || type === 'skipped'
 }
 
 /** Whether the run is still waiting for this job. */
@@ -105,8 +115,8 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
   if (outcome.type === 'late') return report
   if (outcome.type === 'started' && unreportedStarts(run!, jobId.node).length === 0) return null
   // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
-  const affectsCopy = isSuperseded && outcome.type !== 'completed' && outcome.type !== 'skipped'
-  if (isCurrentJob(run, jobId) && !affectsCopy) return report
+  const isUsable = isResult(outcome) ? hasCompleteOutput(node, report) : !isSuperseded
+  if (isCurrentJob(run, jobId) && isUsable) return report
   if (outcome.late !== undefined) return { ...report, outcome: { type: 'late', ...outcome.late } }
   if (outcome.type !== 'completed') return null
   // A job that was never reassigned has had one handler, so this repeats the report that completed it.
@@ -133,6 +143,7 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
       ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId })
       reportLateResult(ctx, run, jobId.node, { run: HandlerContext.senderOf(ctx).name, resultId, isHandled: false })
     }
+    if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, jobId.node)
     recordOutcome(ctx, node, report)
   })
 }

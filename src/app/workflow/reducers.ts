@@ -17,6 +17,7 @@ import { loseJob } from './functions/state.js'
 import { type Graph, nodeNames } from './graph.js'
 import { permitReducers } from './permit-reducers.js'
 import { setMayHaveStarted } from './permit-state.js'
+import { outputReducers } from './output.js'
 import {
   type AttemptFailure,
   dependentsOf,
@@ -86,6 +87,7 @@ interface StartEvent
 export const reducers = {
   ...permitReducers,
   ...functionReducers,
+  ...outputReducers,
   started(state: RunEntityState, e: StartEvent): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
     const names = nodeNames(graph.nodes)

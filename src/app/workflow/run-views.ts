@@ -8,6 +8,7 @@ import { rejection, runNotFound } from './commands.js'
 import { isEdge, RERUN_INPUT } from './graph.js'
 import { isPermitBookkeeping } from './permit-reducers.js'
 import { awaitedLimitOf } from './permit-state.js'
+import { isOutputEvent } from './output.js'
 import { reducers } from './reducers.js'
 import {
   type Child,
@@ -180,6 +181,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
     // These only keep track of a function's job, and of where its values are stored.
     if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled') continue
+    if (isOutputEvent(type)) continue
     const changed = nodesOf(state.run!).filter((each) =>
       before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting',
     )

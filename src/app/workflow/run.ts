@@ -86,6 +86,7 @@ export interface NodeState {
   /** The message of a command is in the outbox. */
   isSent?: true
   progress?: Progress
+  writer?: OutputWriter
   children?: Children
   /**
    * For a step of a durable function that has ended: whether its outcome is waiting for a turn, has been delivered, or
@@ -98,6 +99,14 @@ export interface NodeState {
   readonly specBytes?: number
   /** The size of the value, if it has moved to a row of the journal. */
   spilledBytes?: number
+}
+
+/** The call of a handler whose chunks are a step's output. `revision` is that of the commit that has admitted it. */
+export interface OutputWriter {
+  readonly host: string
+  readonly serial: number
+  readonly jobNumber: number
+  readonly revision: number
 }
 
 /** The last checkpoint of a task. `at` is the cluster time at which the task reported it. */
@@ -242,6 +251,8 @@ export interface RunState {
   readonly keyOrigin?: KeyOrigin
   /** Set if the run is that of a durable function. */
   readonly function?: FunctionState
+  /** The run may have rows of output. */
+  hasOutput?: true
   stop?: Stop
   readonly priority?: Priority
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */

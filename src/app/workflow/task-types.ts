@@ -38,6 +38,19 @@ export interface TaskContext {
    * @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the value cannot be stored.
    */
   progress(value?: unknown): void
+  /**
+   * Adds a chunk to the run's output, which `run.output()` reads. A chunk is any storable value of up to 64 KiB, and an
+   * attempt may write 16 MiB. Chunks are stored within about 50 ms, and before the attempt's result. Those written after
+   * the handler has ended are dropped. The function needs no `this`, so it can be passed as a callback.
+   *
+   * @example
+   * ```ts
+   * const answer = task('answer', (ctx, prompt: string) => model.complete(prompt, { onToken: ctx.write }))
+   * ```
+   * @throws HoldfastError `TOO_LARGE` or `INVALID_ARGUMENT` if the chunk cannot be stored, or `OVERLOADED` if 128 MiB of
+   * this host's output are waiting to be stored.
+   */
+  readonly write: (chunk: unknown) => void
 }
 
 /** The options of {@link task}. */

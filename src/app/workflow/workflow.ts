@@ -23,7 +23,7 @@ import { type BuiltGraph, commands, parentLink, type RunContext, rejection, star
 import { fireDueTimers, withEffects } from './effects.js'
 import { queueSignal } from './functions/signals.js'
 import { checkGraph, type Graph, type RunSettings } from './graph.js'
-import { childEnded, childStuck, childSucceededLate, onSettled, retryForParent } from './incoming.js'
+import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
@@ -235,6 +235,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
     childEnded,
     childStuck,
     childSucceededLate,
+    childWrote,
     retryForParent,
     signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string) {
       const value = parseSignal(ctx, signal, data)

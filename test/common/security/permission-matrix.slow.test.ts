@@ -174,6 +174,7 @@ function hostRows(): Row[] {
     ],
     state: [['the state', 'inspect', { revision: null }]],
     result: [['the result of a run', 'view', { type: 'waiting' }]],
+    output: [['the output of a run', 'view', { type: 'waiting', startedAt: null, after: [0, 0], isFirst: true }]],
     resume: [['resume', 'repair', {}]],
     delete: [['delete an entity', 'repair', { revision: 0 }]],
     rebuild: [['rebuild an entity', 'repair', { from: null, dryRun: true }]],

@@ -34,6 +34,9 @@ export type WorkLimitName =
   | 'reportsMax'
   | 'inlineWaitersMax'
   | 'noWorkerMs'
+  | 'outputBatchBytesMax'
+  | 'unsentOutputBytesMax'
+  | 'looseOutputRowsMax'
   | 'deadLetterEntitiesMax'
 
 /**

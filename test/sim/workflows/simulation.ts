@@ -22,6 +22,9 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   inlineWaitersMax: [1, 2],
   noWorkerMs: [300],
   deadLetterEntitiesMax: [1],
+  outputBatchBytesMax: [1, 200],
+  unsentOutputBytesMax: [100],
+  looseOutputRowsMax: [1, 3],
 }
 
 const SETTLE_TIMEOUT_MS = 40_000

@@ -2,7 +2,6 @@ import { expectArgument, expectOptions, invalidArgument } from '../../../common/
 import { durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
-import { RejectedError } from '../../entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { expectPriority } from '../../limit/priority.js'
@@ -10,12 +9,12 @@ import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import type { HistoryEvent, Journal, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readGraph, readHistory, readJournal } from '../inspect/runs.js'
-import type { InvokeOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
-import { START_WAIT_MS } from '../runs/early-calls.js'
+import type { InvokeOptions, OutputEvent, OutputOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
+import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
+import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
-const START_POLL_MS = { first: 5, last: 250 }
 
 /**
  * Implements `app.start`. Given a definition, it builds the graph in this process; given a name, it leaves that to the
@@ -87,21 +86,23 @@ export class RunHandle implements Run {
   }
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
-    const { clock } = this.#context
     const waitMs = resultTimeoutMs(this.#context, options)
-    const startedMs = clock.monotonicMs()
-    const elapsedMs = () => clock.monotonicMs() - startedMs
-    // Leave half of the timeout for the last request, so that a missing run is not reported as a slow one.
-    const startWaitMs = Math.min(START_WAIT_MS, (waitMs ?? Number.POSITIVE_INFINITY) / 2)
-    for (let delayMs = START_POLL_MS.first; ; delayMs = Math.min(2 * delayMs, START_POLL_MS.last)) {
-      try {
-        return await this.#awaitResult(waitMs, elapsedMs())
-      } catch (error) {
-        const isMissing = error instanceof RejectedError && error.code === 'NOT_FOUND'
-        if (!isMissing || elapsedMs() + delayMs > startWaitMs) throw error
-      }
-      await new Promise<void>((resolve) => clock.setTimer(delayMs, resolve))
+    return onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
+  }
+
+  async *output(options: OutputOptions = {}): AsyncGenerator<OutputEvent> {
+    for await (const { events } of RunHandle.outputBatches(this, options)) {
+      for (const event of events) if (!options.signal?.aborted) yield event
     }
+  }
+
+  /** Like `output`, for transports. */
+  static outputBatches(run: Run, options: OutputOptions): AsyncGenerator<OutputBatch> {
+    return readOutput((run as RunHandle).#context, { type: run.workflow, id: run.id }, options)
+  }
+
+  static outputEventAt(run: Run, position: string): Promise<OutputEvent | undefined> {
+    return readOutputEvent((run as RunHandle).#context, { type: run.workflow, id: run.id }, position)
   }
 
   async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {

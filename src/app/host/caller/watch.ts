@@ -44,16 +44,16 @@ export async function* watch(
 }
 
 /** Waits for the reply to a poll. Returns null if the signal aborts or the app closes first. */
-async function awaitPoll(
+export async function awaitPoll<Reply = Success>(
   { polls }: WatchContext,
   signal: AbortSignal | undefined,
   poll: PendingRequest,
-): Promise<Success | null> {
+): Promise<Reply | null> {
   const end = () => poll.resolve(null)
   polls.add(end)
   const unlisten = onAbort(signal, end)
   try {
-    return (await poll.promise) as Success | null
+    return (await poll.promise) as Reply | null
   } finally {
     polls.delete(end)
     unlisten()

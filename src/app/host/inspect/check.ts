@@ -26,11 +26,13 @@ import {
 } from '../../entity/rows.js'
 import type { Message } from '../../entity/types.js'
 import { scheduler } from '../../schedule/scheduler.js'
+import { positionOfKey } from '../../workflow/output-rows.js'
 import type { RunEntityState } from '../../workflow/run.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
 import type { AppDefinitions } from '../types.js'
 import { LogCheck } from './check-log.js'
+import { OutputCheck } from './check-output.js'
 import { RunIndexCheck } from './check-run-index.js'
 import { RunLinkCheck } from './check-run-links.js'
 import { timerLabel } from './failures.js'
@@ -88,7 +90,7 @@ const STUCK_MS = 20_000
  * - logs have no gaps, no call ran twice, and no timer fired early or twice;
  * - snapshots match their logs;
  * - the timer index covers all pending timers and messages;
- * - the run indexes and counts match the runs;
+ * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
  * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
  *
  * @throws HoldfastError `NOT_FOUND` if there is no such app.
@@ -162,6 +164,7 @@ class ShardCheck {
   readonly #overflowRows = new Map<string, PendingMessage[][]>()
   readonly #failures = new Map<string, readonly EntityFailure[]>()
   readonly #runIndexes = new RunIndexCheck()
+  readonly #outputs = new OutputCheck((id, problem) => this.#report('problems', id, problem))
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
   #newestVersion = 0
@@ -189,7 +192,7 @@ class ShardCheck {
 
   finish(): void {
     this.#finishLog()
-    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys(), ...this.#overflowRows.keys()]))
+    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys(), ...this.#overflowRows.keys(), ...this.#outputs.idsWithoutLog]))
       this.#report('problems', id, 'it has no log')
     for (const problem of this.#runIndexes.finish(this.#record))
       this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
@@ -215,6 +218,7 @@ class ShardCheck {
     else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
+    else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
     else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
     else if (index === 'timers') {
       if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two timer index entries')
@@ -265,6 +269,7 @@ class ShardCheck {
     const messages = [...(pending?.messages.values() ?? [])]
     const run = listing && (state as RunEntityState).run
     if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
+    this.#outputs.addLog(id, revision, run ?? undefined)
     const [oldest] = messages
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'

@@ -69,6 +69,8 @@ export interface ShardDriver {
   stop(): void
   /** Called when an entity has been loaded, or has taken a step that is not committed yet. */
   onChange(activation: Activation, step: Step | 'loaded'): void
+  /** Called with a step that is about to join a batch. It may add rows to the step. */
+  beforeCommit?(activation: Activation, step: Step): void
   /** Serves a workflow-specific request for a loaded entity. */
   serve?(activation: Activation, request: RunRequest, respond: Respond): void
   /** Returns a retryable failure if the call has arrived too early. */
@@ -203,6 +205,7 @@ export class Activation implements ActiveEntity {
         })
       case 'report':
       case 'result':
+      case 'output':
         if (machine === null) return this.#respondWithLoadFailure(respond)
         if (this.shard.driver?.serve) return this.shard.driver.serve(this, request, respond)
         return respond(failure(invalidArgument('the type', request.type, 'a workflow')))
@@ -744,6 +747,7 @@ export class Activation implements ActiveEntity {
       this.#backpressure.onSent(commit)
     }
     this.usedMs = Number.POSITIVE_INFINITY
+    shard.driver?.beforeCommit?.(this, step)
     shard.commits.addStep(step)
     shard.failures.onProgress(this.key.id, machine.pending)
     shard.commits.afterCommit(() => {

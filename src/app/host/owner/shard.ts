@@ -2,7 +2,7 @@ import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { keys, type RowKey, type ShardKey } from '../../entity/rows.js'
 import { rethrowExpiredScan } from '../log.js'
-import { type HostReply, type HostRequest, overloaded, type Respond, requestBytes, unavailable } from '../messages.js'
+import { type HostReply, type HostRequest, isLongPoll, overloaded, type Respond, requestBytes, unavailable } from '../messages.js'
 import { retryTransient } from '../timing.js'
 import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
@@ -54,9 +54,9 @@ export class Shard implements ParentShard {
   readonly #reads: (() => void)[] = []
   /**
    * Loads that only watchers wait for, by entity id. They have the lowest priority, since no call is changing the
-   * entity.
+   * entity. The reads of `readLast` wait here too, under keys of their own.
    */
-  readonly #watcherLoads = new Map<string, () => void>()
+  readonly #watcherLoads = new Map<string | symbol, () => void>()
   /** Every entity that is stored but not in memory was created at or before this time. */
   #unloadedCreatedByMs = Number.POSITIVE_INFINITY
   #claimedAtMs = Number.POSITIVE_INFINITY
@@ -171,7 +171,7 @@ export class Shard implements ParentShard {
    * Queues a read from the store, with retries and limited concurrency. Reads start only once the claim is committed,
    * because until then the previous owner can add commits. No callback is called once the shard is no longer owned.
    */
-  read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string): void {
+  read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string | symbol): void {
     const isOwned = () => this.phase === 'owned'
     const finish = (action: () => void) => {
       this.#readsInFlight--
@@ -190,6 +190,11 @@ export class Shard implements ParentShard {
     if (watcherLoadOf === undefined) this.#reads.push(start)
     else this.#watcherLoads.set(watcherLoadOf, start)
     this.#startReads()
+  }
+
+  /** Like `read`, but waits behind the reads that calls and timers need. */
+  readLast<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>): void {
+    this.read(read, callbacks, Symbol())
   }
 
   /** Like `read`, but returns a promise. The promise never settles if the shard is no longer owned. */
@@ -298,7 +303,7 @@ export class Shard implements ParentShard {
    * would have created the entity at or after `issuedAt`. So if all entities outside memory are older, this one is new.
    */
   #loadPriorityFor(request: HostRequest): LoadPriority {
-    if (request.op === 'poll') return 'last'
+    if (request.op === 'poll' || request.op === 'output') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
     // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
     if (call === undefined || call.issuedAt <= this.#claimedAtMs || this.activations.has(request.id)) return 'soon'
@@ -323,7 +328,7 @@ export class Shard implements ParentShard {
     return true
   }
 
-  #promoteLoad(id: string): void {
+  #promoteLoad(id: string | symbol): void {
     const start = this.#watcherLoads.get(id)
     if (this.#watcherLoads.delete(id)) this.#reads.push(start!)
   }
@@ -356,10 +361,6 @@ export class Shard implements ParentShard {
       })
     }
   }
-}
-
-function isLongPoll({ op }: HostRequest): boolean {
-  return op === 'poll' || op === 'result'
 }
 
 /** Yields a shard's timer index entries up to two periods ahead, earliest first. */

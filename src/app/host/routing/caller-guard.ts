@@ -14,6 +14,7 @@ import {
   failureOf,
   type HostReply,
   type HostRequest,
+  isLongPoll,
   type Respond,
   userScopedCallId,
 } from '../messages.js'
@@ -65,7 +66,7 @@ export class CallerGuard {
     // Ignore `minVersion` from untrusted callers. A forged high version would stop every host from serving the shard.
     serve(request, isTrusted ? minVersion : 1, (reply) => {
       if (isAudited) this.#audit(request, reply)
-      respond(request.op === 'poll' || request.op === 'result' ? this.#recheckPermissions(request, reply) : reply)
+      respond(isLongPoll(request) ? this.#recheckPermissions(request, reply) : reply)
     })
   }
 
@@ -133,6 +134,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
       return request.calls.length === 0 ? ['call'] : request.calls.map((call) => verbOf(call, category))
     case 'query':
     case 'result':
+    case 'output':
       return ['view']
     case 'poll':
       return [typeof request.view === 'string' ? 'view' : 'inspect']

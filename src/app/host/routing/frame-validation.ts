@@ -61,6 +61,7 @@ const hasFieldsOfRequest = byOp(
     state: { revision: orNull(isCount) },
     report: { args: isValue },
     result: {},
+    output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },
     resume: {},
     delete: { revision: isCount },
     rebuild: { from: orNull(isCount), dryRun: isFlag },

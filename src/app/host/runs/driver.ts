@@ -50,6 +50,7 @@ import type { Shard } from '../owner/shard.js'
 import type { Dispatcher } from './dispatcher.js'
 import { earlyCallFailure } from './early-calls.js'
 import { FairQueue } from './fair-queue.js'
+import { type Holder, RunOutputs } from './outputs.js'
 import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { ResultWaiters } from './results.js'
 import { startRetention } from './retention.js'
@@ -81,6 +82,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   readonly #shard: Shard
   readonly #dispatcher: Dispatcher
   readonly #results: ResultWaiters
+  readonly #outputs: RunOutputs
   /** The outstanding tasks, by run id. */
   readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -92,6 +94,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#shard = shard
     this.#dispatcher = dispatcher
     this.#results = new ResultWaiters(shard)
+    this.#outputs = new RunOutputs(shard)
   }
 
   start(): void {
@@ -126,6 +129,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
       run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
     if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
     else this.#tasksByRun.set(id, [...existing, ...created])
+    this.#outputs.onChange(activation)
     this.#results.onChange(activation)
     if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
     if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)
@@ -152,12 +156,18 @@ export class RunsDriver implements ShardDriver, TaskSource {
     }
   }
 
-  /** Handles a caller's wait for a result, or a worker's report. */
+  beforeCommit(activation: Activation, step: Step): void {
+    this.#outputs.beforeCommit(activation, step)
+  }
+
+  /** Handles a caller's wait for a result or for output, or a worker's report. */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result') return this.#results.serve(activation, respond)
+    if (request.op === 'output') return this.#outputs.read(activation, request, respond)
     const report = decode<JobReport | FunctionReport>(request.args)
     if ('turns' in report) return this.#serveFunction(activation, report, respond)
     const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
+    if (report.chunks !== undefined) return this.#outputs.write(activation, report, holderOf(queued, report), respond)
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
@@ -165,7 +175,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
       (others.length > 0 && others.length === queued!.workers.length) || isStrayInlineReport(runOf(activation), report)
     const recorded = reportToRecord(runOf(activation), report, isSuperseded)
     if (recorded !== null) {
-      if (isCurrent && !isNotice(recorded.outcome)) queued.workers = others
+      // A result whose output is incomplete leaves the task open. It is queued again when its worker drops the job.
+      if (isCurrent && !isNotice(recorded.outcome) && recorded.outcome.type !== 'late') queued.workers = others
       if (!activation.step((ctx: RunContext) => recordReport(ctx, recorded)))
         return respond(unavailable('the run cannot commit the report now'))
     }
@@ -196,7 +207,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
   sweep(nowMs: number): void {
-    if (this.#results.sweep(nowMs) || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
+    const hasReaders = this.#outputs.sweep(nowMs)
+    if (this.#results.sweep(nowMs) || hasReaders || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
   }
 
   maybeJob(queued: QueuedTask): Job | null {
@@ -484,6 +496,11 @@ function fairnessKeyOf({ args }: Call): string {
   } catch {
     return ''
   }
+}
+
+function holderOf(queued: QueuedTask | undefined, { host }: JobReport): Holder {
+  if (queued === undefined || queued.workers.length === 0) return 'unknown'
+  return queued.workers.some(({ name }) => name === host) ? 'reporter' : 'other'
 }
 
 function guardedRunOf(activation: Activation): RunState {

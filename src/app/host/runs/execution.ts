@@ -26,6 +26,7 @@ import type { Span } from '../tracing.js'
 import type { App } from '../types.js'
 import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
+import { type OutputChannel, OutputSender } from './output-sender.js'
 import { stepKeyOf } from './step-key.js'
 
 /** A handler that is still running this long after its attempt has failed makes its run stuck. */
@@ -65,6 +66,7 @@ export interface ExecutionHost {
   /** What tasks get as `ctx.app`. */
   readonly client: App
   readonly name: string
+  readonly outputChannel: OutputChannel
   report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
   onStopped(execution: WorkerJob): void
@@ -92,6 +94,7 @@ export class JobExecution implements WorkerJob {
   #startedMs: number | null = null
   #killSubprocess: (() => void) | undefined
   #heartbeats: Heartbeats | null = null
+  #output: OutputSender | null = null
   #span: Span | undefined
   #isCancelled = false
   #isSignalUsed = false
@@ -134,6 +137,14 @@ export class JobExecution implements WorkerJob {
     outsideTransaction(() => this.#startHeartbeats().beat(value, this.#host.client.nowMs()))
   }
 
+  write(chunk: unknown): void {
+    if (this.#phase !== 'running') return
+    const { ports, outputChannel, name } = this.#host
+    const identity = { jobId: this.job.jobId, host: name, serial: this.serial }
+    this.#output ??= new OutputSender(ports, outputChannel, this.job, identity)
+    outsideTransaction(() => this.#output!.write(chunk))
+  }
+
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
     this.#phase = 'running'
@@ -172,6 +183,7 @@ export class JobExecution implements WorkerJob {
   }
 
   abort(reason: string): void {
+    this.#output?.discard()
     if (this.#phase === 'waiting') {
       this.#phase = 'ended'
       this.stop()
@@ -263,13 +275,19 @@ export class JobExecution implements WorkerJob {
     if (this.#phase === 'running') {
       const outcome = 'error' in ending ? this.#outcomeOfThrow(ending.error) : this.#outcomeOfReturn(ending.value)
       this.#endSpan(outcome.type, outcome.type === 'failed' ? outcome.error : undefined)
-      this.#host.report(this, outcome, this.#elapsedMs())
+      this.#reportAfterOutput(outcome, this.#elapsedMs())
     } else if ('value' in ending) {
       const late = lateResultOf(ending.value, 'the task was aborted')
       this.#host.report(this, { type: 'late', ...late }, this.#elapsedMs())
     }
     this.#phase = 'ended'
     this.stop()
+  }
+
+  /** Readers get all chunks before the result, and a result counts only if the run has them all. */
+  #reportAfterOutput(outcome: JobOutcome, durationMs: number): void {
+    if (this.#output === null || this.#output.isEmpty) this.#host.report(this, outcome, durationMs)
+    else this.#output.flush((output) => this.#host.report(this, { ...outcome, output }, durationMs))
   }
 
   /** A handler that reacts to its signal throws some kind of abort error, which says less than the reason. */
@@ -421,6 +439,7 @@ class Context implements TaskContext {
   }
 
   readonly progress = (value?: unknown): void => this.#execution.heartbeat(value)
+  readonly write = (chunk: unknown): void => this.#execution.write(chunk)
 
   get log(): LeveledLogger {
     const { type: workflow, id: runId, task, attempt } = this.#execution.job

@@ -4,6 +4,8 @@ import { ABSENT, isFinished, type RunEntityState } from '../../workflow/run.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import type { Shard } from '../owner/shard.js'
 import { coalesced, every } from '../timing.js'
+import { trimOutput } from './output-store.js'
+import { readKeys } from './read-keys.js'
 
 const PAGE_RUNS = 32
 /** This many deletes fit into one store batch, together with the run's index entries and the shard record. */
@@ -63,6 +65,8 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
   const { run } = found.state as RunEntityState
   // Its parent, children or receivers still depend on these messages.
   if (pending.messages.size > 0) return false
+  const hasOutput = (found.state as RunEntityState).run?.hasOutput
+  const lastOutputRow = hasOutput ? await trimOutput(shard, key, revision + 1) : null
   const rows =
     found.snapshotBytes === 0
       ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))
@@ -88,6 +92,7 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
     if (activation.step(() => {})) await eraseLog(shard, key, revision)
     return false
   }
+  if (lastOutputRow !== null) rows.push(lastOutputRow)
   if (pending.wakeAt !== null) rows.push(keys.index(shard.key, 'timers', pending.wakeAt, id))
   activation.erase(rows.map((row) => ({ key: row, value: null })))
   return true
@@ -109,12 +114,4 @@ export async function eraseSpan(shard: Shard, bounds: { start: RowKey; end: RowK
     shard.commits.add(rows.map((row) => ({ key: row, value: null })))
     await shard.commits.flushed()
   }
-}
-
-function readKeys(shard: Shard, span: { start: RowKey; end: RowKey; limit: number }): Promise<RowKey[]> {
-  return shard.fetch(async () => {
-    const found: RowKey[] = []
-    for await (const { key } of shard.host.ports.db.scan({ ...span, keysOnly: true })) found.push(key as RowKey)
-    return found
-  })
 }

@@ -19,6 +19,7 @@ import type { AppPorts } from '../ports.js'
 import { backoffMs } from '../timing.js'
 import type { App } from '../types.js'
 import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
+import type { OutputChannel } from './output-sender.js'
 import { TaskSlots } from './task-slots.js'
 
 /** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
@@ -46,6 +47,7 @@ export class Worker implements FunctionHost {
   readonly client: App
   readonly ports: AppPorts
   readonly executions: FunctionHost['executions']
+  readonly outputChannel: OutputChannel
   jobsAccepted = 0
   readonly #router: ReportRouter
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
@@ -78,6 +80,12 @@ export class Worker implements FunctionHost {
     this.ports = ports
     this.executions = new ExecutionCache(ports.limits)
     this.#router = router
+    this.outputChannel = {
+      unsentBytes: 0,
+      send: (request, respond) => {
+        if (this.#phase !== 'closed') router.send(request, respond)
+      },
+    }
     this.#tasks = tasks
     this.#slice = new TimeSlice(ports.clock)
     for (const [id, task] of tasks)

@@ -1,0 +1,9 @@
+breaks: a result is reported only after all chunks of its handler are stored
+standsFor: an answer that lacks its last words
+simulation: workflows
+edits:
+  - file: src/app/host/runs/execution.ts
+    text: |-
+      this.#output === null || this.#output.isEmpty
+    replacement: |-
+      this.#output === null || durationMs >= 0

@@ -1,0 +1,9 @@
+breaks: only the handler that is a step's writer adds to its output
+standsFor: text of a worker that was presumed lost, mixed into that of its replacement
+simulation: workflows
+edits:
+  - file: src/app/host/runs/outputs.ts
+    text: |-
+      if (isWriter(node, report)) return 'append'
+    replacement: |-
+      if (isWriter(node, report) || report.chunks!.index > 0) return 'append'

@@ -1,0 +1,153 @@
+import { isDeepStrictEqual } from 'node:util'
+import { type App, type OutputEvent, type Run, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { APP, ON_PURPOSE } from '../entities/model.js'
+import type { World } from '../entities/world.js'
+import { ignoreExpectedError } from './graphs.js'
+
+const RUNS = 4
+const PAUSED_RUN = 'paused'
+
+/** A chunk names the call of the handler that has written it, and its place among that call's chunks. */
+type Chunk = readonly [call: number, index: number]
+
+/**
+ * A workload whose steps stream while hosts fail, and whose readers stop and resume. Every reader must see the same
+ * events. Between two resets, a step's chunks are the first ones of a single call of its handler. After the last reset,
+ * they are all chunks of the call whose result was recorded.
+ */
+export class OutputWorkload {
+  readonly definitions
+  readonly #task
+  readonly #world: World
+  readonly #random: SeededRandom
+  readonly #workers: SimHost[] = []
+  /** What the reader of each run has seen so far. */
+  readonly #seen = new Map<string, OutputEvent[]>()
+  #calls = 0
+  #pausedRunCalls = 0
+  #app!: App
+
+  constructor(world: World) {
+    this.#world = world
+    this.#random = world.cluster.random.fork('output')
+    this.#task = task('speak', { maxAttempts: 100, backoff: { initial: 20, max: 200 } }, (ctx) => this.#speak(ctx))
+    const speech = workflow('speech', { shards: 1 }, (w, steps: number) => {
+      for (let step = 0; step < steps; step++) w.run(this.#task)
+    })
+    this.definitions = [speech]
+  }
+
+  async drive(app: App): Promise<void> {
+    this.#app = app
+    await this.#addWorker()
+    const driveRun = async (id: string) => {
+      await this.#world.sleep(this.#random.between(0, 0.8 * this.#world.plan.store.healedMs))
+      await this.#readInParts(await app.start('speech', this.#random.pick([1, 2]), { id }))
+    }
+    await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(`s${at}`).catch(ignoreExpectedError)))
+  }
+
+  /** Pauses a worker in mid-stream until another one has started the step again, so that both write at once. */
+  async pauseDuringOutput(): Promise<void> {
+    const run = await this.#app.start('speech', 1, { id: PAUSED_RUN })
+    for await (const _ of run.output()) break
+    const [first] = this.#workers
+    first!.pause()
+    await this.#addWorker()
+    while (this.#pausedRunCalls < 2) await this.#world.sleep(100)
+    await this.#world.sleep(300)
+    first!.resume()
+    await run.result({ timeout: '1m' })
+  }
+
+  async unfinishedWork(app: App): Promise<string[]> {
+    const { running, stuck } = await app.listRuns({ workflow: 'speech' }).counts()
+    return running + stuck === 0 ? [] : [`${running + stuck} runs of speech are open`]
+  }
+
+  async verify(): Promise<void> {
+    for await (const { id } of this.#app.listRuns({ workflow: 'speech' })) {
+      const run = this.#app.getRun('speech', id)
+      const events = await readAll(run)
+      const seen = this.#seen.get(id) ?? []
+      if (!isDeepStrictEqual([...seen, ...(await readAll(run, seen.at(-1)?.position))], events))
+        this.#world.report([`two readers of speech/${id} have seen different events`])
+      for (const { name, value } of (await run.graph()).nodes) {
+        const ofStep = events.filter(({ step }) => step === name)
+        const problem = this.#problemOf(ofStep, value as Chunk)
+        if (problem !== null) this.#world.report([`${name} of speech/${id} ${problem}`])
+      }
+    }
+  }
+
+  /** `result` is the chunk that the successful call would have written next. */
+  #problemOf(events: readonly OutputEvent[], result: Chunk): string | null {
+    let expected: Chunk | null = null
+    for (const event of events) {
+      if (event.type !== 'chunk') {
+        this.#world.count('output resets')
+        expected = null
+        continue
+      }
+      const [call, index] = event.chunk as Chunk
+      if (!isDeepStrictEqual(event.chunk, expected ?? [call, 0]))
+        return `has the chunk ${call}.${index} where ${expected?.join('.') ?? 'a first chunk'} belongs`
+      expected = [call, index + 1]
+    }
+    if (isDeepStrictEqual(result, expected ?? [result[0], 0])) return null
+    return `has the result of call ${result[0]} with ${result[1]} chunks, but its output ends before ${expected?.join('.')}`
+  }
+
+  async #readInParts(run: Run): Promise<void> {
+    const seen: OutputEvent[] = []
+    this.#seen.set(run.id, seen)
+    const healed = new AbortController()
+    const { plan, cluster } = this.#world
+    void this.#world.sleep(Math.max(0, plan.store.healedMs - cluster.nowMs)).then(() => healed.abort())
+    for (let count = -1; count < seen.length; await this.#world.sleep(this.#random.between(0, 300))) {
+      count = seen.length
+      for await (const event of run.output({ after: seen.at(-1)?.position, signal: healed.signal })) {
+        seen.push(event)
+        if (this.#random.chance(0.2)) break
+      }
+    }
+  }
+
+  async #addWorker(): Promise<void> {
+    const options = { name: APP, tasks: [this.#task], taskLivenessTimeout: '2s' } as const
+    this.#workers.push(await this.#world.hosts.add('host', options))
+  }
+
+  async #speak({ write, runId }: TaskContext): Promise<Chunk> {
+    const random = this.#random
+    const call = this.#calls++
+    if (runId === PAUSED_RUN) return this.#speakWithPause(call, write)
+    const count = random.pick(this.#world.isHealed ? [0, 3] : [0, 1, 10, 40])
+    for (let index = 0; index < count; index++) {
+      if (random.chance(0.5)) await this.#world.sleep(random.between(0, random.pick([20, 300])))
+      write([call, index])
+    }
+    if (random.chance(0.3)) throw new Error(ON_PURPOSE)
+    return [call, count]
+  }
+
+  /** The first call goes on only when the second has written as much as it has. */
+  async #speakWithPause(call: number, write: TaskContext['write']): Promise<Chunk> {
+    this.#pausedRunCalls++
+    const isFirst = this.#pausedRunCalls === 1
+    write([call, 0])
+    while (this.#pausedRunCalls < 2) await this.#world.sleep(100)
+    await this.#world.sleep(isFirst ? 600 : 2_000)
+    if (isFirst) this.#world.count('chunks of a zombie')
+    write([call, 1])
+    return [call, 2]
+  }
+}
+
+async function readAll(run: Run, after?: string): Promise<OutputEvent[]> {
+  const events: OutputEvent[] = []
+  for await (const event of run.output({ after })) events.push(event)
+  return events
+}
