@@ -63,7 +63,8 @@ it('gives a subprocess the task context, tags its logs, and reuses it', async ()
 it('passes on the output of a subprocess, and rejects a bad chunk there', async () => {
   await expect(probe('stream')).rejects.toThrow('the chunk takes')
   const events = []
-  for await (const event of app.getRun(tasks.probe, 'stream').output()) events.push('chunk' in event ? event.chunk : event.type)
+  for await (const event of app.getRun(tasks.probe, 'stream').output())
+    events.push('chunk' in event ? event.chunk : event.type)
   expect(events).toEqual(['a', { b: 1 }, 'reset', 'a', { b: 1 }])
 })
 

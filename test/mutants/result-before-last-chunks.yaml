@@ -1,6 +1,7 @@
 breaks: a result is reported only after all chunks of its handler are stored
 standsFor: an answer that lacks its last words
 simulation: workflows
+quickSeed: 3
 edits:
   - file: src/app/host/runs/execution.ts
     text: |-

@@ -1,6 +1,7 @@
 breaks: only the handler that is a step's writer adds to its output
 standsFor: text of a worker that was presumed lost, mixed into that of its replacement
 simulation: workflows
+quickSeed: 3
 edits:
   - file: src/app/host/runs/outputs.ts
     text: |-

@@ -65,7 +65,10 @@ function describeBody(schemas: Components, { body, operationId }: RouteDescripti
 function describeResponses(schemas: Components, { operationId, statuses, output, stream }: RouteDescription) {
   const result = json(addSchema(schemas, operationId, output, 'output'))
   const all = {
-    200: { description: 'The result.', content: { ...(stream !== 'output' && result), ...(stream && { 'text/event-stream': {} }) } },
+    200: {
+      description: 'The result.',
+      content: { ...(stream !== 'output' && result), ...(stream && { 'text/event-stream': {} }) },
+    },
     202: { description: 'The run has no result yet.', content: json({ type: 'object', properties: { id: STRING } }) },
     204: { description: 'Done.' },
   }

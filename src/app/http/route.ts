@@ -31,7 +31,17 @@ export interface Route extends ExposeOptions {
 export interface RouteDescription {
   readonly operationId: string
   readonly summary: string
-  readonly parameters?: readonly ('Idempotency-Key' | 'args' | 'mode' | 'wait' | 'status' | 'since' | 'after' | 'Last-Event-ID' | 'child')[]
+  readonly parameters?: readonly (
+    | 'Idempotency-Key'
+    | 'args'
+    | 'mode'
+    | 'wait'
+    | 'status'
+    | 'since'
+    | 'after'
+    | 'Last-Event-ID'
+    | 'child'
+  )[]
   readonly body?:
     | { readonly arguments: readonly Schema[] | undefined }
     | { readonly value: Schema | undefined }

@@ -45,7 +45,8 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
     description: { ...description, operationId: `${type}.${description.operationId}` },
     serve: (context) =>
       serve({ ...context, workflow, operations, priority }).catch((error: unknown) => {
-        if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null) throw error
+        if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null)
+          throw error
         return context.exchange.sendJson(404, toErrorResponse(error).body)
       }),
   })
@@ -98,7 +99,9 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
   }
 }
 
-function repairRoute(operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history'>): RunRoute {
+function repairRoute(
+  operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history'>,
+): RunRoute {
   const endsRun = operation === 'cancel' || operation === 'terminate'
   return {
     method: 'POST',

@@ -18,8 +18,8 @@ import { expectPriority } from '../limit/priority.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
-import { inAcquisitionOrder, permitPlaceholders, selfDeadlock } from './permit-state.js'
 import { maybeResetOutput } from './output.js'
+import { inAcquisitionOrder, permitPlaceholders, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,

@@ -3,8 +3,8 @@
 import { type RunContext, requireRun } from './commands.js'
 import { applyFunctionEffects } from './functions/effects.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
-import { maybeResolveWaiter, syncPermits } from './permits.js'
 import { resetRestartedSteps } from './output.js'
+import { maybeResolveWaiter, syncPermits } from './permits.js'
 import { findNumber, isFinished, nodesOf, type RunEntityState } from './run.js'
 
 /** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */

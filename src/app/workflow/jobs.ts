@@ -9,9 +9,9 @@ import { type RunContext, requireRun, roomError, sizeLimitError } from './comman
 import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
 import { reportLateResult } from './outgoing.js'
-import { recordStart, unreportedStarts } from './permits.js'
 import { hasCompleteOutput, isWriter, maybeResetOutput } from './output.js'
 import type { ChunkBatch } from './output-rows.js'
+import { recordStart, unreportedStarts } from './permits.js'
 import {
   type AttemptFailure,
   inputValues,

@@ -15,9 +15,9 @@ import { noteLateResult } from './compensation.js'
 import { functionReducers, newFunctionRun } from './functions/reducers.js'
 import { loseJob } from './functions/state.js'
 import { type Graph, nodeNames } from './graph.js'
+import { outputReducers } from './output-events.js'
 import { permitReducers } from './permit-reducers.js'
 import { setMayHaveStarted } from './permit-state.js'
-import { outputReducers } from './output.js'
 import {
   type AttemptFailure,
   dependentsOf,

@@ -6,9 +6,9 @@ import type { StuckReport } from './child-protocol.js'
 import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge, RERUN_INPUT } from './graph.js'
+import { isOutputEvent } from './output.js'
 import { isPermitBookkeeping } from './permit-reducers.js'
 import { awaitedLimitOf } from './permit-state.js'
-import { isOutputEvent } from './output.js'
 import { reducers } from './reducers.js'
 import {
   type Child,

@@ -99,10 +99,17 @@ describe('GET /-/runs/NAME/ID/output', () => {
     { why: 'is not exposed by default', options: { expose: [expose(chat)] }, status: 404 },
     {
       why: 'asks authorize',
-      options: { expose: [expose(chat, { operations: ['output'], authorize: ({ operation }) => operation !== 'output' })] },
+      options: {
+        expose: [expose(chat, { operations: ['output'], authorize: ({ operation }) => operation !== 'output' })],
+      },
       status: 403,
     },
-    { why: "hides another caller's run", id: `u${'0'.repeat(24)}_x`, options: { authenticate: () => 'eve' }, status: 403 },
+    {
+      why: "hides another caller's run",
+      id: `u${'0'.repeat(24)}_x`,
+      options: { authenticate: () => 'eve' },
+      status: 403,
+    },
     { why: 'rejects a malformed position', query: '?after=7', status: 400 },
     { why: 'rejects a malformed link', query: '?child=chat/other', status: 400 },
   ])('$why', async ({ id = 'done', query = '', options, status }) => {

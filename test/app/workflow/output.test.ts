@@ -15,7 +15,7 @@ function withChat(handler: Handler, body: (fixture: ChatFixture) => Promise<void
   const options = { maxAttempts: 2, backoff: { initial: 100 } }
   const answer = task('answer', options, (ctx, _?: unknown) => handler(ctx, (ms) => clock.sleep(ms)))
   const chat = workflow('chat', { shards: 1, retention: '1m' }, (w) => w.run(answer, w.rerunInput('again')))
-  const team = workflow('team', { shards: 1 }, (w) => w.map(chat, [undefined, undefined], { name: 'members' }))
+  const team = workflow('team', { shards: 1 }, (w) => w.map(chat, [undefined, undefined]))
   const lead = workflow('lead', { shards: 1 }, (w) => w.child(team, undefined))
   return scenario({ modules: [chat, team, lead], limits }, async (fixture) => {
     const { cluster, app } = fixture
@@ -56,7 +56,9 @@ describe('run.output', () => {
       ({ write }) => chunks.forEach(write),
       async ({ start }) => {
         const events = await readAll(await start())
-        expect(events).toEqual(chunks.map((chunk) => ({ type: 'chunk', step: 'answer', chunk, position: expect.any(String) })))
+        expect(events).toEqual(
+          chunks.map((chunk) => ({ type: 'chunk', step: 'answer', chunk, position: expect.any(String) })),
+        )
       },
     )
   })
@@ -87,7 +89,8 @@ describe('run.output', () => {
         const run = await start()
         const events = await readAll(run)
         if (source === 'the store') await hosts[0]!.restart()
-        for (const [at, { position }] of events.entries()) expect(await readAll(run, position)).toEqual(events.slice(at + 1))
+        for (const [at, { position }] of events.entries())
+          expect(await readAll(run, position)).toEqual(events.slice(at + 1))
         expect(shown(events)).toEqual(upTo(20))
       },
       { looseOutputRowsMax: 2 },
@@ -96,7 +99,7 @@ describe('run.output', () => {
 
   it('has all chunks once the result is known', () =>
     withChat(
-      ({ write }) => upTo(50).forEach(() => write('x'.repeat(60_000))),
+      ({ write }) => Array(50).fill('x'.repeat(60_000)).forEach(write),
       async ({ start, worker }) => {
         const run = await start()
         await run.result()
@@ -199,11 +202,18 @@ describe('a step that has written is reset', () => {
 })
 
 describe('a worker that was presumed lost', () => {
+  const replaced = { replacementMs: 0, expected: [['old', 'reset', 'new'], 'replacement'] }
+
   it.each([
-    { what: 'goes on writing', zombieChunks: ['z1', 'z2'], replacementMs: 0 },
-    { what: 'only returns', zombieChunks: [], replacementMs: 0 },
-    { what: 'writes before its replacement does', zombieChunks: ['z1'], replacementMs: 2_000 },
-  ])('changes neither output nor result if it $what', ({ zombieChunks, replacementMs }) => {
+    { what: 'loses if it goes on writing', zombieChunks: ['z1', 'z2'], ...replaced },
+    { what: 'loses if it only returns', zombieChunks: [], ...replaced },
+    {
+      what: 'wins with all its output if it ends before its replacement writes',
+      zombieChunks: ['z1'],
+      replacementMs: 2_000,
+      expected: [['old', 'z1'], 'zombie'],
+    },
+  ])('$what', ({ zombieChunks, replacementMs, expected }) => {
     let calls = 0
     const handler: Handler = async ({ write }, sleep) => {
       calls++
@@ -225,8 +235,7 @@ describe('a worker that was presumed lost', () => {
       worker.pause()
       while (calls === 1) await cluster.clock.sleep(100)
       worker.resume()
-      expect(shown(await readAll(run))).toEqual(['old', 'reset', 'new'])
-      expect(await run.result()).toBe('replacement')
+      expect([shown(await readAll(run)), await run.result()]).toEqual(expected)
     })
   })
 })
@@ -252,7 +261,11 @@ describe('ctx.write', () => {
       errorOfWrite(() => {
         for (;;) write('x'.repeat(60_000))
       })
-    return withChat(handler, async ({ start }) => expect(await (await start()).result({ timeout: '1m' })).toMatch(error), limits)
+    return withChat(
+      handler,
+      async ({ start }) => expect(await (await start()).result({ timeout: '1m' })).toMatch(error),
+      limits,
+    )
   })
 
   it('drops chunks once the handler has ended', () =>
@@ -313,11 +326,15 @@ it("a parent's stream links to each child that has output, at any depth", () =>
   withChat(
     ({ write, runId }) => write(runId),
     async ({ app }) => {
-      const follow = (event: OutputEvent) => (event.type === 'child' ? readAll(app.getRun(event.workflow, event.id)) : [])
+      const follow = (event: OutputEvent) =>
+        event.type === 'child' ? readAll(app.getRun(event.workflow, event.id)) : []
       const ofLead = await readAll(await app.start('lead'))
       expect(ofLead).toMatchObject([{ type: 'child', step: 'team', workflow: 'team' }])
       const ofTeam = await follow(ofLead[0]!)
-      expect(ofTeam.map((event) => 'item' in event && `${event.step} ${event.item}`).sort()).toEqual(['members 0', 'members 1'])
+      expect(ofTeam.map((event) => 'item' in event && `${event.step} ${event.item}`).sort()).toEqual([
+        'chat 0',
+        'chat 1',
+      ])
       for (const link of ofTeam) expect(shown(await follow(link))).toEqual(['id' in link && link.id])
     },
   ))

@@ -22,6 +22,7 @@ await runSuite({
     ...['saga completed', 'saga failed', 'saga cancelled', 'compensated: completed', 'compensated: unknown'],
     ...['sent', 'childCompleted', 'childFailed', 'childrenStopped', 'aborted', 'timedOut', 'progressed'],
     ...['childRefused', 'old children after a deploy', 'charges after their timeout', 'charges after their refund'],
+    ...['output resets', 'chunks of a zombie'],
     ...HISTORY_EVENT_TYPES.split(' '),
   ],
 })

@@ -12,6 +12,7 @@ import { DeployWorkload } from './deploys.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
 import { LifecycleWorkload } from './lifecycle.js'
 import { LimitWorkload } from './limits.js'
+import { OutputWorkload } from './output.js'
 import { SagaWorkload } from './sagas.js'
 import { SlowChargeWorkload } from './slow-charges.js'
 
@@ -67,26 +68,37 @@ function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
     const sagas = new SagaWorkload(world)
     const deploys = new DeployWorkload(world)
     const charges = new SlowChargeWorkload(world)
+    const output = new OutputWorkload(world)
     const limits = new LimitWorkload(world)
     return {
       definitions: (version) => [
         ...sagas.definitions,
         ...deploys.definitions(version),
         ...charges.definitions,
+        ...output.definitions,
         ...limits.definitions,
       ],
       randomEntity: (random) => ({ type: random.pick(['saga', 'parcel', 'stock']), id: 'a' }),
       async run(fleet) {
         const db = world.cluster.client()
         const app = await fleet.start()
-        await Promise.all([fleet.run(db), sagas.drive(app), deploys.drive(app), charges.drive(app), limits.drive(app)])
+        await Promise.all([
+          fleet.run(db),
+          sagas.drive(app),
+          deploys.drive(app),
+          charges.drive(app),
+          output.drive(app),
+          limits.drive(app),
+        ])
         await fleet.stopSomeHosts()
-        if (!(await settles(world, app, [sagas, deploys, charges, limits]))) return
+        if (!(await settles(world, app, [sagas, deploys, charges, output, limits]))) return
         await sagas.verify(app)
         await deploys.verify(app)
         await limits.verify(app)
         await charges.pauseDuringCharge(app)
         await charges.verify(app)
+        await output.pauseDuringOutput()
+        await output.verify()
         await sagas.verifyOutage(app)
         await fleet.finish(db, EXPECTED_LINES)
       },

@@ -100,7 +100,10 @@ export async function readOutputEvent(
   run: EntityAddress,
   position: string,
 ): Promise<OutputEvent | undefined> {
-  const { startedAt, after: [revision, offset] } = parsePosition(position)
+  const {
+    startedAt,
+    after: [revision, offset],
+  } = parsePosition(position)
   const after = formatPosition(startedAt!, [revision, Math.max(0, offset - 1)])
   const { value: batch } = await readOutput(context, run, { after }).next()
   return (batch as OutputBatch).events.find((event) => event.position === position)

@@ -41,7 +41,8 @@ export class OutputCheck {
     const stream = this.#streams.get(id)
     if (stream === undefined) return
     this.#streams.delete(id)
-    if (!run?.hasOutput) this.#report(id, 'it has output rows that its state does not know, and that will never be deleted')
+    if (!run?.hasOutput)
+      this.#report(id, 'it has output rows that its state does not know, and that will never be deleted')
     else if (stream.revision > revision) this.#report(id, `its output belongs to the missing commit ${stream.revision}`)
   }
 }

@@ -192,7 +192,12 @@ class ShardCheck {
 
   finish(): void {
     this.#finishLog()
-    for (const id of new Set([...this.#listed, ...this.#timerIndex.keys(), ...this.#overflowRows.keys(), ...this.#outputs.idsWithoutLog]))
+    for (const id of new Set([
+      ...this.#listed,
+      ...this.#timerIndex.keys(),
+      ...this.#overflowRows.keys(),
+      ...this.#outputs.idsWithoutLog,
+    ]))
       this.#report('problems', id, 'it has no log')
     for (const problem of this.#runIndexes.finish(this.#record))
       this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)

@@ -2,7 +2,15 @@ import type { EntityDefinition } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
 import { keys, type RowKey, type ShardKey } from '../../entity/rows.js'
 import { rethrowExpiredScan } from '../log.js'
-import { type HostReply, type HostRequest, isLongPoll, overloaded, type Respond, requestBytes, unavailable } from '../messages.js'
+import {
+  type HostReply,
+  type HostRequest,
+  isLongPoll,
+  overloaded,
+  type Respond,
+  requestBytes,
+  unavailable,
+} from '../messages.js'
 import { retryTransient } from '../timing.js'
 import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'

@@ -118,7 +118,12 @@ export class OutputSender {
 
   #send(chunks: ChunkBatch, retries: number): void {
     const { type, id } = this.#run
-    const args = encode({ ...this.#identity, durationMs: 0, outcome: { type: 'progressed' }, chunks } satisfies JobReport)
+    const args = encode({
+      ...this.#identity,
+      durationMs: 0,
+      outcome: { type: 'progressed' },
+      chunks,
+    } satisfies JobReport)
     this.#channel.send({ op: 'report', type, id, args }, (reply) => this.#onReply(chunks, retries, reply))
   }
 

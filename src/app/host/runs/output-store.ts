@@ -1,7 +1,14 @@
 /** Reads and trims the stored rows of output streams. */
 import type { Holdfast } from '../../../client/types.js'
 import type { EntityKey, RowKey } from '../../entity/rows.js'
-import { encodeRow, outputSpan, type Position, positionOfKey, STREAM_START, segmentsOf } from '../../workflow/output-rows.js'
+import {
+  encodeRow,
+  outputSpan,
+  type Position,
+  positionOfKey,
+  STREAM_START,
+  segmentsOf,
+} from '../../workflow/output-rows.js'
 import type { Shard } from '../owner/shard.js'
 import type { OutputRow } from './output-tail.js'
 import { readKeys } from './read-keys.js'

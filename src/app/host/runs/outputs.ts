@@ -154,7 +154,11 @@ export class RunOutputs {
  * Decides about the chunks of a report. Copies of a job share its number, so a copy that was presumed lost is told from
  * its replacement by where the owner has sent the job.
  */
-function verdictOn(run: RunState | undefined, report: JobReport, holder: Holder): 'append' | 'open' | 'wait' | 'refuse' {
+function verdictOn(
+  run: RunState | undefined,
+  report: JobReport,
+  holder: Holder,
+): 'append' | 'open' | 'wait' | 'refuse' {
   if (!isCurrentJob(run, report.jobId) || holder === 'other') return 'refuse'
   const node = run!.nodes[report.jobId.node]!
   if (isWriter(node, report)) return 'append'
