@@ -148,7 +148,7 @@ export interface OutputOptions {
 
 /** An event of a run's output. After a step's last `reset`, its chunks are those of the attempt that gave its result. */
 export type OutputEvent = {
-  /** The name of the step. */
+  /** The name of the step. After `continueAsNew`, it ends with the number of the round, as in `answer@1`. */
   readonly step: string
   /** An opaque value for the option `after`. */
   readonly position: string

@@ -18,7 +18,7 @@ import { expectPriority } from '../limit/priority.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
-import { maybeResetOutput } from './output.js'
+import { resetOf } from './output-events.js'
 import { inAcquisitionOrder, permitPlaceholders, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
 import {
@@ -237,7 +237,7 @@ export const commands = {
       )
     }
     const result = checkedValue(run, node, value)
-    maybeResetOutput(ctx, run, baseEvent.node)
+    if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
     ctx.emit('completed', { ...baseEvent, ...result })
   },
 

@@ -115,7 +115,7 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
   if (outcome.type === 'late') return report
   if (outcome.type === 'started' && unreportedStarts(run!, jobId.node).length === 0) return null
   // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
-  const isUsable = isResult(outcome) ? hasCompleteOutput(node, report) : !isSuperseded
+  const isUsable = isResult(outcome) ? hasCompleteOutput(node, report, outcome.output) : !isSuperseded
   if (isCurrentJob(run, jobId) && isUsable) return report
   if (outcome.late !== undefined) return { ...report, outcome: { type: 'late', ...outcome.late } }
   if (outcome.type !== 'completed') return null
@@ -143,7 +143,7 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
       ctx.emit('discarded', { ...baseEvent, execution: jobId.execution, value, error, resultId })
       reportLateResult(ctx, run, jobId.node, { run: HandlerContext.senderOf(ctx).name, resultId, isHandled: false })
     }
-    if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, jobId.node)
+    if (isResult(outcome) && !isWriter(node, report)) maybeResetOutput(ctx, run, node)
     recordOutcome(ctx, node, report)
   })
 }

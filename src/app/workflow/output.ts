@@ -7,58 +7,30 @@
  */
 import { HandlerContext } from '../entity/context.js'
 import type { RunContext } from './commands.js'
-import type { JobReport } from './jobs.js'
-import type { OutputContent } from './output-rows.js'
-import { type NodeState, nodesOf, numberOf, type OutputWriter, type RunEntityState, type RunState } from './run.js'
+import { outputNameOf, resetOf } from './output-events.js'
+import { type NodeState, nodesOf, type OutputWriter, type RunState } from './run.js'
 
-type ChildOutput = Omit<Extract<OutputContent, { type: 'child' }>, 'type'>
-
-/** These events change no step, so the history omits them. */
-export const outputReducers = {
-  outputOpened({ run }: RunEntityState, { node, writer }: { node: number; writer: OutputWriter }): void {
-    run!.nodes[node]!.writer = writer
-    run!.hasOutput = true
-  },
-  outputReset({ run }: RunEntityState, { node }: { node: number; step: string }): void {
-    delete run!.nodes[node]!.writer
-  },
-  childWrote({ run }: RunEntityState, _: ChildOutput): void {
-    run!.hasOutput = true
-  },
+/** The fields of a `JobReport` that identify a call of a handler. */
+interface Reporter {
+  readonly host: string
+  readonly serial?: number
 }
 
-export function isOutputEvent(name: string): name is keyof typeof outputReducers {
-  return Object.hasOwn(outputReducers, name)
-}
-
-/** Returns what an event of the run adds to its stream. */
-export function outputOfEvent(name: string, data: unknown): OutputContent[] {
-  if (name === 'outputReset') return [{ type: 'reset', step: (data as { step: string }).step }]
-  return name === 'childWrote' ? [{ type: 'child', ...(data as ChildOutput) }] : []
-}
-
-/** The name under which a step appears in the stream. */
-export function outputNameOf(_: RunState, node: NodeState): string {
-  return node.name
-}
-
-export function isWriter({ writer }: NodeState, { host, serial }: Pick<JobReport, 'host' | 'serial'>): boolean {
+export function isWriter({ writer }: NodeState, { host, serial }: Reporter): boolean {
   return writer?.host === host && writer.serial === serial
 }
 
-/** Whether the stream has all that the reporting handler has written. Otherwise its step must not use its result. */
-export function hasCompleteOutput(node: NodeState, report: JobReport): boolean {
-  const { output } = report.outcome
-  return output === undefined || (output === 'stored' && isWriter(node, report))
+/** Whether the stream has all that a handler has written. Otherwise its step must not use its result. */
+export function hasCompleteOutput(node: NodeState, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
+  return output === undefined || (output === 'stored' && isWriter(node, reporter))
 }
 
-/** Makes the reporting handler the writer of its step. `revision` is that of this commit. */
-export function openOutput(ctx: RunContext, { jobId, host, serial }: JobReport, revision: number): void {
+/** Makes a handler the writer of its step. */
+export function openOutput(ctx: RunContext, node: number, writer: OutputWriter): void {
   const run = ctx.state.run as RunState
-  maybeResetOutput(ctx, run, jobId.node)
+  maybeResetOutput(ctx, run, run.nodes[node]!)
   maybeTellParent(ctx, run)
-  const writer = { host, serial: serial!, jobNumber: jobId.jobNumber, revision }
-  ctx.emit('outputOpened', { node: jobId.node, writer })
+  ctx.emit('outputOpened', { node, writer })
 }
 
 /** Adds a link to a child's stream. */
@@ -71,9 +43,8 @@ export function linkChildOutput(ctx: RunContext, child: { node: number; item: nu
 }
 
 /** Tells readers to discard what a step has written, if it has written anything. */
-export function maybeResetOutput(ctx: RunContext, run: RunState, number: number): void {
-  const node = run.nodes[number]!
-  if (node.writer !== undefined) ctx.emit('outputReset', { node: number, step: outputNameOf(run, node) })
+export function maybeResetOutput(ctx: RunContext, run: RunState, node: NodeState): void {
+  if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
 }
 
 /** Resets the output of the steps that have started again, or that a rerun has made pending or skipped. */
@@ -82,7 +53,7 @@ export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
   for (const node of nodesOf(run)) {
     if (node.writer === undefined) continue
     if (node.writer.jobNumber !== node.jobNumber || node.status === 'pending' || node.startedAt === undefined)
-      maybeResetOutput(ctx, run, numberOf(run, node))
+      maybeResetOutput(ctx, run, node)
   }
 }
 

@@ -209,6 +209,7 @@ const GATEWAY_ROUTES = {
   'POST /-/runs/name': 'call',
   'POST /-/runs/name/id/signals/signal': 'call',
   'GET /-/runs/name/id/result': 'view',
+  'HEAD /-/runs/name/id/output': 'view',
   'GET /-/runs/name': 'inspect',
   'GET /-/runs/name/id': 'inspect',
   'GET /-/runs/name/id/history': 'inspect',

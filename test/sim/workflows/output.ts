@@ -1,13 +1,24 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type App, type OutputEvent, type Run, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import {
+  type App,
+  durable,
+  type OutputEvent,
+  type Run,
+  type TaskContext,
+  task,
+  workflow,
+} from '../../../src/app/index.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
 
-const RUNS = 4
+const RUNS = 6
 const PAUSED_RUN = 'paused'
+const RETRIES = { maxAttempts: 100, backoff: { initial: 20, max: 200 } }
+/** A graph, and a durable function with an inline step, a task and two rounds. */
+const WORKFLOWS = ['speech', 'talk']
 
 /** A chunk names the call of the handler that has written it, and its place among that call's chunks. */
 type Chunk = readonly [call: number, index: number]
@@ -32,11 +43,17 @@ export class OutputWorkload {
   constructor(world: World) {
     this.#world = world
     this.#random = world.cluster.random.fork('output')
-    this.#task = task('speak', { maxAttempts: 100, backoff: { initial: 20, max: 200 } }, (ctx) => this.#speak(ctx))
+    this.#task = task('speak', RETRIES, (ctx) => this.#speak(ctx))
     const speech = workflow('speech', { shards: 1 }, (w, steps: number) => {
       for (let step = 0; step < steps; step++) w.run(this.#task)
     })
-    this.definitions = [speech]
+    const talk = durable('talk', { shards: 1 }, async (ctx, earlier: Record<string, Chunk> | null) => {
+      const inline = ctx.step('inline', RETRIES, (step) => this.#speak(step))
+      if (earlier !== null) return { ...earlier, 'inline@1': await inline }
+      const [first, second] = await Promise.all([inline, ctx.run(this.#task)])
+      return ctx.continueAsNew({ inline: first, speak: second })
+    })
+    this.definitions = [speech, talk]
   }
 
   async drive(app: App): Promise<void> {
@@ -44,7 +61,13 @@ export class OutputWorkload {
     await this.#addWorker()
     const driveRun = async (id: string) => {
       await this.#world.sleep(this.#random.between(0, 0.8 * this.#world.plan.store.healedMs))
-      await this.#readInParts(await app.start('speech', this.#random.pick([1, 2]), { id }))
+      const [name, input] = this.#random.pick([
+        ['speech', 1],
+        ['speech', 2],
+        ['talk', null],
+        ['talk', null],
+      ] as const)
+      await this.#readInParts(await app.start(name, input, { id }))
     }
     await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(`s${at}`).catch(ignoreExpectedError)))
   }
@@ -63,22 +86,33 @@ export class OutputWorkload {
   }
 
   async unfinishedWork(app: App): Promise<string[]> {
-    const { running, stuck } = await app.listRuns({ workflow: 'speech' }).counts()
-    return running + stuck === 0 ? [] : [`${running + stuck} runs of speech are open`]
+    const open: string[] = []
+    for (const name of WORKFLOWS) {
+      const { running, stuck } = await app.listRuns({ workflow: name }).counts()
+      if (running + stuck > 0) open.push(`${running + stuck} runs of ${name} are open`)
+    }
+    return open
   }
 
   async verify(): Promise<void> {
-    for await (const { id } of this.#app.listRuns({ workflow: 'speech' })) {
-      const run = this.#app.getRun('speech', id)
-      const events = await readAll(run)
-      const seen = this.#seen.get(id) ?? []
-      if (!isDeepStrictEqual([...seen, ...(await readAll(run, seen.at(-1)?.position))], events))
-        this.#world.report([`two readers of speech/${id} have seen different events`])
-      for (const { name, value } of (await run.graph()).nodes) {
-        const ofStep = events.filter(({ step }) => step === name)
-        const problem = this.#problemOf(ofStep, value as Chunk)
-        if (problem !== null) this.#world.report([`${name} of speech/${id} ${problem}`])
-      }
+    for (const name of WORKFLOWS) {
+      for await (const { id } of this.#app.listRuns({ workflow: name }))
+        await this.#verifyRun(this.#app.getRun(name, id))
+    }
+  }
+
+  async #verifyRun(run: Run): Promise<void> {
+    const runName = `${run.workflow}/${run.id}`
+    const events = await readAll(run)
+    const seen = this.#seen.get(run.id) ?? []
+    if (!isDeepStrictEqual([...seen, ...(await readAll(run, seen.at(-1)?.position))], events))
+      this.#world.report([`two readers of ${runName} have seen different events`])
+    const { nodes, result } = await run.graph()
+    const results = run.workflow === 'talk' ? Object.entries(result!) : nodes.map(({ name, value }) => [name, value])
+    for (const [name, value] of results) {
+      const ofStep = events.filter(({ step }) => step === name)
+      const problem = this.#problemOf(ofStep, value as Chunk)
+      if (problem !== null) this.#world.report([`${name} of ${runName} ${problem}`])
     }
   }
 

@@ -36,6 +36,7 @@ export class InlineSteps implements ExecutionHost {
   readonly app: string
   readonly client: ExecutionHost['client']
   readonly name: string
+  readonly outputChannel: ExecutionHost['outputChannel']
   readonly #worker: InlineStepsHost
   readonly #job: Job
   readonly #onResult: () => void
@@ -48,6 +49,7 @@ export class InlineSteps implements ExecutionHost {
     this.app = worker.app
     this.client = worker.client
     this.name = worker.name
+    this.outputChannel = worker.outputChannel
     this.#worker = worker
     this.#job = job
     this.#onResult = onResult

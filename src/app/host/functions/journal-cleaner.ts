@@ -4,17 +4,21 @@ import { decode } from '../../entity/values.js'
 import { type JournalId, journalKeys } from '../../workflow/functions/journal.js'
 import { rowsOldestFirst } from '../log.js'
 import type { Shard } from '../owner/shard.js'
+import { trimOutput } from '../runs/output-store.js'
 import { eraseLog, eraseSpan } from '../runs/retention.js'
 
-/** Commits stay at least this long, because a repeated call is recognized by finding it in the log. */
+/**
+ * Commits stay at least this long, because a repeated call is recognized by finding it in the log. So does output, or a
+ * reader could not keep up with short rounds.
+ */
 const LOG_KEPT_MS = 600_000
 
 /**
- * Erases the rounds before the previous one, with their commits. If this is interrupted, the next round or the run's
+ * Erases the rounds before the previous one, with their commits and output. If this is interrupted, the next round or the run's
  * retention completes it.
  */
-export async function eraseOldRounds(shard: Shard, current: JournalId): Promise<void> {
-  const { run, round } = current
+export async function eraseOldRounds(shard: Shard, current: JournalId, hasOutput: boolean): Promise<void> {
+  const { run, startedAt, round } = current
   if (round < 2) return
   await shard.commits.flushed()
   const previous = { ...current, round: round - 1 }
@@ -23,18 +27,19 @@ export async function eraseOldRounds(shard: Shard, current: JournalId): Promise<
   const [firstTurn] = (await shard.fetch(() => db.get<{ at: number }[]>(journalKeys.entries(previous, 0)))) ?? []
   if (firstTurn === undefined) return
   const beforeMs = Math.min(firstTurn.at, shard.nowMs() - LOG_KEPT_MS)
-  const revision = await shard.fetch(() => lastSnapshotBefore(shard, run, beforeMs))
-  if (revision > 1) await eraseLog(shard, run, revision - 1)
+  const { commit, snapshot } = await shard.fetch(() => lastRevisionsBefore(shard, run, beforeMs))
+  if (hasOutput && commit > 0) await trimOutput(shard, { key: run, startedAt }, commit + 1)
+  if (snapshot > 1) await eraseLog(shard, run, snapshot - 1)
 }
 
-/** Returns the revision of the newest snapshot that is older than the given time, or 0. */
-async function lastSnapshotBefore({ host }: Shard, run: EntityKey, beforeMs: number): Promise<number> {
-  let found = 0
+/** Returns the revisions of the newest commit and snapshot that are older than the given time, or 0. */
+async function lastRevisionsBefore({ host }: Shard, run: EntityKey, beforeMs: number) {
+  let found = { commit: 0, snapshot: 0 }
   let snapshotRevision = 0
   for await (const { rowType, revision, bytes } of rowsOldestFirst(host.ports.db, run)) {
     if (rowType === 'snapshot') snapshotRevision = revision
     else if (decode<Commit>(bytes).timeMs >= beforeMs) break
-    else found = snapshotRevision
+    else found = { commit: revision, snapshot: snapshotRevision }
   }
   return found
 }

@@ -50,7 +50,7 @@ import type { Shard } from '../owner/shard.js'
 import type { Dispatcher } from './dispatcher.js'
 import { earlyCallFailure } from './early-calls.js'
 import { FairQueue } from './fair-queue.js'
-import { type Holder, RunOutputs } from './outputs.js'
+import { RunOutputs } from './outputs.js'
 import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { ResultWaiters } from './results.js'
 import { startRetention } from './retention.js'
@@ -167,7 +167,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const report = decode<JobReport | FunctionReport>(request.args)
     if ('turns' in report) return this.#serveFunction(activation, report, respond)
     const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
-    if (report.chunks !== undefined) return this.#outputs.write(activation, report, holderOf(queued, report), respond)
+    if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
@@ -306,8 +306,9 @@ export class RunsDriver implements ShardDriver, TaskSource {
       queued.wakeups = wakeups
       for (const worker of queued.workers) this.#wake(worker, queued)
     }
-    if (commit.events?.some(([name]) => name === 'continued'))
-      eraseOldRounds(this.#shard, { run: activation.key, startedAt: run.startedAt, round }).catch(this.#shard.end)
+    if (!commit.events?.some(([name]) => name === 'continued')) return
+    const journal = { run: activation.key, startedAt: run.startedAt, round }
+    eraseOldRounds(this.#shard, journal, run.hasOutput === true).catch(this.#shard.end)
   }
 
   #functionTaskOf(id: string): QueuedTask | undefined {
@@ -496,11 +497,6 @@ function fairnessKeyOf({ args }: Call): string {
   } catch {
     return ''
   }
-}
-
-function holderOf(queued: QueuedTask | undefined, { host }: JobReport): Holder {
-  if (queued === undefined || queued.workers.length === 0) return 'unknown'
-  return queued.workers.some(({ name }) => name === host) ? 'reporter' : 'other'
 }
 
 function guardedRunOf(activation: Activation): RunState {

@@ -9,6 +9,7 @@ import {
   STREAM_START,
   segmentsOf,
 } from '../../workflow/output-rows.js'
+import type { RunEntityState } from '../../workflow/run.js'
 import type { Shard } from '../owner/shard.js'
 import type { OutputRow } from './output-tail.js'
 import { readKeys } from './read-keys.js'
@@ -16,6 +17,12 @@ import { readKeys } from './read-keys.js'
 const PAGE_ROWS = 8
 const PAGE_BYTES_TARGET = 256 * 1024
 const TRIMMED_ROWS_MAX = 900
+
+/** `startedAt` tells a run from a later one with the same id. */
+interface RunIdentity {
+  readonly key: EntityKey
+  readonly startedAt: number
+}
 
 /** Reads the first few rows with events in (`after`, `upTo`]. `upTo` must be the end of a row, or between two rows. */
 export async function readRows(db: Holdfast, run: EntityKey, { after, upTo }: { after: Position; upTo: Position }) {
@@ -45,19 +52,31 @@ export async function countChunks(db: Holdfast, run: EntityKey, step: string, re
   return 0
 }
 
+/** The last trim of each shard. Trims take turns, because one could otherwise write a row that another has deleted. */
+const lastTrims = new WeakMap<Shard, Promise<unknown>>()
+
 /**
- * Deletes the events before a revision, oldest first. One row remains in their place, by which a reader notices that it
- * has missed them. Returns the key of that row, or null if there were no events. Calls for one run must not overlap.
+ * Deletes a run's events before a revision, oldest first. One row remains in their place, by which a reader notices that
+ * it has missed them. Returns the key of that row, or null if there were no events.
  */
-export async function trimOutput(shard: Shard, run: EntityKey, beforeRevision: number): Promise<RowKey | null> {
-  const span = { ...outputSpan(run, STREAM_START, beforeRevision), limit: TRIMMED_ROWS_MAX }
+export function trimOutput(shard: Shard, run: RunIdentity, beforeRevision: number): Promise<RowKey | null> {
+  const trim = () => trimPages(shard, run, beforeRevision)
+  const trimmed = (lastTrims.get(shard) ?? Promise.resolve()).then(trim, trim)
+  lastTrims.set(shard, trimmed)
+  return trimmed
+}
+
+async function trimPages(shard: Shard, { key, startedAt }: RunIdentity, beforeRevision: number) {
+  const span = { ...outputSpan(key, STREAM_START, beforeRevision), limit: TRIMMED_ROWS_MAX }
   await shard.commits.flushed()
   for (;;) {
     const found = await readKeys(shard, span)
+    const { machine } = await shard.load(key.id)
+    const { run } = (machine?.state ?? {}) as RunEntityState
     const last = found.pop()
-    if (last === undefined) return null
+    if (last === undefined || run?.startedAt !== startedAt) return null
     const marker = encodeRow([{ type: 'trimmed', step: '', first: positionOfKey(last) }])
-    shard.commits.add([...found.map((key) => ({ key, value: null })), { key: last, value: marker }])
+    shard.commits.add([...found.map((row) => ({ key: row, value: null })), { key: last, value: marker }])
     await shard.commits.flushed()
     if (found.length + 1 < TRIMMED_ROWS_MAX) return last
   }

@@ -2,8 +2,10 @@ import type { Step } from '../../entity/machine.js'
 import { type Outcome, rejectionOutcome } from '../../entity/outcome.js'
 import { encode } from '../../entity/values.js'
 import { type RunContext, runNotFound } from '../../workflow/commands.js'
+import { isStrayInlineReport } from '../../workflow/functions/reports.js'
 import { isCurrentJob, type JobReport } from '../../workflow/jobs.js'
-import { isOutputEvent, isWriter, openOutput, outputNameOf, outputOfEvent } from '../../workflow/output.js'
+import { isWriter, openOutput } from '../../workflow/output.js'
+import { isOutputEvent, outputNameOf, outputOfEvent } from '../../workflow/output-events.js'
 import { type ChunkBatch, STREAM_START } from '../../workflow/output-rows.js'
 import type { NodeState, RunEntityState, RunState } from '../../workflow/run.js'
 import { DONE, failure, failureOf, type OutputRequest, type Respond, unavailable } from '../messages.js'
@@ -12,6 +14,7 @@ import type { Shard } from '../owner/shard.js'
 import { OutputReaders } from './output-readers.js'
 import { countChunks } from './output-store.js'
 import { OutputTail } from './output-tail.js'
+import type { QueuedTask } from './queued-task.js'
 
 /** A stream without writers and readers stays in memory for this long. */
 const IDLE_MS = 5_000
@@ -19,7 +22,7 @@ const REFUSED = failure({ code: 'FAILED_PRECONDITION', message: 'the output of t
 const NOT_NOW = unavailable('the run cannot store the output now')
 
 /** Whether the owner knows a job to be at the reporting worker, at other workers only, or at none. */
-export type Holder = 'reporter' | 'other' | 'unknown'
+type Holder = 'reporter' | 'other' | 'unknown'
 
 interface Stream {
   readonly startedAt: number
@@ -44,14 +47,15 @@ export class RunOutputs {
   }
 
   /** Stores the chunks of a report exactly once, or refuses them if their handler has been replaced. */
-  write(activation: Activation, report: JobReport, holder: Holder, respond: Respond): void {
-    const verdict = verdictOn(runOf(activation), report, holder)
+  write(activation: Activation, report: JobReport, queued: QueuedTask | undefined, respond: Respond): void {
+    const verdict = verdictOn(runOf(activation), report, queued)
     if (verdict === 'refuse') return this.#shard.afterConfirmedCommit(() => respond(REFUSED))
     if (verdict === 'wait') return respond(NOT_NOW)
     const { counts } = this.#streamOf(activation)
     if (verdict === 'open') {
-      const revision = activation.machine!.revision + 1
-      if (!activation.step((ctx: RunContext) => openOutput(ctx, report, revision))) return respond(NOT_NOW)
+      const { jobId, host, serial } = report
+      const writer = { host, serial: serial!, jobNumber: jobId.jobNumber, revision: activation.machine!.revision + 1 }
+      if (!activation.step((ctx: RunContext) => openOutput(ctx, jobId.node, writer))) return respond(NOT_NOW)
       counts.set(report.jobId.node, 0)
     }
     if (counts.has(report.jobId.node)) this.#append(activation, report.jobId.node, report.chunks!, respond)
@@ -157,9 +161,11 @@ export class RunOutputs {
 function verdictOn(
   run: RunState | undefined,
   report: JobReport,
-  holder: Holder,
+  queued: QueuedTask | undefined,
 ): 'append' | 'open' | 'wait' | 'refuse' {
-  if (!isCurrentJob(run, report.jobId) || holder === 'other') return 'refuse'
+  if (!isCurrentJob(run, report.jobId)) return 'refuse'
+  const holder = holderOf(run!, report, queued)
+  if (holder === 'other') return 'refuse'
   const node = run!.nodes[report.jobId.node]!
   if (isWriter(node, report)) return 'append'
   const { writer } = node
@@ -167,6 +173,14 @@ function verdictOn(
   if (report.chunks!.index > 0 || isOlder) return 'refuse'
   // A new owner has yet to learn which copy is the replacement.
   return writer !== undefined && holder === 'unknown' ? 'wait' : 'open'
+}
+
+function holderOf(run: RunState, report: JobReport, queued: QueuedTask | undefined): Holder {
+  if (isStrayInlineReport(run, report)) return 'other'
+  // An inline step runs where its function does.
+  if (queued === undefined) return 'reporter'
+  if (queued.workers.length === 0) return 'unknown'
+  return queued.workers.some(({ name }) => name === report.host) ? 'reporter' : 'other'
 }
 
 function isWriting(node: NodeState | undefined): boolean {

@@ -65,8 +65,7 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
   const { run } = found.state as RunEntityState
   // Its parent, children or receivers still depend on these messages.
   if (pending.messages.size > 0) return false
-  const hasOutput = (found.state as RunEntityState).run?.hasOutput
-  const lastOutputRow = hasOutput ? await trimOutput(shard, key, revision + 1) : null
+  const lastOutputRow = run?.hasOutput ? await trimOutput(shard, { key, startedAt: run.startedAt }, revision + 1) : null
   const rows =
     found.snapshotBytes === 0
       ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))
