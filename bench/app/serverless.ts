@@ -103,7 +103,7 @@ async function measureColdStarts(bench: Bench, spares: number, starts: number): 
   const cold: number[] = []
   const node: number[] = []
   await withRunner(bench, `--apps ${name} --spares ${spares}`, async () => {
-    await deploy({ db, clock, app: name }, bundle)
+    await deploy({ db, clock, app: name }, bundle, { minHealthyTime: 0 })
     await withCaller(db, name, async (app) => {
       while (cold.length < starts) {
         await untilAsleep(db, name)
@@ -124,7 +124,7 @@ async function measureThroughput(bench: Bench, rounds: number): Promise<string[]
   const rates = { deployed: 0, selfManaged: 0 }
   await withRunner(bench, '--apps warm --spares 0', async () => {
     await updateEnv({ db, clock, app: 'warm' }, { IDLE_MS: { value: '600000' } })
-    await deploy({ db, clock, app: 'warm' }, bundle)
+    await deploy({ db, clock, app: 'warm' }, bundle, { minHealthyTime: 0 })
     await withCaller(db, 'warm', async (deployed) => {
       const apps = { deployed, selfManaged }
       const order: (keyof typeof apps)[] = ['deployed', 'selfManaged']
@@ -196,7 +196,7 @@ async function deployInProcess(db: Holdfast, names: readonly string[]): Promise<
   }
   const options = { name: 'setup', apps: null, memoryMb: 1_024 * names.length, publicKey: null }
   const runner = await startRunner({ db, clock, logger: silentLogger, processes }, options)
-  await Promise.all(names.map((app) => deploy({ db, clock, app }, bundle)))
+  await Promise.all(names.map((app) => deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })))
   for (const app of names) await untilAsleep(db, app)
   await runner.close(10_000)
 }

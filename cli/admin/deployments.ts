@@ -61,8 +61,12 @@ export function describeActivation(app: string, { release, manifest }: Activated
   return `release ${release} of ${app} is active: ${[...names].join(', ')}`
 }
 
+export function printWarnings(terminal: Terminal, warnings: readonly string[]): void {
+  for (const warning of warnings) terminal.note(`warning: ${warning}\n`)
+}
+
 export function printActivation(terminal: Terminal, options: OutputOptions, app: string, activated: Activated) {
   const { release, generation, warnings } = activated
-  for (const warning of warnings) terminal.note(`warning: ${warning}\n`)
+  printWarnings(terminal, warnings)
   return writeResult(terminal, options, { app, release, generation, warnings }, describeActivation(app, activated))
 }

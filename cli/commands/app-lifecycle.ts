@@ -4,7 +4,7 @@ import { readAppHealth, readPermissionOf } from '../../src/app/deploy/health.js'
 import { setStopped } from '../../src/app/deploy/operations.js'
 import { readAppStatus } from '../../src/app/deploy/status.js'
 import type { AppStatus } from '../../src/app/deploy/types.js'
-import { withDeployment } from '../admin/deployments.js'
+import { printWarnings, withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument } from '../input/apps.js'
@@ -40,7 +40,7 @@ export function lifecycleCommands(context: Context): Command[] {
       .action((app: string, options: ClusterOptions) =>
         withDeployment(context, options, { app, permission: 'deploy' }, async (deployment) => {
           const stopped = verb === 'stop'
-          await setStopped(deployment, stopped)
+          printWarnings(context.terminal, await setStopped(deployment, stopped))
           await writeResult(context.terminal, options, { app, stopped }, `${stopped ? 'stopped' : 'started'} ${app}`)
         }),
       )
@@ -52,8 +52,9 @@ export function lifecycleCommands(context: Context): Command[] {
   ]
 }
 
-function describeStatus({ app, state, reason, release, wakeAt, hosts }: AppStatus): string {
+function describeStatus({ app, state, reason, release, wakeAt, hosts, failedRelease }: AppStatus): string {
   const total = (counts = {}) => Object.values<number>(counts).reduce((sum, count) => sum + count, 0)
+  const lines = (text: string) => text.split('\n').map(printable).join('\n')
   const rows = hosts.map(({ id, runner, release, phase, load, tasks }) => [
     `host-${id}`,
     printable(runner),
@@ -69,7 +70,8 @@ function describeStatus({ app, state, reason, release, wakeAt, hosts }: AppStatu
     `App:      ${app}`,
     `Release:  ${release ?? '-'}`,
     `State:    ${state}${wakeAt === null ? '' : ` until ${new Date(wakeAt).toISOString()}`}`,
-    `Reason:   ${reason.split('\n').map(printable).join('\n')}`,
+    `Reason:   ${lines(reason)}`,
+    ...(failedRelease === null ? [] : [`Warning:  ${lines(failedRelease.message)}`]),
     rows.length === 0 ? '' : `\n${table(headings, rows)}`,
   ].join('\n')
 }

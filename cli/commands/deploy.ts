@@ -22,7 +22,8 @@ Everything that the file exports is deployed, with the files and npm packages of
 files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
 
 A runner first loads the release; if that fails, or if the release is incompatible with the
-stored data, the previous one keeps serving. The command returns once old code takes no new work.`,
+stored data, the previous one keeps serving. The old hosts stay until a new one has proved healthy,
+and a release that crashes is rolled back. The command returns once old code takes no new work.`,
     examples: ['holdfast deploy app.ts --app shop'],
   })
     .argument('<file>', "the file that exports the app's definitions")
@@ -33,6 +34,11 @@ stored data, the previous one keeps serving. The command returns once old code t
       '--migrate-timeout <duration>',
       "time limit of the app's migrate hook (default: 1m, or a longer --timeout)",
       duration(),
+    )
+    .option(
+      '--min-healthy-time <duration>',
+      'how long a new host must stay up before it replaces the old ones (default: 5s)',
+      duration({ minMs: 0, maxMs: 3_600_000 }),
     )
     .action(async (file: string, options: ClusterOptions & DeployOptions & { app: string }) => {
       const { app } = options
@@ -46,7 +52,8 @@ stored data, the previous one keeps serving. The command returns once old code t
 export function rollbackCommand(context: Context): Command {
   return clusterCommand('rollback', {
     summary: 'make an earlier release of an app active again',
-    details: "Only the code changes. The app's data, environment variables and secrets stay as they are.",
+    details:
+      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nA deploy in progress is cancelled.",
     examples: ['holdfast rollback shop', 'holdfast rollback shop 12'],
   })
     .addArgument(appArgument())

@@ -9,7 +9,7 @@ import { readRunners } from '../../src/app/deploy/status.js'
 import type { DeployContext } from '../../src/app/deploy/types.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
-import { withDeployment } from '../admin/deployments.js'
+import { printWarnings, withDeployment } from '../admin/deployments.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appArgument } from '../input/apps.js'
@@ -60,7 +60,7 @@ secret is encrypted to the --secrets-key of the app's runners, one of which must
         const entries = options.secret
           ? [await secretEntry(deployment, variables, context.terminal)]
           : variables.map(plainEntry)
-        await updateEnv(deployment, Object.fromEntries(entries))
+        printWarnings(context.terminal, await updateEnv(deployment, Object.fromEntries(entries)))
         const names = entries.map(([name]) => name)
         await writeResult(context.terminal, options, { app, set: names }, `set ${names.join(', ')} for ${app}`)
       }),
@@ -85,7 +85,8 @@ function unsetCommand(context: Context): Command {
             `${app} has no variable ${missing}; see \`holdfast env list ${app}\``,
           )
         }
-        await updateEnv(deployment, Object.fromEntries(names.map((name) => [name, null])))
+        const changes = Object.fromEntries(names.map((name) => [name, null]))
+        printWarnings(context.terminal, await updateEnv(deployment, changes))
         await writeResult(context.terminal, options, { app, unset: names }, `unset ${names.join(', ')} for ${app}`)
       }),
     )

@@ -91,7 +91,7 @@ function deployOnSave(
     // The old release may fail with the new variables, which must not keep the new release from being deployed.
     if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
     const options = { onFile: (path: string) => watcher.add(path), drop: 'any', raiseVersion: true } as const
-    const activated = await deployFile(deployment, file, options).catch(report)
+    const activated = await deployFile(deployment, file, { ...options, minHealthyTime: 0 }).catch(report)
     watcher.includesSiblings = !activated
     if (!activated) return log('waiting for changes')
     for (const warning of activated.warnings) log(`warning: ${warning}`)

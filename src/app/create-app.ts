@@ -1,5 +1,4 @@
 import { randomInt, randomUUID } from 'node:crypto'
-import type { Server } from 'node:http'
 import { connectionOf } from '../client/connections.js'
 import { realClock } from '../client/real-ports.js'
 import type { Holdfast } from '../client/types.js'
@@ -17,6 +16,7 @@ import { definitionsIn, listedDefinitions } from './entity/definition.js'
 import { type AppLimits, appLimits } from './entity/limits.js'
 import { APP_OPTION_TYPES, openApp, stopHostingOf, workerTimeouts } from './host/app.js'
 import type { HostMetrics } from './host/metrics.js'
+import type { Assignment } from './host/ports.js'
 import type { App, AppOptions } from './host/types.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { gatewayAddress, HttpGateway } from './http/gateway.js'
@@ -215,7 +215,7 @@ function loggerOf({ logger }: CreateAppOptions): Logger {
 
 interface StartedApp {
   readonly app: RunningApp
-  readonly httpServer: Server | undefined
+  readonly gateway: HttpGateway | null
   readonly isolation: SubprocessPool | undefined
   /** Closes the host and its listeners. The app can still make calls, also from the handlers of `httpHandler`. */
   stopHosting(): Promise<void>
@@ -229,6 +229,8 @@ export async function startApp(
   deployment?: {
     readonly generation: number
     readonly hostName: string
+    readonly assignment: Assignment
+    readonly requestGraceMs: number
     readonly memoryMb: number
     readonly metrics: HostMetrics | undefined
     readonly advertisedHost: string
@@ -276,6 +278,7 @@ export async function startApp(
     isolation,
     generation: deployment?.generation,
     hostName: deployment?.hostName,
+    assignment: deployment?.assignment,
   }
   const app = await openApp(ports, {
     name: options.name,
@@ -300,6 +303,7 @@ export async function startApp(
     userCode,
     limits: gatewayLimits,
     newRunId: randomUUID,
+    graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,
   }
   const httpServices: { close(): Promise<void> }[] = []
   const httpHandler = (handlerOptions: HttpHandlerOptions) => {
@@ -332,7 +336,7 @@ export async function startApp(
       await releaseHostResources()
     }
     const running = Object.assign(app, { close, url, metricsUrl, httpHandler })
-    return { app: running, httpServer: gateway?.server, isolation, stopHosting }
+    return { app: running, gateway, isolation, stopHosting }
   } catch (error) {
     await close()
     throw error

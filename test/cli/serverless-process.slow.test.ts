@@ -80,7 +80,8 @@ async function succeeds(line: string): Promise<string> {
 /** Runs a command in this process, which is much cheaper. */
 const cli = (line: string, input?: string) =>
   new CliHarness(connect).run([...line.split(' '), '-e', cluster.endpoints.join(), '--timeout', '1m'], input)
-const deploy = (source: string, file = 'app.ts') => cli(`deploy ${project.write(file, source)} --app shop`)
+const deploy = (source: string, file = 'app.ts') =>
+  cli(`deploy ${project.write(file, source)} --app shop --min-healthy-time 0`)
 const prints = (line: string, pattern: RegExp) =>
   eventually(async () => pattern.exec((await cli(line)).out) ?? sleep(200, null))
 const page = async (url: string) => (await fetch(url, { method: 'POST' })).text()
@@ -151,7 +152,7 @@ describe.sequential('a runner and a project in an empty folder', { timeout: 200_
       const served = () => Promise.all([shop.invoke('greet', 'Ada'), page(ready.http.shop)])
       for (let n = 1; n <= DEPLOYS; n++) {
         project.write('app.ts', shopSource(`v${n}`))
-        await succeeds('deploy app.ts --app shop')
+        await succeeds('deploy app.ts --app shop --min-healthy-time 0')
         expect(await served()).toEqual([`Ada! v${n}`, `v${n}`])
       }
       await succeeds('rollback shop')
@@ -192,7 +193,9 @@ describe.sequential('a runner and a project in an empty folder', { timeout: 200_
 
   it('serves one app during a log flood, a memory leak and an endless loop in another', () =>
     underLoad(async () => {
-      expect(await cli(`deploy ${project.write('rogue.ts', ROGUE)} --app rogue`)).toMatchObject({ exit: 0 })
+      expect(await cli(`deploy ${project.write('rogue.ts', ROGUE)} --app rogue --min-healthy-time 0`)).toMatchObject({
+        exit: 0,
+      })
       await page(`${ready.http.rogue}/flood`)
       await prints('logs rogue --tail 5', /\d{3,} lines were dropped/)
       await page(`${ready.http.rogue}/leak`)

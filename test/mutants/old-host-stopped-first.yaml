@@ -3,6 +3,6 @@ standsFor: downtime at every deploy
 edits:
   - file: src/app/runner/plan.ts
     text: |-
-      const outdated = active.filter((host) => !this.#isCurrent(host) && host.phase === 'ready').slice(0, count - ready)
+      : serving).slice(0, count - ready)
     replacement: |-
-      const outdated = active.filter((host) => !this.#isCurrent(host) && host.phase === 'ready').slice(0, count - current.length)
+      : serving).slice(0, count - current.length)

@@ -37,14 +37,26 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
    */
   readonly memoryMb?: number | undefined
   /**
-   * Prepares the store for this release, typically by calling `migrate` on its tables. Every deploy runs it with the
-   * app's permissions, while the previous release still serves. If it throws, the release is not activated.
+   * Prepares the store for this release, typically by calling `migrate` on its tables. Every deploy that passes the
+   * compatibility check runs it with the app's permissions, while the previous release still serves. If it throws, the
+   * release is not activated.
    *
    * It must be safe to interrupt, to repeat and to run twice at once. A rollback neither runs nor undoes it.
    *
    * @defaultValue nothing is prepared
    */
   readonly migrate?: ((db: Holdfast) => Promise<unknown>) | undefined
+  /**
+   * Runs in each host after its last request and task have ended, for example to flush traces. The host waits up to 10
+   * seconds for it, and logs an error if it throws or takes longer. It does not run in a host that crashes or is killed.
+   *
+   * @defaultValue the host exits at once
+   * @example
+   * ```ts
+   * const config = defineApp({ onStop: () => tracerProvider.shutdown() })
+   * ```
+   */
+  readonly onStop?: (() => unknown) | undefined
 }
 
 /**
@@ -72,6 +84,7 @@ export function parseConfig(config: AppConfig): {
   http: HttpOptions
   tracing: boolean | undefined
   migrate: AppConfig['migrate']
+  onStop: AppConfig['onStop']
 } {
   expectOptions(config, {
     minHosts: 'a whole number or undefined',
@@ -80,6 +93,7 @@ export function parseConfig(config: AppConfig): {
     memoryMb: 'a positive integer or undefined',
     tracing: 'true or false or undefined',
     migrate: 'a function or undefined',
+    onStop: 'a function or undefined',
     ...HTTP_OPTION_TYPES,
   })
   const {
@@ -89,11 +103,12 @@ export function parseConfig(config: AppConfig): {
     memoryMb = 512,
     tracing,
     migrate,
+    onStop,
     ...http
   } = config
   if (minHosts > maxHosts) throw invalidArgument('minHosts', minHosts, `at most maxHosts, which is ${maxHosts}`)
   if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
   if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)
   const idleTimeoutMs = durationMs('idleTimeout', idleTimeout, { minMs: 1_000 })
-  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, migrate }
+  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, migrate, onStop }
 }

@@ -15,21 +15,36 @@ import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
 import type { Manifest } from './manifest.js'
 import { expectPlatform } from './platform.js'
 import { uploadRelease } from './release-data.js'
-import { collectGarbage, eraseRelease, noSuchRelease, readManifests, releasesToKeep } from './releases.js'
-import { type AppSpec, DEPLOY_HEARTBEAT_MS, type EnvValue, type ManifestRow, type ReleaseRow } from './rows.js'
+import {
+  collectGarbage,
+  eraseRelease,
+  type Manifests,
+  noSuchRelease,
+  readManifests,
+  releasesToKeep,
+} from './releases.js'
+import {
+  type AppSpec,
+  DEPLOY_HEARTBEAT_MS,
+  type EnvValue,
+  type ManifestRow,
+  MIN_HEALTHY_MS,
+  type ReleaseRow,
+} from './rows.js'
 import { readSpec, tryBatch, updateSpec } from './spec.js'
 import type { Activated, ActivateOptions, Bundle, DeployContext, DeployOptions } from './types.js'
-import { expectRunner, poll, readAppRunners, waitForRollout } from './waiting.js'
+import { waitForRollout } from './wait-for-rollout.js'
+import { expectRunner, poll, readAppRunners } from './waiting.js'
 
 const ENV_BYTES_MAX = 64 * 1024
 
 /**
- * Stores a bundle as a new release, has a runner load it, and activates it. Resolves once no host of an earlier release
- * takes new work. Of two concurrent deploys, the one that started later wins.
+ * Stores a bundle as a new release, has a runner load it, and activates it. Resolves once it has proved healthy, and no
+ * host of an earlier release takes new work. Of two concurrent deploys, the one that started later wins.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the release does not load; `FAILED_PRECONDITION` if it is incompatible
- * with the data or a runner's platform; `DATA_LOSS` if a runner finds it corrupt;
- * `CONDITION_FAILED` if another deploy has started since; `UNAVAILABLE` if there is no runner or the hosts do not start.
+ * with the data or a runner's setup, or its hosts crash; `DATA_LOSS` if a runner finds it corrupt; `CONDITION_FAILED` if
+ * another deploy or a rollback has started since; `UNAVAILABLE` if there is no runner or the hosts are not replaced.
  */
 export async function deploy(context: DeployContext, bundle: Bundle, options: DeployOptions = {}): Promise<Activated> {
   const release = await reserve(context, bundle)
@@ -38,24 +53,24 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
   try {
     await upload(context, release, bundle, options)
     await sendHeartbeat(context, release)
-    await updateSpec(context, (current) => ({ ...expectReserved(context, current, release), candidate: release }))
-    manifest = await waitForManifest({ ...context, timeoutMs: options.migrateTimeout ?? context.timeoutMs }, release)
-    spec = await activate(context, { release, manifest }, options, (current) =>
-      expectReserved(context, current, release),
-    )
+    manifest = await prepare(context, release, options)
+    spec = await activate(context, { release, manifest }, options, (current) => {
+      expectReserved(context, current, release)
+      return { minHealthyMs: options.minHealthyTime ?? MIN_HEALTHY_MS }
+    })
   } catch (error) {
     // If this fails too, the next deploy collects the garbage.
     await abandon(context, release).catch(() => {})
     throw error
   }
-  const warnings = [...manifest.warnings, ...(await waitForRollout(context, spec))]
+  const warnings = [...manifest.warnings, ...(await waitForRollout(context, spec, { isActivation: true }))]
   await collectGarbage(context).catch((error) => warnings.push(`old releases were not deleted: ${messageOf(error)}`))
   return { release, generation: spec.generation, manifest, warnings }
 }
 
 /**
  * Activates an earlier release, by default the older one that was active most recently, which skips those that were
- * rolled back before. The environment does not change.
+ * rolled back before. The environment does not change. A deploy in progress is cancelled.
  *
  * @throws HoldfastError `NOT_FOUND` if `to` does not exist. `FAILED_PRECONDITION` if there is no earlier release, or it
  * is incompatible with the stored data.
@@ -70,15 +85,20 @@ export async function rollback(context: DeployContext, to?: number, options: Act
   if (manifest === undefined) throw noSuchRelease(app, release)
   const spec = await activate(context, { release, manifest }, options, (current) => {
     if (!current.history.includes(release)) throw noSuchRelease(app, release)
+    return { cancelled: current.lastReserved }
   })
-  return { release, generation: spec.generation, manifest, warnings: await waitForRollout(context, spec) }
+  const warnings = await waitForRollout(context, spec, { isActivation: true })
+  return { release, generation: spec.generation, manifest, warnings }
 }
 
-/** Sets environment variables, removes those given as null, and replaces the hosts. It works before the first deploy. */
+/**
+ * Sets environment variables, removes those given as null, and replaces the hosts. It works before the first deploy.
+ * Returns warnings.
+ */
 export async function updateEnv(
   context: DeployContext,
   changes: Readonly<Record<string, EnvValue | null>>,
-): Promise<void> {
+): Promise<string[]> {
   const badName = Object.keys(changes).find((name) => !/^[A-Za-z_]\w*$/.test(name) || name === '__proto__')
   if (badName !== undefined)
     throw invalidArgument('the name of a variable', badName, 'letters, digits and _, not starting with a digit')
@@ -90,15 +110,15 @@ export async function updateEnv(
     const problem = `the environment of ${context.app} would take ${length} bytes; expected at most ${ENV_BYTES_MAX}`
     throw new HoldfastError('TOO_LARGE', `${problem}. Keep large values in the store`)
   })
-  await waitForRollout(context, spec)
+  return waitForRollout(context, spec)
 }
 
-/** Stops an app, so that nothing wakes it, or starts it again. Its data and pending work are kept. */
-export async function setStopped(context: DeployContext, isStopped: boolean): Promise<void> {
+/** Stops an app, so that nothing wakes it, or starts it again. Its data and pending work are kept. Returns warnings. */
+export async function setStopped(context: DeployContext, isStopped: boolean): Promise<string[]> {
   let spec = await readSpec(context)
   if (spec.isStopped !== isStopped)
     spec = await updateSpec(context, ({ generation }) => ({ isStopped, generation: generation + 1 }))
-  await waitForRollout(context, spec)
+  return waitForRollout(context, spec)
 }
 
 /** Takes the next release number, which also supersedes any deploy in progress. */
@@ -118,8 +138,9 @@ async function reserve(context: DeployContext, bundle: Bundle): Promise<number> 
 }
 
 function expectReserved({ app }: DeployContext, spec: AppSpec, release: number): AppSpec {
-  if (spec.lastReserved === release) return spec
-  const what = `release ${release} of ${app} was not activated, because another deploy has started since`
+  if (spec.lastReserved === release && spec.cancelled !== release) return spec
+  const why = spec.cancelled === release ? 'a rollback has cancelled its deploy' : 'another deploy has started since'
+  const what = `release ${release} of ${app} was not activated, because ${why}`
   throw new HoldfastError(
     'CONDITION_FAILED',
     `${what}; see \`holdfast release list ${app}\`, and deploy again if needed`,
@@ -142,7 +163,28 @@ async function sendHeartbeat({ db, app }: DeployContext, release: number): Promi
   if (entry !== undefined) await tryBatch(db, [{ put: key, value: entry.value, ifVersion: entry.version }])
 }
 
-async function waitForManifest(context: DeployContext, release: number): Promise<Manifest> {
+/** Has a runner load the release. Its `migrate` hook runs in a second pass, only if the release is compatible. */
+async function prepare(context: DeployContext, release: number, options: DeployOptions): Promise<Manifest> {
+  const reserved = (spec: AppSpec) => expectReserved(context, spec, release)
+  await updateSpec(context, (spec) => ({ ...reserved(spec), candidate: release, unchecked: release }))
+  const { manifest, needsMigration } = await waitForManifest(context, release, () => true)
+  if (!needsMigration) return manifest
+  await updateSpec(context, async (spec) => {
+    await expectCompatible(context, { release, manifest }, reserved(spec), options)
+    return { unchecked: null }
+  })
+  const timeoutMs = options.migrateTimeout ?? context.timeoutMs
+  await waitForManifest({ ...context, timeoutMs }, release, (row) => !row.needsMigration)
+  return manifest
+}
+
+type LoadedRow = Extract<ManifestRow, { manifest: Manifest }>
+
+async function waitForManifest(
+  context: DeployContext,
+  release: number,
+  isFinal: (row: LoadedRow) => boolean,
+): Promise<LoadedRow> {
   const { db, app, clock } = context
   let heartbeatMs = clock.monotonicMs()
   const row = await poll(context, async () => {
@@ -152,7 +194,7 @@ async function waitForManifest(context: DeployContext, release: number): Promise
     }
     const found = await db.get<ManifestRow>(deployKeys.manifest(app, release))
     expectReserved(context, await readSpec(context), release)
-    return found
+    return found === undefined || 'error' in found || isFinal(found) ? found : undefined
   })
   if (row === undefined) {
     await expectRunner(context)
@@ -160,40 +202,56 @@ async function waitForManifest(context: DeployContext, release: number): Promise
       "if its migrate hook needs more time, deploy with a longer --migrate-timeout; otherwise check the runners' logs"
     throw new HoldfastError('UNAVAILABLE', `no runner has loaded release ${release} of ${app} in time; ${advice}`)
   }
-  if ('manifest' in row) return row.manifest
+  if ('manifest' in row) return row
+  if (row.code === 'FAILED_PRECONDITION') {
+    const what = `release ${release} of ${app} was not activated, because a runner cannot run it`
+    throw new HoldfastError('FAILED_PRECONDITION', `${what}: ${row.error}`)
+  }
   const what = `release ${release} of ${app} failed to load, and was not activated; fix this and deploy again`
   throw new HoldfastError(row.code ?? 'INVALID_ARGUMENT', `${what}: ${row.error}`)
 }
 
-/** `precondition` throws if the release may not replace the given spec. */
+type Loaded = Pick<Activated, 'release' | 'manifest'>
+
+/** Throws `FAILED_PRECONDITION` unless the release may replace the active one. Returns the manifests of the spec. */
+async function expectCompatible(
+  context: DeployContext,
+  { release, manifest }: Loaded,
+  spec: AppSpec,
+  options: ActivateOptions,
+): Promise<Manifests> {
+  const { db, app } = context
+  const [manifests, { entityTypes }, runners] = await Promise.all([
+    readManifests(context, spec.history),
+    readRegistry(db, app),
+    readAppRunners(context),
+  ])
+  const active = manifests.get(spec.release ?? 0)
+  const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions, runners }
+  const problems = incompatibilities(manifest, baseline, options)
+  if (problems.length === 0) return manifests
+  const what = `release ${release} of ${app} was not activated`
+  throw new HoldfastError('FAILED_PRECONDITION', `${what}: ${problems.join('. Also, ')}`)
+}
+
+/** `alsoChange` returns further changes to the spec, or throws if the release may not replace it. */
 function activate(
   context: DeployContext,
-  { release, manifest }: Pick<Activated, 'release' | 'manifest'>,
+  { release, manifest }: Loaded,
   options: ActivateOptions,
-  precondition: (spec: AppSpec) => void,
+  alsoChange: (spec: AppSpec) => Partial<AppSpec>,
 ): Promise<AppSpec> {
-  const { db, app } = context
+  const { app } = context
   const change = async (spec: AppSpec): Promise<Partial<AppSpec>> => {
-    precondition(spec)
-    const [manifests, { entityTypes }, runners] = await Promise.all([
-      readManifests(context, spec.history),
-      readRegistry(db, app),
-      readAppRunners(context),
-    ])
-    const active = manifests.get(spec.release ?? 0)
-    const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions, runners }
-    const problems = incompatibilities(manifest, baseline, options)
-    if (problems.length > 0)
-      throw new HoldfastError(
-        'FAILED_PRECONDITION',
-        `release ${release} of ${app} was not activated: ${problems.join('. Also, ')}`,
-      )
+    const further = alsoChange(spec)
+    const manifests = await expectCompatible(context, { release, manifest }, spec, options)
     return {
       generation: spec.generation + 1,
       release,
-      candidate: spec.candidate === release ? null : spec.candidate,
+      candidate: null,
       history: releasesToKeep(new Map([[release, manifest], ...manifests])),
       schemaVersions: schemaVersionsAfter(spec, manifest),
+      ...further,
     }
   }
   const markers = [deployKeys.deployed(app), deployKeys.wake(app)].map((put) => ({ put, value: null }))

@@ -39,6 +39,12 @@ export interface AppSpec {
   readonly lastReserved: number
   /** A completely uploaded release that a runner should load, to write its manifest. */
   readonly candidate: number | null
+  /** The candidate, until it has passed the compatibility check. Its `migrate` hook must not run before that. */
+  readonly unchecked: number | null
+  /** The last reservation at the time of a rollback. Its deploy may not finish. */
+  readonly cancelled: number | null
+  /** How long the first host of a generation must stay up before it replaces the earlier hosts. */
+  readonly minHealthyMs: number
   /** The stored releases that have been active, most recently active first. */
   readonly history: readonly number[]
   readonly env: Env
@@ -65,9 +71,9 @@ export interface ReleaseRow {
   readonly author: string
 }
 
-/** The result of loading a release without starting it. */
+/** The result of loading a release without starting it. With `needsMigration`, its `migrate` hook has yet to run. */
 export type ManifestRow =
-  | { readonly manifest: Manifest }
+  | { readonly manifest: Manifest; readonly needsMigration?: true }
   | { readonly error: string; readonly code?: 'DATA_LOSS' | 'FAILED_PRECONDITION' }
 
 /** A host process that a runner should run. */
@@ -85,14 +91,35 @@ export interface PlannedHost {
   readonly httpAddress: string | null
   /** The cluster time at which the host was planned. */
   readonly createdAt: number
+  /** The host is being replaced by one on a runner with less load. */
+  readonly isMoving?: true
+}
+
+/** The hosts of a new generation have crashed. */
+export interface RolloutFailure {
+  readonly generation: number
+  readonly release: number
+  /** Why the last of them ended. */
+  readonly error: string
+  /** The cluster time of the failure. */
+  readonly at: number
+  /** If set, this release is active in the next generation, whatever the stored spec says. See `applyRollback`. */
+  readonly rolledBackTo: number | null
+  /** Why the release was not rolled back, although an earlier one was healthy. */
+  readonly obstacle: string | null
 }
 
 /** The hosts that an app should have, and why. It is rewritten only when it changes. */
 export interface Plan {
   /** The generation of the spec that this plan is for. */
   readonly generation: number
-  /** The highest generation of which a host has become ready. */
+  /** The highest generation of which a host has proved healthy, and the release of that generation. */
   readonly served: number
+  readonly healthyRelease: number | null
+  /** Set while repeated crashes would still roll a new release back to `fallback`. `untilMs` is a cluster time. */
+  readonly bake: { readonly fallback: number; readonly crashes: number; readonly untilMs: number } | null
+  /** The failure of this generation, or the one whose rollback is still in effect. */
+  readonly failure: RolloutFailure | null
   readonly hosts: readonly PlannedHost[]
   readonly lastHostId: number
   /** Releases whose hosts keep exiting: how often in a row, why, and the cluster time of the next attempt. */
@@ -103,6 +130,10 @@ export interface Plan {
     readonly retryAt: number
     /** Where they exited, the most recent last. */
     readonly runners: readonly string[]
+    /** How long the last of them lived. */
+    readonly lifetimeMs?: number
+    /** A later host has outlived it. The count is kept for a while, in case the crashes resume. */
+    readonly hasRecovered?: true
   }[]
   /** The number of wanted hosts for which no runner has memory. */
   readonly unplaced: number
@@ -116,6 +147,8 @@ export interface Plan {
   readonly wakeAt: number | null
   /** The cluster time at which a host was last lost with its runner. Such a host may still be running. */
   readonly lostAt: number | null
+  /** The ids of the last few such hosts. */
+  readonly lostHosts: readonly number[]
 }
 
 /** A runner's registration. */
@@ -140,6 +173,8 @@ export interface ProcessReport {
   readonly httpAddress: string | null
   readonly load: HostLoad | null
   readonly exitReason: string | null
+  /** For a ready host, the time since it last reported its load. */
+  readonly silentMs?: number
 }
 
 /** A runner rewrites this row up to once a second, so never scan these rows: each has many versions. */
@@ -147,12 +182,34 @@ export interface RunnerHeartbeat {
   readonly processes: readonly ProcessReport[]
   /** The runner is shutting down, and its hosts should be replaced. */
   readonly isDraining: boolean
+  /** The cluster time since which the runner has been registered without interruption. */
+  readonly joinedAt?: number
+}
+
+export const MIN_HEALTHY_MS = 5_000
+
+/** The spec of a new app. Like `EMPTY_PLAN`, it also supplies the fields that rows of Holdfast 0.2.0 lack. */
+export const EMPTY_SPEC: AppSpec = {
+  generation: 0,
+  release: null,
+  lastReserved: 0,
+  candidate: null,
+  unchecked: null,
+  cancelled: null,
+  minHealthyMs: MIN_HEALTHY_MS,
+  history: [],
+  env: {},
+  schemaVersions: [],
+  isStopped: false,
 }
 
 /** The plan of an app that no scaler has seen yet. */
 export const EMPTY_PLAN: Plan = {
   generation: 0,
   served: 0,
+  healthyRelease: null,
+  bake: null,
+  failure: null,
   hosts: [],
   lastHostId: 0,
   crashes: [],
@@ -162,6 +219,7 @@ export const EMPTY_PLAN: Plan = {
   reason: '',
   wakeAt: null,
   lostAt: null,
+  lostHosts: [],
 }
 
 /** Whether a host counts as capacity: it has not been told to stop. */

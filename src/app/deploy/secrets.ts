@@ -44,7 +44,7 @@ export class SecretsKey {
     this.publicKey = createPublicKey(key).export({ type: 'spki', format: 'der' }).toString('base64')
   }
 
-  /** @throws HoldfastError `INVALID_ARGUMENT` if the secret was encrypted to another key, or for another variable. */
+  /** @throws HoldfastError `FAILED_PRECONDITION` if the secret was encrypted to another key, or for another variable. */
   async decrypt({ app, name }: SecretName, encrypted: string): Promise<string> {
     const result = await compactDecrypt(encrypted, this.#privateKey, {
       keyManagementAlgorithms: [ALGORITHMS.alg],
@@ -54,7 +54,7 @@ export class SecretsKey {
       return Buffer.from(result.plaintext).toString()
     }
     const advice = `give the runner the original --secrets-key, or run \`holdfast env set ${app} ${name} --secret\` again`
-    throw new HoldfastError('INVALID_ARGUMENT', `the secret ${name} of ${app} cannot be decrypted; ${advice}`)
+    throw new HoldfastError('FAILED_PRECONDITION', `the secret ${name} of ${app} cannot be decrypted; ${advice}`)
   }
 }
 

@@ -2,32 +2,28 @@ import type { BatchOperation } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectName } from '../entity/definition.js'
-import type { AppSpec } from './rows.js'
+import { applyRollback } from './failure.js'
+import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan } from './rows.js'
 import type { DeployContext } from './types.js'
 
-const EMPTY_SPEC: AppSpec = {
-  generation: 0,
-  release: null,
-  lastReserved: 0,
-  candidate: null,
-  history: [],
-  env: {},
-  schemaVersions: [],
-  isStopped: false,
-}
+type AppStore = Pick<DeployContext, 'db' | 'app'>
 
 /**
- * Reads the desired state of an app.
+ * Reads the desired state of an app, with an automatic rollback applied, and its plan.
  *
  * @throws HoldfastError `NOT_FOUND` if the app has neither a release nor an environment.
  */
-export async function readSpec({ db, app }: Pick<DeployContext, 'db' | 'app'>): Promise<AppSpec> {
-  expectName('the app', app)
-  const spec = await db.get<AppSpec>(deployKeys.spec(app))
-  if (spec !== undefined) return spec
+export async function readAppRows(store: AppStore): Promise<{ spec: AppSpec; plan: Plan }> {
+  const rows = await readVersionedRows(store)
+  if (rows.specVersion > 0) return rows
   const advice =
     'check the name with `holdfast app list`. An app that you host yourself has no releases, logs or variables'
-  throw new HoldfastError('NOT_FOUND', `the app ${app} has never been deployed; ${advice}`)
+  throw new HoldfastError('NOT_FOUND', `the app ${store.app} has never been deployed; ${advice}`)
+}
+
+/** Like `readAppRows`, for the spec alone. */
+export async function readSpec(store: AppStore): Promise<AppSpec> {
+  return (await readAppRows(store)).spec
 }
 
 /**
@@ -39,13 +35,24 @@ export async function updateSpec(
   change: (spec: AppSpec) => Partial<AppSpec> | Promise<Partial<AppSpec>>,
   alsoWrite: (spec: AppSpec) => BatchOperation[] = () => [],
 ): Promise<AppSpec> {
-  expectName('the app', app)
   for (;;) {
-    const { value = EMPTY_SPEC, version = 0 } = (await db.getEntry<AppSpec>(deployKeys.spec(app))) ?? {}
-    const spec = { ...value, ...(await change(value)) }
-    const put = { put: deployKeys.spec(app), value: spec, ifVersion: version }
-    if ((await tryBatch(db, [put, ...alsoWrite(spec)])) !== null) return spec
+    const { spec: current, specVersion, planVersion } = await readVersionedRows({ db, app })
+    const spec = { ...current, ...(await change(current)) }
+    const put = { put: deployKeys.spec(app), value: spec, ifVersion: specVersion }
+    // A newer plan may hold a rollback, which has taken the next generation.
+    const check = { check: deployKeys.plan(app), ifVersion: planVersion }
+    if ((await tryBatch(db, [check, put, ...alsoWrite(spec)])) !== null) return spec
   }
+}
+
+/** Reads the plan first. A later plan might no longer hold a rollback that the spec does not hold yet. */
+async function readVersionedRows({ db, app }: AppStore) {
+  expectName('the app', app)
+  const planEntry = await db.getEntry<Plan>(deployKeys.plan(app))
+  const specEntry = await db.getEntry<AppSpec>(deployKeys.spec(app))
+  const plan = { ...EMPTY_PLAN, ...planEntry?.value }
+  const spec = applyRollback({ ...EMPTY_SPEC, ...specEntry?.value }, plan)
+  return { spec, plan, specVersion: specEntry?.version ?? 0, planVersion: planEntry?.version ?? 0 }
 }
 
 /** Writes a batch of MessagePack rows. Returns its version, or null if one of its conditions does not hold. */

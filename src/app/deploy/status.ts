@@ -5,8 +5,9 @@ import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { keys, type RowKey } from '../entity/rows.js'
 import { readApps } from '../host/inspect/lists.js'
-import { type AppSpec, EMPTY_PLAN, type Plan, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
-import { readSpec } from './spec.js'
+import { describeFailure } from './failure.js'
+import { type AppSpec, type Plan, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
+import { readAppRows } from './spec.js'
 import type { AppStatus } from './types.js'
 
 /** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
@@ -46,9 +47,8 @@ export async function readDeployedApps(db: Holdfast): Promise<string[]> {
  * @throws HoldfastError `NOT_FOUND` if the app has never been deployed.
  */
 export async function readAppStatus(db: Holdfast, app: string, nowMs: number): Promise<AppStatus> {
-  const [spec, plan = EMPTY_PLAN, restored, runners] = await Promise.all([
-    readSpec({ db, app }),
-    db.get<Plan>(deployKeys.plan(app)),
+  const [{ spec, plan }, restored, runners] = await Promise.all([
+    readAppRows({ db, app }),
     db.get(keys.restored(app)),
     readRunners(db, nowMs),
   ])
@@ -61,7 +61,26 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
   const [state, reason] =
     obstacle(app, spec, { isRestored: restored !== undefined, hasRunner }) ?? plannedState(app, spec, plan, nowMs)
   const { release, generation } = spec
-  return { app, state, reason, release, generation, wakeAt: state === 'asleep' ? plan.wakeAt : null, hosts }
+  const wakeAt = state === 'asleep' ? plan.wakeAt : null
+  return {
+    app,
+    state,
+    reason,
+    release,
+    generation,
+    wakeAt,
+    hosts,
+    failedRelease: failedRelease(app, spec, plan, state),
+  }
+}
+
+function failedRelease(app: string, spec: AppSpec, plan: Plan, state: AppStatus['state']): AppStatus['failedRelease'] {
+  const { failure } = plan
+  if (failure === null) return null
+  const { release, rolledBackTo, at } = failure
+  const isFailing = failure.generation === spec.generation && (state === 'crashing' || plan.served < spec.generation)
+  const isCurrent = rolledBackTo === null ? isFailing : rolledBackTo === spec.release
+  return isCurrent ? { release, rolledBackTo, at, message: describeFailure(app, failure) } : null
 }
 
 export function noRunnerMessage(app: string): string {
@@ -81,13 +100,11 @@ function obstacle(app: string, spec: AppSpec, facts: { isRestored: boolean; hasR
 function plannedState(app: string, spec: AppSpec, plan: Plan, nowMs: number): Explained {
   if (plan.generation < spec.generation) return ['starting', 'no runner has seen the last change yet']
   const ready = plan.hosts.filter(({ phase }) => phase === 'ready')
-  const crash = plan.crashes.find(({ release, count, retryAt }) => {
-    const isReplaced = ready.some((host) => host.release === release && host.generation === plan.generation)
-    return nowMs < retryAt + CRASH_SHOWN_MS && (count > 1 || !isReplaced)
-  })
+  const crash = plan.crashes.find(({ hasRecovered, retryAt }) => !hasRecovered && nowMs < retryAt + CRASH_SHOWN_MS)
   if (crash !== undefined) {
     const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
-    const advice = `see \`holdfast logs ${app}\`, then deploy a fix or run \`holdfast rollback ${app}\``
+    const orRollBack = plan.failure?.obstacle ? '' : ` or run \`holdfast rollback ${app}\``
+    const advice = `see \`holdfast logs ${app}\`, then deploy a fix${orRollBack}`
     return [
       'crashing',
       `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,

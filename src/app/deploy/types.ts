@@ -51,6 +51,13 @@ export interface DeployOptions extends ActivateOptions {
    * @defaultValue the context's `timeoutMs`
    */
   readonly migrateTimeout?: number | undefined
+  /**
+   * How many milliseconds the first new host must stay up before it replaces the earlier hosts. It also applies to
+   * rollbacks and changes of the environment, until the next deploy.
+   *
+   * @defaultValue 5,000
+   */
+  readonly minHealthyTime?: number | undefined
 }
 
 /** The result of a deploy or rollback. */
@@ -88,5 +95,14 @@ export interface AppStatus {
   readonly generation: number
   /** For a sleeping app, the time of its next work in milliseconds since the Unix epoch, if it has any. */
   readonly wakeAt: number | null
+  /** The release that was rolled back automatically, until the next deploy, or a new one that is crashing and was not. */
+  readonly failedRelease: {
+    readonly release: number
+    readonly rolledBackTo: number | null
+    /** The time of the failure, in milliseconds since the Unix epoch. */
+    readonly at: number
+    /** Says why it failed, and what to do. */
+    readonly message: string
+  } | null
   readonly hosts: readonly (PlannedHost & { readonly load: HostLoad | null })[]
 }

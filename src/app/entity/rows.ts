@@ -257,6 +257,8 @@ export interface HostRow {
   readonly taskIds: readonly string[]
   /** Missing for a host of release 0.2.0, which would give the attempts of a newer run other idempotency keys. */
   readonly hashesKeys?: true
+  /** For a host that a runner has started, its id in the plan and its generation. */
+  readonly planned?: { readonly id: number; readonly generation: number }
   /** How long the host may be silent before its tasks are restarted elsewhere. 0 without tasks or consumers. */
   readonly livenessTimeoutMs: number
   /** Null while the host is alive. Once it has expired, the cluster time of its last heartbeat. */
@@ -272,6 +274,8 @@ export interface HeartbeatRow {
   readonly tasks: Readonly<Record<string, { readonly concurrency: number; readonly running: number }>>
   /** For each task id: the number of attempts in the host's shards that are waiting for a worker slot. */
   readonly queued: Readonly<Record<string, number>>
+  /** See `HostLoad.isDraining`. */
+  readonly isDraining?: true
 }
 
 /** A task attempt that blocked the event loop until the watchdog killed its host. */

@@ -127,7 +127,6 @@ export function stopHostingOf(app: App): Promise<void> {
 }
 
 interface Hosting {
-  readonly sampler: LoadSampler
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
   readonly listener: HostListener
@@ -142,6 +141,8 @@ class AppImpl implements App {
   readonly #workerTimeouts: WorkerTimeouts
   readonly #timerCancels: (() => void)[] = []
   #hosting: Hosting | null = null
+  /** It outlives `#hosting`, because a deployed host reports its load until its last HTTP request has ended. */
+  #sampler: LoadSampler | null = null
   #hasLeft = false
   #isStoreUnreachable = false
   #closed: Promise<void> | null = null
@@ -175,6 +176,10 @@ class AppImpl implements App {
     return this.#hosting?.owner.name ?? null
   }
 
+  get #isStopping(): boolean {
+    return this.#closed !== null || this.#hostingStopped !== null
+  }
+
   /** Returns the tasks of all of the app's workers. */
   workerTaskIds(): string[] {
     return [...new Set([...this.#router.directory.workers.values()].flatMap(({ taskIds }) => taskIds))]
@@ -202,7 +207,8 @@ class AppImpl implements App {
           await owner.close(0)
           throw error
         })
-      this.#hosting = { owner, inbound, listener, sampler: new LoadSampler(owner) }
+      this.#hosting = { owner, inbound, listener }
+      this.#sampler = new LoadSampler(owner)
       ports.metrics?.setGaugeSource(new HostGauges(owner))
     }
     await this.#publish()
@@ -289,7 +295,7 @@ class AppImpl implements App {
   }
 
   sampleLoad(): Omit<HostLoad, 'utilization'> {
-    return this.#hosting!.sampler.sample(this.#closed !== null)
+    return this.#sampler!.sample(this.#isStopping)
   }
 
   idempotencyKey(): string {
@@ -368,10 +374,20 @@ class AppImpl implements App {
     const taskIds = Object.keys(tasks)
     const hasConsumers = [...owner.definitions.values()].some(({ category }) => category === 'consumer')
     const livenessTimeoutMs = taskIds.length === 0 && !hasConsumers ? 0 : this.#workerTimeouts.livenessMs
+    const { assignment, generation = 0 } = this.#ports
+    const isDraining = this.#isStopping && this.#sampler!.hasHandedOver()
     await this.#router.directory.publish(
       owner.name,
-      { address: listener.address, entityTypes, taskIds, hashesKeys: true, livenessTimeoutMs, silentSinceMs: null },
-      { ...sizes, tasks, queued: owner.dispatcher.queued },
+      {
+        address: listener.address,
+        entityTypes,
+        taskIds,
+        hashesKeys: true,
+        livenessTimeoutMs,
+        silentSinceMs: null,
+        ...(assignment && { planned: { id: assignment.id, generation } }),
+      },
+      { ...sizes, tasks, queued: owner.dispatcher.queued, ...(isDraining && { isDraining }) },
     )
   }
 

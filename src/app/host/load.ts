@@ -2,6 +2,8 @@
 export interface HostLoad {
   /** The host's name in the app's registry. */
   readonly name: string
+  /** How long the host has been open. Hosts of release 0.2.0 do not report it. */
+  readonly uptimeMs?: number
   /** How long the host has had no request, watcher, result waiter or task, at most since it opened. */
   readonly idleMs: number
   /** The fraction of the last second in which the event loop was busy. */

@@ -69,6 +69,16 @@ export interface UserCodeRunner {
   runHandler<T>(scope: HandlerScope, action: () => T): T
 }
 
+/** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0087). */
+export interface Assignment {
+  /** The host's id in the plan. */
+  readonly id: number
+  /** Whether the host has read the plan recently enough to take new work. */
+  hasLease(): boolean
+  /** Reads the plan, and returns whether it still wants this host. */
+  isPlanned(): Promise<boolean>
+}
+
 /**
  * Everything that a host or caller needs from its environment, injected so that the simulator can replace it. No
  * decision depends on the wall clock.
@@ -100,5 +110,7 @@ export interface AppPorts {
    * become stuck at their first fault.
    */
   readonly checksReplay?: boolean | undefined
+  /** Undefined on a self-managed host. */
+  readonly assignment?: Assignment | undefined
   readonly limits: AppLimits
 }

@@ -48,7 +48,7 @@ export interface AppOptions extends AppDefinitions {
    */
   readonly taskLivenessTimeout?: Duration | undefined
   /**
-   * How long running tasks get to finish after `close()` or SIGTERM, at most `'1d'`. The remaining ones are aborted and
+   * How long HTTP requests, and then tasks, get to finish after `close()` or SIGTERM, at most `'1d'`. Remaining tasks
    * restart elsewhere, without using an attempt. Keep it a few seconds below the time after which your supervisor kills
    * the process: by default 10 s for Docker, and 30 s for Kubernetes.
    *

@@ -3,10 +3,22 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { HookDeps } from './hooks.js'
 import type { Transport } from './transport.js'
 
+/** An upload that has taken less time than this is not dropped to make room for other requests. */
+const SLOW_UPLOAD_MS = 1_000
+
+/** A request body that is still arriving. */
+interface Upload {
+  readonly startedMs: number
+  bytes: number
+  /** Fails the request, and frees its bytes. */
+  drop(error: unknown): void
+}
+
 /** State shared by all requests of one service, including their total memory use. */
 export interface ServiceState extends HookDeps {
   readonly streamMsMax: number
   heldBytes: number
+  readonly uploads: Set<Upload>
   newRunId(): string
   logError(error: unknown): void
   nowMs(): number
@@ -30,6 +42,7 @@ export class Exchange {
   readonly #writes = new Set<() => void>()
   #heldBytes = 0
   #isClosed = false
+  #upload: Upload | null = null
 
   constructor(shared: ServiceState, transport: Transport) {
     this.shared = shared
@@ -55,6 +68,12 @@ export class Exchange {
     this.#interrupted.abort(null)
   }
 
+  /** Prepares for shutdown. Streams and waits end at once, but a body that is still arriving is read and served. */
+  drain(): void {
+    if (this.#upload === null) this.interrupt()
+    else this.headers.Connection = 'close'
+  }
+
   /** Counts `bytes` toward the service's memory limit until `release`. A negative number gives memory back earlier. */
   trackMemory(bytes: number): void {
     this.#heldBytes += bytes
@@ -71,9 +90,8 @@ export class Exchange {
    * @throws HoldfastError `OVERLOADED` above the memory limit, or `UNAVAILABLE` if the exchange was interrupted.
    */
   admit(): void {
-    const { heldBytes, limits } = this.shared
     if (this.signal.aborted) throw stoppingError()
-    if (heldBytes > limits.heldBytesMax) throw new HoldfastError('OVERLOADED', 'too many requests are open; try again')
+    if (!makeRoom(this.shared, this.#upload)) throw overloadedError()
   }
 
   /** Waits for `work`, but throws `UNAVAILABLE` as soon as the exchange is interrupted. */
@@ -86,28 +104,45 @@ export class Exchange {
 
   /** Reads the body within the size and memory limits. */
   readBody(): Promise<Buffer> {
-    const { bodyBytesMax } = this.shared.limits
+    const { clock, uploads, limits } = this.shared
+    const { bodyBytesMax } = limits
     const chunks: Uint8Array[] = []
-    let bytes = 0
     const body = new Promise<Buffer>((resolve, reject) => {
+      const upload: Upload = {
+        startedMs: clock.monotonicMs(),
+        bytes: 0,
+        drop: (error) => {
+          this.#endUpload()
+          this.trackMemory(-upload.bytes)
+          chunks.length = 0
+          reject(error)
+        },
+      }
+      this.#upload = upload
+      uploads.add(upload)
       const onChunk = (chunk: Uint8Array) => {
+        if (this.#upload === null) return false
         try {
-          bytes += chunk.length
-          if (bytes > bodyBytesMax)
+          if (upload.bytes + chunk.length > bodyBytesMax)
             throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
           this.admit()
           this.trackMemory(chunk.length)
+          upload.bytes += chunk.length
           chunks.push(chunk)
           return true
         } catch (error) {
-          chunks.length = 0
-          reject(error)
+          upload.drop(error)
           return false
         }
       }
       this.transport.readBody(onChunk).then(() => resolve(Buffer.concat(chunks)), reject)
     })
-    return this.unlessInterrupted(body)
+    return this.unlessInterrupted(body).finally(() => this.#endUpload())
+  }
+
+  #endUpload(): void {
+    if (this.#upload !== null) this.shared.uploads.delete(this.#upload)
+    this.#upload = null
   }
 
   writeHead(status: number, headers: Readonly<Record<string, string>> = {}): void {
@@ -144,6 +179,27 @@ export class Exchange {
       this.transport.send(method, text, done)
     })
   }
+}
+
+/**
+ * Drops the largest slow uploads until the service is within its memory limit, and returns whether it is. Otherwise a few
+ * clients could hold all memory by trickling the ends of large bodies. A quota per address would not help, because behind
+ * a proxy all clients have the same one.
+ */
+function makeRoom(shared: ServiceState, own: Upload | null): boolean {
+  const isFull = () => shared.heldBytes > shared.limits.heldBytesMax
+  if (!isFull()) return true
+  const slowBeforeMs = shared.clock.monotonicMs() - SLOW_UPLOAD_MS
+  const slow = [...shared.uploads].filter(({ startedMs, bytes }) => startedMs <= slowBeforeMs && bytes > 0)
+  for (const upload of slow.sort((a, b) => b.bytes - a.bytes)) {
+    if (upload === own || !isFull()) break
+    upload.drop(overloadedError())
+  }
+  return !isFull()
+}
+
+function overloadedError(): HoldfastError {
+  return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
 }
 
 function stoppingError(): HoldfastError {

@@ -58,7 +58,7 @@ export class HttpGateway {
     return `${this.#tlsAcceptor ? 'https' : 'http'}://${bound}`
   }
 
-  /** Ends all streams, and waits up to `stallMs` for requests in flight to finish. */
+  /** Stops listening, ends event streams, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#server.close()
     this.#tlsAcceptor?.close()
@@ -68,6 +68,10 @@ export class HttpGateway {
 
   #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { publicOrigins = [], cors, fallback = notFound } = this.#options
+    // A connection that outlives `close` must not carry another request, which could only be refused.
+    response.once('close', () => {
+      if (!this.#server.listening) this.#server.closeIdleConnections()
+    })
     return this.#service.serve(new NodeTransport(request, response), async (exchange) => {
       rejectUnknownHost(request, publicOrigins)
       const respond = this.#service.match(nodeRequestLine(request))

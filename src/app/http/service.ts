@@ -32,6 +32,8 @@ export interface HttpDeps extends HookDeps {
   readonly tracer?: Tracer | undefined
   /** Returns an id that other clients cannot guess. */
   readonly newRunId: () => string
+  /** How long `close` waits for requests in flight. */
+  readonly graceMs: number
 }
 
 /** What routing needs to know about a request. */
@@ -75,6 +77,7 @@ export class HttpService {
       userCode: deps.userCode,
       streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
       heldBytes: 0,
+      uploads: new Set(),
       newRunId: deps.newRunId,
       nowMs: () => deps.app.nowMs(),
       logError: (error) => deps.logger.log('error', `an HTTP request failed: ${messageOf(error)}`, { error }),
@@ -140,14 +143,18 @@ export class HttpService {
     this.#exchanges.delete(exchange)
   }
 
-  /** Ends all streams, and waits up to `stallMs` for requests in flight to finish. */
+  /** Ends event streams, which clients resume elsewhere, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#isClosed = true
     const exchanges = [...this.#exchanges]
-    const cancel = this.#deps.clock.setTimer(this.#deps.limits.stallMs, () => {
+    const { clock, logger, graceMs } = this.#deps
+    const cancel = clock.setTimer(graceMs, () => {
+      const count = this.#exchanges.size
+      const what = `${count} HTTP ${count === 1 ? 'request was' : 'requests were'} cut off`
+      logger.log('warn', `${what} at shutdown, after the grace period of ${graceMs / 1_000} s`)
       for (const { transport } of this.#exchanges) transport.destroy()
     })
-    for (const exchange of exchanges) exchange.interrupt()
+    for (const exchange of exchanges) exchange.drain()
     for (const { transport } of exchanges) await transport.closed
     cancel()
   }

@@ -1,8 +1,9 @@
 import type { Entry, Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
+import { applyRollback } from '../deploy/failure.js'
 import { openChunks, readCode } from '../deploy/release-data.js'
 import { type Manifests, noSuchRelease, readManifests } from '../deploy/releases.js'
-import { type AppSpec, EMPTY_PLAN, type Plan, type ReleaseRow } from '../deploy/rows.js'
+import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan, type ReleaseRow } from '../deploy/rows.js'
 import type { RowKey } from '../entity/rows.js'
 import type { ReleaseSource } from './ports.js'
 
@@ -10,10 +11,12 @@ import type { ReleaseSource } from './ports.js'
 export class AppState {
   readonly db: Holdfast
   readonly app: string
+  /** The spec that is in effect, which differs from the stored one after an automatic rollback. */
   spec: AppSpec | null = null
   plan = EMPTY_PLAN
   readonly versions = { spec: 0, plan: 0, wake: 0 }
   readonly #onChange: () => void
+  #storedSpec: AppSpec | null = null
   #manifests: Manifests = new Map()
 
   constructor(db: Holdfast, app: string, onChange: () => void) {
@@ -26,8 +29,9 @@ export class AppState {
     const row = (key as RowKey).at(-2) as keyof AppState['versions']
     if (!(version > this.versions[row])) return
     this.versions[row] = version
-    if (row === 'spec') this.spec = value as AppSpec
-    if (row === 'plan') this.plan = value as Plan
+    if (row === 'spec') this.#storedSpec = { ...EMPTY_SPEC, ...(value as AppSpec) }
+    if (row === 'plan') this.plan = { ...EMPTY_PLAN, ...(value as Plan) }
+    this.spec = this.#storedSpec && applyRollback(this.#storedSpec, this.plan)
     this.#onChange()
   }
 

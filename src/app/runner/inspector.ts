@@ -11,6 +11,13 @@ import type { RunnerPorts } from './ports.js'
 const ERROR_LENGTH_MAX = 8_000
 const EXPIRED = { error: `the deploy sent no heartbeat for ${DEPLOY_EXPIRY_MS / 1_000} s` }
 
+/** One load of a candidate. `manifestVersion` is the version of the row that it replaces, or 0. */
+interface Pass {
+  readonly release: number
+  readonly mayMigrate: boolean
+  readonly manifestVersion: number
+}
+
 /** What an inspector uses of its runner. */
 export interface InspectorServices {
   readonly ports: RunnerPorts
@@ -19,13 +26,14 @@ export interface InspectorServices {
 }
 
 /**
- * Loads the candidate release of one app, runs its `migrate` hook, and writes its manifest. The hook changes data, so
- * it runs only while its deployer is alive and this runner is the app's scaler.
+ * Loads the candidate release of one app, and writes its manifest. Its `migrate` hook changes data, so it runs only
+ * after the deployer has checked that manifest, and while the deployer is alive and this runner is the app's scaler.
  */
 export class Inspector {
   readonly #services: InspectorServices
   readonly #state: AppState
-  #inspected: number | null = null
+  /** The last pass that is known to be finished. */
+  #finished = ''
   #isBusy = false
 
   constructor(services: InspectorServices, state: AppState) {
@@ -40,17 +48,22 @@ export class Inspector {
   /** Inspects the spec's candidate, unless that is done or under way. A later call repeats an interrupted inspection. */
   async step(spec: AppSpec): Promise<void> {
     const { candidate } = spec
-    if (candidate === null || candidate === this.#inspected || this.#isBusy) return
+    const mayMigrate = spec.unchecked !== candidate
+    const name = `${candidate} ${mayMigrate}`
+    if (candidate === null || name === this.#finished || this.#isBusy) return
     this.#isBusy = true
     try {
-      if (await this.#hasManifest(candidate)) this.#inspected = candidate
-      else await this.#inspect(spec, candidate)
+      const stored = await this.#readManifest(candidate)
+      const isDue = stored === undefined || (mayMigrate && 'needsMigration' in stored.value)
+      if (isDue) await this.#inspect(spec, { release: candidate, mayMigrate, manifestVersion: stored?.version ?? 0 })
+      else this.#finished = name
     } finally {
       this.#isBusy = false
     }
   }
 
-  async #inspect(spec: AppSpec, release: number): Promise<void> {
+  async #inspect(spec: AppSpec, pass: Pass): Promise<void> {
+    const { release, mayMigrate } = pass
     const { ports, membership, onError } = this.#services
     const { source, version } = await this.#state.source(spec, release)
     let heartbeat = version
@@ -65,32 +78,29 @@ export class Inspector {
     })
     if (isWanted()) {
       const stop = every(ports.clock, DEPLOY_HEARTBEAT_MS, () => void refresh().catch(onError))
-      const row = await ports.processes.inspect(source, isWanted).finally(stop)
-      if (!isInterrupted) return this.#write(release, row)
+      const row = await ports.processes.inspect(source, isWanted, { mayMigrate }).finally(stop)
+      if (!isInterrupted) return this.#write(pass, row)
     }
     // If this runner has merely missed the later heartbeats, the write fails and the deploy goes on.
-    if (hasExpired()) await this.#tryWrite(EXPIRED, { release, heartbeat })
+    if (hasExpired()) await this.#tryWrite(EXPIRED, pass, heartbeat)
   }
 
-  async #write(release: number, row: ManifestRow): Promise<void> {
+  async #write(pass: Pass, row: ManifestRow): Promise<void> {
     const { membership } = this.#services
     const where = membership.runnersOf(this.#state.app).length > 1 ? `on the runner ${membership.name}, ` : ''
     const value = 'error' in row ? { ...row, error: where + row.error.slice(0, ERROR_LENGTH_MAX).toWellFormed() } : row
     do {
-      const heartbeat = await this.#readHeartbeat(release)
-      if (heartbeat === undefined || (await this.#tryWrite(value, { release, heartbeat }))) return
-    } while (!(await this.#hasManifest(release)))
+      const heartbeat = await this.#readHeartbeat(pass.release)
+      if (heartbeat === undefined || (await this.#tryWrite(value, pass, heartbeat))) return
+    } while (((await this.#readManifest(pass.release))?.version ?? 0) === pass.manifestVersion)
   }
 
-  async #tryWrite(
-    value: ManifestRow,
-    { release, heartbeat }: { release: number; heartbeat: number },
-  ): Promise<boolean> {
+  async #tryWrite(value: ManifestRow, { release, manifestVersion }: Pass, heartbeat: number): Promise<boolean> {
     const { db, app } = this.#state
     // The check keeps a manifest from outliving a release that has been erased meanwhile.
     const version = await tryBatch(db, [
       { check: deployKeys.release(app, release), ifVersion: heartbeat },
-      { put: deployKeys.manifest(app, release), value, ifAbsent: true },
+      { put: deployKeys.manifest(app, release), value, ifVersion: manifestVersion },
     ])
     return version !== null
   }
@@ -101,8 +111,8 @@ export class Inspector {
     return (await db.getEntry(deployKeys.release(app, release)))?.version
   }
 
-  async #hasManifest(release: number): Promise<boolean> {
+  #readManifest(release: number) {
     const { db, app } = this.#state
-    return (await db.get(deployKeys.manifest(app, release))) !== undefined
+    return db.getEntry<ManifestRow>(deployKeys.manifest(app, release))
   }
 }

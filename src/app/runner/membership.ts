@@ -38,6 +38,8 @@ export class Membership {
   #peers: readonly Peer[] = []
   #offsetMs = 0
   #joinedMs = 0
+  /** Unlike `#joinedMs`, this moves when the runner registers again after it was removed. */
+  #registeredMs = 0
   #heartbeatMs = 0
   #steadySinceMs = 0
   #hasLeft = false
@@ -47,7 +49,7 @@ export class Membership {
     this.name = name
     this.#ports = ports
     this.#row = { apps, memoryMb, publicKey, ...(platform && { platform }) }
-    this.#report = report
+    this.#report = () => ({ ...report(), joinedAt: this.#registeredMs || this.nowMs() })
   }
 
   /** Whether the next periodic heartbeat can be skipped, which keeps a cluster of sleeping apps nearly idle. */
@@ -111,6 +113,7 @@ export class Membership {
     const ms = versionMs(version as Version)
     if (ms - this.#heartbeatMs > GAP_MS) this.#steadySinceMs = ms
     this.#joinedMs ||= ms
+    if (!isMember) this.#registeredMs = ms
     this.#heartbeatMs = ms
     this.#offsetMs = ms - clock.monotonicMs()
     return true

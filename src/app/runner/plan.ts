@@ -6,11 +6,15 @@ import { backlogOf, hasLongTask, isIdle, isUnused, type Situation } from './dema
 const HEALTHY_MS = 60_000
 const CRASH_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const CRASH_RUNNERS_MAX = 16
+const LOST_HOSTS_MAX = 64
+/** A crash loop has ended once a host has outlived the last one that crashed by the margin, or has lived for `maxMs`. */
+const RECOVERY = { marginMs: 2_000, maxMs: 10_000 }
 
 /** A live runner of the app. */
 export interface RunnerView {
   readonly freeMb: number
   readonly isDraining: boolean
+  readonly joinedAt: number
   /** Its reports about the app's hosts. */
   readonly processes: readonly ProcessReport[]
 }
@@ -28,13 +32,13 @@ export function observeHosts(
   { generation, nowMs }: { generation: number; nowMs: number },
 ): Plan {
   const hosts: PlannedHost[] = []
-  let { lostAt } = plan
+  const lost: number[] = []
   let crashes = plan.generation === generation ? plan.crashes : []
   const isHealthy = ({ phase, createdAt }: PlannedHost) => phase === 'ready' && nowMs - createdAt >= HEALTHY_MS
   for (const host of plan.hosts) {
     const runner = runners.get(host.runner)
     const report = reportOn(host, runners)
-    if (runner === undefined) lostAt = nowMs
+    if (runner === undefined) lost.push(host.id)
     else if (report?.phase === 'ready') hosts.push(advance(host, report))
     else if (report === undefined || report.phase === 'starting') hosts.push(host)
     else if (
@@ -47,10 +51,26 @@ export function observeHosts(
       crashes = withCrash(crashes, host, report, nowMs)
   }
   const current = hosts.filter((host) => host.generation === generation)
-  const hasRecovered = ({ release, retryAt }: Plan['crashes'][number]) =>
+  const isForgotten = ({ release, retryAt }: Crash) =>
     nowMs - retryAt >= HEALTHY_MS && current.every((host) => host.release !== release || isHealthy(host))
-  const served = current.some(({ phase, tasks }) => phase === 'ready' && tasks === null) ? generation : plan.served
-  return { ...plan, generation, served, hosts, crashes: crashes.filter((crash) => !hasRecovered(crash)), lostAt }
+  crashes = crashes
+    .filter((crash) => !isForgotten(crash))
+    .map((crash) =>
+      current.some((host) => provesRecovery(host, crash, nowMs)) ? { ...crash, hasRecovered: true } : crash,
+    )
+  const lostAt = lost.length > 0 ? nowMs : plan.lostAt
+  const lostHosts = [...plan.lostHosts, ...lost].slice(-LOST_HOSTS_MAX)
+  return { ...plan, generation, hosts, crashes, lostAt, lostHosts }
+}
+
+type Crash = Plan['crashes'][number]
+
+function provesRecovery({ release, phase, createdAt }: PlannedHost, crash: Crash, nowMs: number): boolean {
+  if (release !== crash.release || phase === 'starting') return false
+  if (crash.count === 1) return true
+  if (createdAt < crash.retryAt) return false
+  // A host that is stopped before it could outlive the others, because the app goes to sleep, has done its work.
+  return phase !== 'ready' || nowMs - createdAt >= Math.min(RECOVERY.maxMs, (crash.lifetimeMs ?? 0) + RECOVERY.marginMs)
 }
 
 function advance(host: PlannedHost, { httpAddress, load }: ProcessReport): PlannedHost {
@@ -60,7 +80,7 @@ function advance(host: PlannedHost, { httpAddress, load }: ProcessReport): Plann
 
 function withCrash(
   crashes: Plan['crashes'],
-  { release, runner }: PlannedHost,
+  { release, runner, createdAt }: PlannedHost,
   { exitReason }: ProcessReport,
   nowMs: number,
 ) {
@@ -68,7 +88,10 @@ function withCrash(
   const runners = [...tried.filter((name) => name !== runner), runner].slice(-CRASH_RUNNERS_MAX)
   const retryAt = nowMs + Math.min(CRASH_BACKOFF.maxMs, CRASH_BACKOFF.initialMs * 2 ** earlier)
   const others = crashes.filter((crash) => crash.release !== release)
-  return [...others, { release, count: earlier + 1, error: exitReason ?? '', retryAt, runners }]
+  return [
+    ...others,
+    { release, count: earlier + 1, error: exitReason ?? '', retryAt, runners, lifetimeMs: nowMs - createdAt },
+  ]
 }
 
 /** Tells the given hosts to stop. They stay in the plan until they have exited. */
@@ -104,7 +127,7 @@ class Planner {
     this.#freeMb = new Map([...runners].map(([name, { freeMb, isDraining }]) => [name, isDraining ? 0 : freeMb]))
   }
 
-  /** Replaces outdated hosts one at a time, and stops each only when its replacement is ready. */
+  /** Replaces outdated hosts one at a time, and stops each only when its replacement is ready and known to be healthy. */
   planActiveRelease(count: number): void {
     const { release, manifest } = this.#situation
     const rank = ({ id }: PlannedHost) => (hasLongTask(this.#situation, id) ? 0 : 1)
@@ -112,14 +135,18 @@ class Planner {
       .filter((host) => isActive(host) && host.tasks === null)
       .sort((a, b) => rank(a) - rank(b))
     const current = active.filter((host) => this.#isCurrent(host)).slice(0, count)
-    const ready = current.filter(({ phase }) => phase === 'ready').length
-    const outdated = active.filter((host) => !this.#isCurrent(host) && host.phase === 'ready').slice(0, count - ready)
+    const isProven = ({ generation }: PlannedHost) => generation <= this.plan.served
+    const ready = current.filter((host) => host.phase === 'ready' && isProven(host)).length
+    const serving = active.filter((host) => !this.#isCurrent(host) && host.phase === 'ready')
+    // The canary of a generation that was superseded is kept only if nothing else serves.
+    const outdated = (serving.some(isProven) ? serving.filter(isProven) : serving).slice(0, count - ready)
     this.#stop(active.filter((host) => !current.includes(host) && !outdated.includes(host)))
     const wanted = Math.min(count, count + 1 - outdated.length)
     for (let hosts = current.length; hosts < wanted; hosts++)
       this.#maybeStart({ release, memoryMb: manifest.settings.memoryMb, tasks: null })
     // Without spare memory, an outdated host has to make room, unless that would interrupt the service.
-    const isBlocked = this.plan.unplaced > 0 && this.plan.hosts.every(({ phase }) => phase === 'ready')
+    const isBlocked =
+      this.plan.unplaced > 0 && ready === current.length && this.plan.hosts.every(({ phase }) => phase === 'ready')
     const subprocessMb = (id: number) => this.#situation.loads.get(id)?.subprocessMb ?? 0
     const isReplaceable = ({ id, runner, memoryMb }: PlannedHost) =>
       isUnused(this.#situation, id) &&
@@ -144,8 +171,8 @@ class Planner {
     this.#stop(active.filter((host) => !kept.includes(host)))
   }
 
-  #isCurrent({ generation, runner }: PlannedHost): boolean {
-    return generation === this.plan.generation && !this.#runners.get(runner)!.isDraining
+  #isCurrent({ generation, runner, isMoving }: PlannedHost): boolean {
+    return generation === this.plan.generation && !isMoving && !this.#runners.get(runner)!.isDraining
   }
 
   #stop(hosts: readonly PlannedHost[]): void {
@@ -153,8 +180,8 @@ class Planner {
   }
 
   /**
-   * Places a host on the runner with the most free memory. A crashing release gets one attempt at a time, on each runner
-   * in turn, because a runner may lack its certificate, secrets key or packages.
+   * Places a host on the runner with the fewest of the app's hosts, and then with the most free memory. A crashing release
+   * gets one attempt at a time, on each runner in turn, because a runner may lack its certificate or secrets key.
    */
   #maybeStart(wanted: Pick<PlannedHost, 'release' | 'memoryMb' | 'tasks'>): void {
     const { plan } = this
@@ -166,9 +193,11 @@ class Planner {
       (host) => host.release === wanted.release && isActive(host) && this.#isCurrent(host),
     )
     const lastCrash = (name: string) => crash?.runners.indexOf(name) ?? -1
+    const hostsOn = (name: string) =>
+      plan.hosts.filter((host) => host.runner === name && isActive(host) && this.#isCurrent(host)).length
     const [best] = [...this.#freeMb]
       .filter(([name, mb]) => mb >= wanted.memoryMb && (isFirst || name !== this.#reserved))
-      .sort(([a, aMb], [b, bMb]) => lastCrash(a) - lastCrash(b) || bMb - aMb)
+      .sort(([a, aMb], [b, bMb]) => lastCrash(a) - lastCrash(b) || hostsOn(a) - hostsOn(b) || bMb - aMb)
     if (best === undefined) {
       this.plan = { ...plan, unplaced: plan.unplaced + 1, starvedMb: isFirst ? wanted.memoryMb : plan.starvedMb }
       return

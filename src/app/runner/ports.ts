@@ -24,6 +24,8 @@ export interface HostLaunch extends ReleaseSource {
   readonly tasks: readonly string[] | null
   /** The host's `shutdownGracePeriod`. */
   readonly graceMs: number
+  /** How long a stopping host waits for HTTP requests. The default is `graceMs`. */
+  readonly requestGraceMs?: number
 }
 
 /** The callbacks of a host process. They are never called synchronously from `start`, `stop` or `kill`. */
@@ -46,11 +48,11 @@ export interface HostProcess {
 /** Runs user code: in child processes, or in the simulator. All processes end when their runner dies. */
 export interface Processes {
   /**
-   * Loads a release without opening its app, and runs its `migrate` hook for as long as `isWanted` returns true.
+   * Loads a release without opening its app, and with `mayMigrate` runs its `migrate` hook while `isWanted` holds.
    * Resolves with an `error` if the code throws or hangs. Rejects only if the release is not at fault, and is then
    * called again.
    */
-  inspect(source: ReleaseSource, isWanted: () => boolean): Promise<ManifestRow>
+  inspect(source: ReleaseSource, isWanted: () => boolean, options: { mayMigrate: boolean }): Promise<ManifestRow>
   start(launch: HostLaunch, events: ProcessEvents): HostProcess
 }
 

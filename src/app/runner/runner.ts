@@ -10,6 +10,7 @@ import { AppState } from './app-state.js'
 import { Membership } from './membership.js'
 import type { RunnerViews } from './plan.js'
 import type { RunnerPorts } from './ports.js'
+import { preferredForHttp } from './rollout.js'
 import { Scaler, type ScalerServices } from './scaler.js'
 import { Supervisor } from './supervisor.js'
 import type { AppDemand, Runner, RunnerOptions } from './types.js'
@@ -90,10 +91,13 @@ class RunnerImpl implements Runner, ScalerServices {
   async httpAddresses(app: string, signal: AbortSignal): Promise<readonly string[]> {
     const waker = this.#wakers.get(app) ?? new Waker(this.ports, app)
     this.#wakers.set(app, waker)
-    const addresses = () =>
-      (this.#apps.get(app)?.plan.hosts ?? [])
-        .filter(({ phase, runner }) => phase === 'ready' && this.membership.isConfirmed(runner))
-        .flatMap(({ httpAddress }) => httpAddress ?? [])
+    const addresses = () => {
+      const state = this.#apps.get(app)
+      if (!state?.spec) return []
+      const hosts = state.plan.hosts.filter(({ runner }) => this.membership.isConfirmed(runner))
+      const preferred = preferredForHttp(state.spec, { ...state.plan, hosts }, this.runnerViews(app))
+      return preferred.flatMap(({ httpAddress }) => httpAddress ?? [])
+    }
     while (addresses().length === 0 && !signal.aborted && !this.#stop.signal.aborted) {
       void waker.wake()
       await this.#waitUntil(() => addresses().length > 0, TICK_MS, signal)
@@ -114,14 +118,14 @@ class RunnerImpl implements Runner, ScalerServices {
     const starting = [...this.#apps.values()].flatMap((state) =>
       state.plan.hosts.filter(({ phase }) => phase === 'starting').map((host) => ({ ...host, app: state.app })),
     )
-    const views = this.membership.runnersOf(app).map(({ name, memoryMb, isDraining, processes }) => {
+    const views = this.membership.runnersOf(app).map(({ name, memoryMb, isDraining, joinedAt = 0, processes }) => {
       const unreportedMb = starting
         .filter(
           (host) => host.runner === name && !processes.some((each) => each.app === host.app && each.id === host.id),
         )
         .reduce((sum, host) => sum + host.memoryMb, 0)
       const freeMb = memoryMb - reservedMb(processes) - unreportedMb
-      return [name, { freeMb, isDraining, processes: processes.filter((each) => each.app === app) }] as const
+      return [name, { freeMb, isDraining, joinedAt, processes: processes.filter((each) => each.app === app) }] as const
     })
     return new Map(views)
   }

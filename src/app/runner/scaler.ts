@@ -1,6 +1,7 @@
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
+import { describeFailure } from '../deploy/failure.js'
 import { type Manifests, taskProviders } from '../deploy/releases.js'
 import { type AppSpec, isActive, type Plan } from '../deploy/rows.js'
 import { tryBatch } from '../deploy/spec.js'
@@ -20,6 +21,9 @@ import { DueTracker } from './due-tracker.js'
 import { Inspector, type InspectorServices } from './inspector.js'
 import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
 import { choosePreemption, preemptibleHosts } from './preemption.js'
+import { rebalance } from './rebalance.js'
+import { planRollback } from './rollback.js'
+import { observeRollout } from './rollout.js'
 import type { AppDemand } from './types.js'
 
 const RESTORED_POLL_MS = 5_000
@@ -71,7 +75,7 @@ export class Scaler {
       wantedMemoryMb: sum(plan.hosts.map(({ memoryMb }) => memoryMb)) + subprocessMb + unplacedMb,
       runningTasks: sum(loads.flatMap(({ running }) => Object.values(running))),
       queuedTasks: sum(loads.flatMap(({ queued }) => Object.values(queued))),
-      crashes: sum(plan.crashes.map(({ count }) => count)),
+      crashes: sum(plan.crashes.map(({ count, hasRecovered }) => (hasRecovered ? 0 : count))),
     }
   }
 
@@ -96,14 +100,20 @@ export class Scaler {
     if (!membership.isScalerOf(app)) return
     if (!this.#isRestored) this.#inspector.step(spec).catch(onError)
     const { next, quietUntilMs } = this.#decide(spec, plan, manifests)
-    if (JSON.stringify(next) !== JSON.stringify(plan)) await this.#write(next, versions)
+    const { failure } = next
+    if (failure !== null && failure !== plan.failure) {
+      const decided = await planRollback(this.#state, { spec, plan: next, failure, manifests })
+      if (await this.#write(decided, versions))
+        this.#services.ports.logger.log('warn', describeFailure(app, decided.failure!))
+    } else if (JSON.stringify(next) !== JSON.stringify(plan)) await this.#write(next, versions)
     else if (plan.hosts.length === 0 && !this.#inspector.isBusy) this.#quietUntilMs = quietUntilMs
   }
 
   #decide(spec: AppSpec, stored: Plan, manifests: Manifests): { next: Plan; quietUntilMs: number } {
     const nowMs = this.#services.membership.nowMs()
     const runners = this.#services.runnerViews(this.#state.app)
-    const plan = observeHosts(stored, runners, { generation: spec.generation, nowMs })
+    const observed = observeHosts(stored, runners, { generation: spec.generation, nowMs })
+    const plan = observeRollout({ spec, before: stored, plan: observed, runners, nowMs })
     // The host may have committed more work since the last read.
     if (plan.hosts.length < stored.hosts.length) this.#dueTracker.invalidate()
     if (spec.release === null || spec.isStopped || this.#isRestored) {
@@ -142,8 +152,11 @@ export class Scaler {
 
   #scale(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): Plan {
     const count = this.#autoscaler.update(situation)
-    if (!isMemoryShort) return { ...planHosts(situation, runners, count), preemptible: [] }
     const { app } = this.#state
+    if (!isMemoryShort) {
+      const plan = rebalance(app, situation, runners)
+      return { ...planHosts({ ...situation, plan }, runners, count), preemptible: [] }
+    }
     const maySleep = (this.#dueTracker.due?.atMs ?? 0) > situation.nowMs + START_EARLY_MS
     const plan = { ...situation.plan, preemptible: preemptibleHosts(situation, maySleep) }
     const { runner, victims = [] } =
@@ -171,15 +184,20 @@ export class Scaler {
     return { ...stopHosts(plan, plan.hosts), unplaced: 0, starvedMb: 0, preemptible: [] }
   }
 
-  async #write(plan: Plan, basis: AppState['versions']): Promise<void> {
+  /** Returns false if the spec or the plan has changed since `basis`. */
+  async #write(plan: Plan, basis: AppState['versions']): Promise<boolean> {
     const { db, app } = this.#state
     const key = deployKeys.plan(app)
     const version = await tryBatch(db, [
       { check: deployKeys.spec(app), ifVersion: basis.spec },
       { put: key, value: plan, ifVersion: basis.plan },
     ])
-    if (version === null) return this.#state.refresh()
+    if (version === null) {
+      await this.#state.refresh()
+      return false
+    }
     this.#planVersion = version
     this.#state.apply({ key, value: plan, version })
+    return true
   }
 }

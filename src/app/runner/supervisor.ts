@@ -8,7 +8,7 @@ import type { HostLaunch, HostProcess, RunnerPorts } from './ports.js'
 import type { RunnerOptions } from './types.js'
 
 const START_TIMEOUT_MS = 30_000
-/** How long a host may take to exit once its tasks have had their grace period. */
+/** How long a host may take to exit once its tasks and requests have had their grace period. */
 const EXIT_TIMEOUT_MS = 30_000
 const EXIT_REASON_LENGTH_MAX = 1_000
 
@@ -32,7 +32,7 @@ export class Supervisor {
   }
 
   get reports(): ProcessReport[] {
-    return [...this.#hosts].map(({ report }) => report)
+    return [...this.#hosts].map((host) => host.currentReport())
   }
 
   reconcile(state: AppState): void {
@@ -74,8 +74,9 @@ export class Supervisor {
     const manifest = manifests.get(release)
     if (manifest === undefined) throw noSuchRelease(state.app, release)
     const longestTaskMs = Math.max(0, ...manifest.tasks.map(({ timeoutMs }) => timeoutMs))
-    const graceMs = Math.min(longestTaskMs, this.#options.maxGraceMs ?? GRACE_MS_MAX)
-    return { ...source, id, generation, memoryMb, tasks, graceMs }
+    const requestGraceMs = this.#options.maxGraceMs ?? GRACE_MS_MAX
+    const graceMs = Math.min(longestTaskMs, requestGraceMs)
+    return { ...source, id, generation, memoryMb, tasks, graceMs, requestGraceMs }
   }
 }
 
@@ -86,6 +87,7 @@ class SupervisedHost {
   readonly #onChange: () => void
   #process: HostProcess | null = null
   #graceMs = 0
+  #lastLoadMs: number | null = null
   #isStopping = false
   #cancelTimeout = () => {}
 
@@ -93,6 +95,11 @@ class SupervisedHost {
     this.report = { app, id, memoryMb, phase: 'starting', httpAddress: null, load: null, exitReason: null }
     this.#ports = ports
     this.#onChange = onChange
+  }
+
+  currentReport(): ProcessReport {
+    if (this.#lastLoadMs === null) return this.report
+    return { ...this.report, silentMs: Math.floor(this.#ports.clock.monotonicMs() - this.#lastLoadMs) }
   }
 
   async start(prepare: () => Promise<HostLaunch>): Promise<void> {
@@ -118,7 +125,7 @@ class SupervisedHost {
 
   #spawn(launch: HostLaunch): void {
     this.#ports.logger.log('info', `starting host ${launch.id} of ${launch.app} with release ${launch.release}`)
-    this.#graceMs = launch.graceMs
+    this.#graceMs = launch.requestGraceMs ?? launch.graceMs
     this.#killAfter(START_TIMEOUT_MS, 'start')
     this.#process = this.#ports.processes.start(launch, {
       onReady: (httpAddress) => {
@@ -127,6 +134,7 @@ class SupervisedHost {
         if (this.#isStopping) this.#requestExit()
       },
       onLoad: (load) => {
+        this.#lastLoadMs = this.#ports.clock.monotonicMs()
         if (load.isDraining && !this.report.load?.isDraining) this.#update({ load })
         else this.report = { ...this.report, load }
       },

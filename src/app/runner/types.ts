@@ -4,7 +4,7 @@ export interface RunnerOptions extends RunnerRow {
   /** Must differ for every start of a runner, for example the machine's name with a random suffix. */
   readonly name: string
   /**
-   * The longest that a stopping host waits for its running tasks.
+   * The longest that a stopping host waits for its running tasks and HTTP requests.
    *
    * @defaultValue 15 minutes
    */

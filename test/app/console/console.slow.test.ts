@@ -427,7 +427,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     onTestFinished(() => runner.close(0))
     const bundle = await bundleApp(fileURLToPath(new URL('reports.js', import.meta.url)))
     const context = { db, clock: realClock, app: 'reports', timeoutMs: LONG_WAIT.timeout }
-    await deploy(context, { ...bundle, author: 'ann' })
+    await deploy(context, { ...bundle, author: 'ann' }, { minHealthyTime: 0 })
     await follow('apps', 'reports')
     // The date decides what is due first: the schedule, or the cleanup of the scheduler's history.
     await live().toMatch(/asleep.*it will wake for [^\n]*schedule.*wakes at.*No host.*1\s+active.*ann.*Europe\/Berlin/s)

@@ -119,6 +119,8 @@ async function listen(path: string, headers = {}) {
   return (count: number) => vi.waitUntil(() => events().length >= count && events(), LONG)
 }
 
+const GRACE_MS = 60_000
+
 /** Starts a gateway whose app has one fake entity handle, and whose timers fire only when the test calls them. */
 async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {}, options: HttpOptions = {}) {
   const handle: object = { as: () => handle, withOptions: () => handle, query: () => 0, ...methods }
@@ -127,7 +129,14 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
     timers.set(action, delayMs)
     return () => void timers.delete(action)
   }
-  const ports = { clock: { ...realClock, setTimer }, logger: silentLogger, limits: { ...gatewayLimits, ...limits } }
+  const logs: string[] = []
+  const time = { nowMs: 0 }
+  const clock = { ...realClock, setTimer, monotonicMs: () => time.nowMs }
+  const ports = {
+    clock,
+    logger: { log: (_: string, line: string) => logs.push(line) },
+    limits: { ...gatewayLimits, ...limits },
+  }
   const userCode = new ProcessUserCodeRunner(null, silentLogger)
   onTestFinished(() => userCode.close())
   const gateway = new HttpGateway(
@@ -135,6 +144,7 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
       ...ports,
       userCode,
       name: 'fake',
+      graceMs: GRACE_MS,
       newRunId: () => '',
       app: { entity: () => handle, nowMs: () => 0 } as unknown as App,
     },
@@ -144,7 +154,7 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
   const fire = (delayMs: number) => {
     for (const [action, ms] of [...timers]) if (ms === delayMs && timers.delete(action)) action()
   }
-  return { gateway, timers, fire, url: await gateway.listen({ host: '127.0.0.1', port: 0 }) }
+  return { gateway, timers, fire, logs, time, url: await gateway.listen({ host: '127.0.0.1', port: 0 }) }
 }
 
 async function* silence({ signal }: { signal: AbortSignal }) {
@@ -417,21 +427,52 @@ describe('gateway limits', () => {
     await vi.waitUntil(async () => (await fetchJson('GET /a/b/c', { url })).status === 200, LONG)
   })
 
-  it('finishes calls in flight when it closes, but does not wait for incomplete bodies', async () => {
-    let reply: ((value: number) => void) | undefined
-    const slow = () =>
-      new Promise((resolve) => {
-        reply = resolve
-      })
-    const { url, gateway } = await fakeGateway({ slow })
+  it('finishes calls in flight when it closes, including one whose body is still arriving', async () => {
+    const replies: ((value: number) => void)[] = []
+    const { url, gateway } = await fakeGateway({ slow: () => new Promise((resolve) => replies.push(resolve)) })
     const unfinished = request(`${url}/a/b/slow`, { method: 'POST', headers: { expect: '100-continue' } })
     await once(unfinished, 'continue')
     const answer = fetchJson('POST /a/b/slow', { url })
-    await vi.waitUntil(() => reply !== undefined, LONG)
+    await vi.waitUntil(() => replies.length === 1, LONG)
     const closed = gateway.close()
-    expect((await once(unfinished, 'response'))[0].statusCode).toBe(503)
-    reply!(7)
+    const uploaded = once(unfinished.end('[]'), 'response')
+    await vi.waitUntil(() => replies.length === 2, LONG)
+    for (const reply of replies) reply(7)
+    expect((await uploaded)[0]).toMatchObject({ statusCode: 200, headers: { connection: 'close' } })
     expect(await answer).toMatchObject({ json: 7, headers: { connection: 'close' } })
     await closed
+  })
+
+  it('gives streamed responses the grace period when it closes, and logs those that it cuts off', async () => {
+    const responses: { end(text: string): unknown }[] = []
+    const fallback: HttpOptions['fallback'] = (_, response) => {
+      response.write('first ')
+      responses.push(response)
+    }
+    const { url, gateway, fire, logs } = await fakeGateway({}, {}, { fallback })
+    const finishing = await send('GET /page', { url })
+    const endless = await send('GET /page', { url })
+    const closed = gateway.close()
+    fire(gatewayLimits.stallMs)
+    responses[0]!.end('last')
+    expect(await text(finishing)).toBe('first last')
+    fire(GRACE_MS)
+    await expect(text(endless)).rejects.toThrow('aborted')
+    expect(logs).toEqual(['1 HTTP request was cut off at shutdown, after the grace period of 60 s'])
+    await closed
+  })
+
+  it('drops a slow upload to make room for other requests', async () => {
+    const heldBytesMax = gatewayLimits.requestBytes * 2 + 1_000
+    const { url, time } = await fakeGateway({ slow: () => 7 }, { heldBytesMax })
+    const hog = request(`${url}/a/b/slow`, { method: 'POST', headers: { 'content-length': 3_000 } })
+    const refused = once(hog, 'response')
+    hog.write(' '.repeat(2_000))
+    const status = async () => (await fetchJson('POST /a/b/slow', { url })).status
+    await vi.waitUntil(async () => (await status()) === 503, LONG)
+    time.nowMs += 1_000
+    expect(await status()).toBe(200)
+    expect((await refused)[0].statusCode).toBe(503)
+    hog.destroy()
   })
 })

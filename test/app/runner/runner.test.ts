@@ -138,7 +138,7 @@ describe('an app stays awake', () => {
   it('for a caller that waits for a result, and for a task that no release has', () =>
     withRunner(async (platform, machine) => {
       const { load, settings } = new Model(platform.cluster).program()
-      await platform.deploy({ settings, load: (runtime) => load(runtime).slice(-1) })
+      await platform.deploy({ settings, load: (runtime) => load(runtime).slice(-1) }, { minHealthyTime: 0 })
       const run = await (await platform.addCaller()).start('approval')
       await expect(run.result({ timeout: '19s' })).rejects.toThrow()
       expect(machine.starts).toHaveLength(1)
@@ -152,8 +152,8 @@ describe('a runner', () => {
   it('backs off from hosts that crash, and keeps the earlier host', () =>
     withRunner(async (platform, machine) => {
       const load = ({ env }: Runtime) => (env.BAD ? JSON.parse('{') : [task('work', () => {})])
-      await platform.deploy({ settings: SETTINGS, load })
-      await expect(updateEnv(platform.context(), { BAD: { value: '1' } })).rejects.toThrow('exited 3 times in a row')
+      await platform.deploy({ settings: SETTINGS, load }, { minHealthyTime: 0 })
+      await expect(updateEnv(platform.context(), { BAD: { value: '1' } })).rejects.toThrow('is crashing')
       await platform.sleep(20_000)
       // The first host, then attempts after 0, 1, 2, 4 and 8 seconds.
       expect(machine.starts).toHaveLength(6)

@@ -75,7 +75,7 @@ describe('a deployed app with tables', () => {
   const deploy = async (options = {}) => {
     const { appCerts } = started
     await writeFile(join(appCerts, 'app.ts'), tablesSource(options))
-    return fixture.cli('user-ci', `deploy ${appCerts}/app.ts --app app --migrate-timeout 1h`)
+    return fixture.cli('user-ci', `deploy ${appCerts}/app.ts --app app --migrate-timeout 1h --min-healthy-time 0`)
   }
 
   it('is not activated if its own user may not migrate them', async () => {
@@ -113,7 +113,8 @@ describe('with TLS and only their own permissions', () => {
   })
   afterAll(() => fixture.clear())
 
-  const deployAs = (certName: string) => fixture.cli(certName, `deploy ${join(started.appCerts, 'app.ts')} --app app`)
+  const deployAs = (certName: string) =>
+    fixture.cli(certName, `deploy ${join(started.appCerts, 'app.ts')} --app app --min-healthy-time 0`)
 
   it('a runner cannot serve all apps', async () => {
     const { db, options } = started

@@ -52,7 +52,12 @@ export async function deployUnderLoad(platform: Platform, model: Model): Promise
 }
 
 /** Makes calls and starts runs, and returns the ids of the runs. */
-async function applyLoad(platform: Platform, app: App, isWanted: () => boolean): Promise<string[]> {
+export async function applyLoad(
+  platform: Platform,
+  app: App,
+  isWanted: () => boolean,
+  { needsHost = true } = {},
+): Promise<string[]> {
   const ids: string[] = []
   while (isWanted()) {
     const id = `run ${ids.length}`
@@ -61,7 +66,7 @@ async function applyLoad(platform: Platform, app: App, isWanted: () => boolean):
     await platform.sleep(platform.random.between(0, 800))
     const { hosts } = platform.plans.get(APP)!
     platform.check(
-      hosts.some(({ phase, tasks }) => phase === 'ready' && tasks === null),
+      !needsHost || hosts.some(({ phase, tasks }) => phase === 'ready' && tasks === null),
       'no host was ready',
     )
     if (hosts.filter(({ phase }) => phase === 'ready').length >= MAX_HOSTS) platform.count('calls at maxHosts')
@@ -79,7 +84,10 @@ export async function killedDeploys(platform: Platform, model: Model): Promise<v
     isKilled = await new Promise<boolean>((resolve, reject) => {
       let left = writes
       const db = intercept(context.db, (method) => isWrite(method) && left-- <= 0 && new Promise(() => resolve(true)))
-      deploy({ ...context, db }, platform.bundle(model.program())).then(() => resolve(false), reject)
+      deploy({ ...context, db }, platform.bundle(model.program()), { minHealthyTime: 0 }).then(
+        () => resolve(false),
+        reject,
+      )
     })
     const { release, candidate } = await readSpec(context)
     platform.check([before.release, before.lastReserved + 1].includes(release), `release ${release} became active`)
@@ -120,13 +128,17 @@ export async function racingDeploys(platform: Platform, model: Model): Promise<v
   for (let entityVersion = 2; entityVersion <= 5; entityVersion++) {
     const raise = () => deploy(context, platform.bundle(model.program({ entityVersion })), { raiseVersion: true })
     const undo = () => platform.sleep(random.between(0, 2_000)).then(() => rollback(context, release))
-    for (const result of await Promise.allSettled([raise(), raise(), undo(), undo()])) {
+    const results = await Promise.allSettled([raise(), raise(), undo(), undo()])
+    for (const result of results) {
       if (result.status === 'fulfilled') continue
       const isRefusal =
-        result.reason instanceof HoldfastError && /another deploy|cannot read/.test(result.reason.message)
+        result.reason instanceof HoldfastError &&
+        /another deploy|cannot read|cancelled|was replaced/.test(result.reason.message)
       if (!isRefusal) throw result.reason
       platform.count('refusals')
     }
+    const cancelled = results.some((each) => each.status === 'rejected' && /cancelled/.test(each.reason.message))
+    if (cancelled) await raise()
     release = (await readSpec(context)).release!
     const { types } = (await readManifests(context, [release])).get(release)!
     const { schemaVersion } = types.find(({ type }) => type === 'counter')!

@@ -1,3 +1,4 @@
+import { PlanFollower } from '../../../src/app/deploy/assignment.js'
 import { manifestOf, type ScalingSettings } from '../../../src/app/deploy/manifest.js'
 import type { Env, ManifestRow } from '../../../src/app/deploy/rows.js'
 import { messageOf } from '../../../src/app/entity/outcome.js'
@@ -16,12 +17,16 @@ import type { SeededRandom } from '../../../src/testing/simulator/world/random.j
 /** With the default of a minute, apps would wake that much earlier, which only makes simulations longer. */
 export const HOST_LIMITS = { timerIndexPeriodMs: 5_000 }
 
+const HUNG_MS = 30_000
+
 /** What simulated user code can use of its process. */
 export interface Runtime {
   readonly release: number
   readonly env: Env
   /** Never resolves once the process has ended. */
   sleep(ms: number): Promise<void>
+  /** The process of a host. It is missing while the release is only being checked. */
+  readonly child?: Child
 }
 
 /** Stands for the code in a bundle. */
@@ -82,11 +87,14 @@ export class Machine implements Processes {
     )
   }
 
-  async inspect(source: ReleaseSource, isWanted: () => boolean): Promise<ManifestRow> {
+  async inspect(source: ReleaseSource, isWanted: () => boolean, { mayMigrate = true } = {}): Promise<ManifestRow> {
     const { load, settings, migrateMs } = await this.world.programOf(source)
     try {
-      if (migrateMs !== undefined) await this.#migrate(migrateMs, isWanted)
-      return { manifest: manifestOf(load({ ...source, sleep: async () => {} }), settings) }
+      const manifest = manifestOf(load({ ...source, sleep: async () => {} }), settings)
+      if (migrateMs === undefined) return { manifest }
+      if (!mayMigrate) return { manifest, needsMigration: true }
+      await this.#migrate(migrateMs, isWanted)
+      return { manifest }
     } catch (error) {
       return { error: messageOf(error) }
     }
@@ -135,6 +143,10 @@ export class Child implements HostProcess {
   readonly launch: HostLaunch
   host: SimHost | null = null
   isStopping = false
+  /** Like a host of release 0.2.0, it then leaves the plan to its runner. */
+  ignoresPlan = false
+  /** A program sets this to act once its host has opened. */
+  onReady = () => {}
   readonly #machine: Machine
   readonly #events: ProcessEvents
   #hasExited = false
@@ -149,9 +161,13 @@ export class Child implements HostProcess {
 
   stop(): void {
     this.isStopping = true
-    void this.#sleep(this.#machine.world.random.between(0, 200))
-      .then(() => this.host!.close())
-      .then(() => this.kill('it was stopped'))
+    void this.#sleep(this.#machine.world.random.between(0, 200)).then(() => this.#close())
+  }
+
+  /** Blocks the event loop for ever. The runner kills the process after a while, as a real one does. */
+  hang(): void {
+    this.host!.pause()
+    this.#machine.process.clock.setTimer(HUNG_MS, () => this.kill('did not respond for 30 s and was killed'))
   }
 
   kill(reason: string): void {
@@ -161,21 +177,42 @@ export class Child implements HostProcess {
     this.#machine.children.delete(this)
   }
 
+  async #close(): Promise<void> {
+    this.isStopping = true
+    await this.host!.close()
+    this.kill('it was stopped')
+  }
+
   async #run(): Promise<void> {
     const { world } = this.#machine
     const { app, tasks, graceMs, id, generation } = this.launch
-    const all = (await world.programOf(this.launch)).load({ ...this.launch, sleep: (ms) => this.#sleep(ms) })
+    const all = (await world.programOf(this.launch)).load({
+      ...this.launch,
+      child: this,
+      sleep: (ms) => this.#sleep(ms),
+    })
     if (this.#hasExited) return
     const modules = tasks?.map((task) => tasksIn(all).get(task)!) ?? all
+    let follower!: PlanFollower
     const opened = world.hosts.add('host', {
       name: app,
       modules,
       generation,
+      assign: (ports) => {
+        follower = new PlanFollower(ports, this.launch)
+        return {
+          id,
+          hasLease: () => this.ignoresPlan || follower.hasLease(),
+          isPlanned: async () => this.ignoresPlan || follower.isPlanned(),
+        }
+      },
       shutdownGracePeriod: graceMs,
       limits: HOST_LIMITS,
     })
     this.host = world.hosts.all.at(-1)!
     await opened
+    void follower.dismissed.then(() => (this.ignoresPlan ? undefined : this.#close()))
+    this.onReady()
     this.#emit(() => this.#events.onReady(tasks === null ? `${app}:${id}` : null))
     while (!this.#hasExited) {
       const load = { ...this.host.sampleLoad(), utilization: 0 }

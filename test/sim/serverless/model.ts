@@ -10,6 +10,7 @@ export interface Execution {
   readonly what: 'command' | 'started' | 'finished'
   readonly id: string
   readonly release: number
+  readonly generation: number | undefined
   readonly atMs: number
 }
 
@@ -50,8 +51,8 @@ export class Model {
     return this.executions.filter((each) => each.what === what && each.id === id)
   }
 
-  #record({ release }: Runtime, what: Execution['what'], id: string): void {
-    this.executions.push({ what, id, release, atMs: this.#cluster.nowMs })
+  #record({ release, child }: Runtime, what: Execution['what'], id: string): void {
+    this.executions.push({ what, id, release, generation: child?.launch.generation, atMs: this.#cluster.nowMs })
   }
 
   #entities(runtime: Runtime, version: number): object[] {

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto'
 import { deploy } from '../../../src/app/deploy/operations.js'
 import { EMPTY_PLAN, isActive, type Plan } from '../../../src/app/deploy/rows.js'
 import { readAppStatus } from '../../../src/app/deploy/status.js'
-import type { ActivateOptions, Bundle, DeployContext } from '../../../src/app/deploy/types.js'
+import type { Bundle, DeployContext, DeployOptions } from '../../../src/app/deploy/types.js'
 import type { RowKey } from '../../../src/app/entity/rows.js'
 import type { ReleaseSource } from '../../../src/app/runner/ports.js'
 import type { RunnerOptions } from '../../../src/app/runner/types.js'
@@ -93,7 +93,7 @@ export class Platform implements MachineWorld {
     }
   }
 
-  deploy(program: Program, { app = APP, ...options }: ActivateOptions & { app?: string } = {}) {
+  deploy(program: Program, { app = APP, ...options }: DeployOptions & { app?: string } = {}) {
     return deploy(this.context(app), this.bundle(program), options)
   }
 
@@ -155,8 +155,8 @@ export class Platform implements MachineWorld {
     this.plans.set(app, plan)
     this.cluster.trace.event(this.cluster.nowMs, 'plan', text)
     const active = plan.hosts.filter((host) => isActive(host) && host.tasks === null)
-    const starting = active.filter(({ phase }) => phase === 'starting')
-    // A host that is being replaced may exceed the limit, until its replacement is ready.
+    const starting = active.filter(({ phase, generation }) => phase === 'starting' || generation > plan.served)
+    // A host that is being replaced may exceed the limit, until its replacement is ready and has proved healthy.
     const allowed = starting.length > 0 && starting.length < active.length ? MAX_HOSTS + 1 : MAX_HOSTS
     this.check(active.length <= allowed, `maxHosts is exceeded in ${text}`)
     this.check(plan.lastHostId >= before.lastHostId, `host ids went back in ${text}`)

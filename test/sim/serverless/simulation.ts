@@ -1,6 +1,7 @@
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { deployUnderLoad, killedDeploys, racingDeploys } from './deploying.js'
+import { badRelease, unreachableRunner } from './failing.js'
 import { Model } from './model.js'
 import { Platform } from './platform.js'
 import { scheduledRuns } from './scheduling.js'
@@ -14,6 +15,8 @@ const SCENARIOS = [
   killedDeploys,
   racingDeploys,
   scheduledRuns,
+  badRelease,
+  unreachableRunner,
 ].flatMap((other) => [pendingWork, other])
 
 /** Runs one scenario with up to three runners, and then checks that all apps go to sleep with consistent rows. */

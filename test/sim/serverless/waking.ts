@@ -82,7 +82,7 @@ async function leaveWork(platform: Platform, caller: Awaited<ReturnType<Platform
 
 /** Work is found even if it is committed after the app has gone to sleep, by a host that the scaler does not know. */
 export async function lateCommit(platform: Platform, model: Model): Promise<void> {
-  await platform.deploy(model.program())
+  await platform.deploy(model.program(), { minHealthyTime: 0 })
   const host = await (platform.random.chance(0.5) ? lostHost(platform) : selfManagedHost(platform, model))
   await platform.random.pick([CAUSES.timer, CAUSES.task, CAUSES.consumer])(host, 'late', 1_000)
   host.crash()
@@ -91,7 +91,9 @@ export async function lateCommit(platform: Platform, model: Model): Promise<void
 }
 
 async function lostHost(platform: Platform) {
-  const host = platform.children()[0]!.host!
+  const [child] = platform.children()
+  const host = child!.host!
+  child!.ignoresPlan = true
   platform.machines.find(({ children }) => children.size > 0)!.process.pause()
   host.pause()
   await platform.addMachine()
@@ -111,7 +113,7 @@ async function selfManagedHost(platform: Platform, model: Model) {
 /** A call at any moment of a shutdown is answered and runs once, even if no runner is there to see its first wake. */
 export async function callDuringShutdown(platform: Platform, model: Model): Promise<void> {
   const { random } = platform
-  await platform.deploy(model.program())
+  await platform.deploy(model.program(), { minHealthyTime: 0 })
   const counter = (await platform.addCaller()).entity('counter', 'x')
   for (let round = 1; round <= 6; round++) {
     await platform.until('the host is stopping', () => platform.children().every(({ isStopping }) => isStopping))

@@ -4,11 +4,13 @@ import type { ShardOwner } from './owner.js'
 /** Measures a host's load. It compares counters between samples, so that a request costs no reading of the clock. */
 export class LoadSampler {
   readonly #owner: ShardOwner
+  readonly #openedMs: number
   #activity: number | null = null
   #activeMs = 0
 
   constructor(owner: ShardOwner) {
     this.#owner = owner
+    this.#openedMs = owner.ports.clock.monotonicMs()
   }
 
   sample(isClosing: boolean): Omit<HostLoad, 'utilization'> {
@@ -22,14 +24,16 @@ export class LoadSampler {
     )
     return {
       name,
+      uptimeMs: Math.floor(nowMs - this.#openedMs),
       idleMs: Math.floor(nowMs - this.#activeMs),
       running: Object.fromEntries(running),
       queued: dispatcher.queued,
-      isDraining: isClosing && this.#hasHandedOver(),
+      isDraining: isClosing && this.hasHandedOver(),
     }
   }
 
-  #hasHandedOver(): boolean {
+  /** Whether this host owns only shards that no other host can take. */
+  hasHandedOver(): boolean {
     const { shards, router } = this.#owner
     return [...shards].every(({ key: [, type, index] }) => router.ranking(type, index)[0] === this.#owner)
   }

@@ -117,6 +117,9 @@ export class ShardOwner implements LocalHost, ShardHost {
   }
 
   serve(request: HostRequest, shard: number, respond: Respond): void {
+    // A stale query is the only request that a host can serve without the store.
+    if (this.ports.assignment?.hasLease() === false && !('isStale' in request && request.isStale))
+      return respond(unavailable('the host cannot reach the store to confirm that it has not been replaced'))
     this.requestsServed++
     this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
   }

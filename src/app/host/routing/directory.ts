@@ -93,6 +93,9 @@ export class Directory {
   async publish(name: string, row: HostRow, heartbeat: HeartbeatRow): Promise<void> {
     if (this.#hasWithdrawn) return
     this.self = name
+    // A deployed host that was paused may have been replaced meanwhile.
+    if (this.#registeredAt === null && (await this.#ports.assignment?.isPlanned()) === false) return
+    if (this.#hasWithdrawn) return
     const key = keys.hosts(this.app, name)
     const registration: BatchOperation[] =
       this.#registeredAt === null

@@ -221,15 +221,19 @@ export class Worker implements FunctionHost {
     cancel()
   }
 
-  /** Backpressure: no slots are granted during shutdown, or while too many reports are unacknowledged. */
+  /** Backpressure: no slots are granted during shutdown, without a lease, or while too many reports are unacknowledged. */
   #isFull(): boolean {
     const { limits } = this.ports
     const { count, bytes } = this.#reports
-    return this.#phase !== 'open' || limits.exceeds('reportsMax', count) || limits.exceeds('hostBytesMax', bytes)
+    return !this.#takesJobs() || limits.exceeds('reportsMax', count) || limits.exceeds('hostBytesMax', bytes)
+  }
+
+  #takesJobs(): boolean {
+    return this.#phase === 'open' && this.ports.assignment?.hasLease() !== false
   }
 
   #maybeAccept(owner: object, job: Job): boolean {
-    if (this.#phase !== 'open' || !this.#slots.get(job.task)!.maybeTake(owner)) return false
+    if (!this.#takesJobs() || !this.#slots.get(job.task)!.maybeTake(owner)) return false
     this.jobsAccepted++
     const task = this.#tasks.get(job.task)!
     const execution = new (task.isDurable ? FunctionJob : JobExecution)(this, task, job, this.nextSerial())

@@ -18,7 +18,7 @@ export interface EnvironmentDeps {
 /**
  * Returns the complete environment of an app's processes, and the values in it that are secret.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if this runner lacks the app's certificate, or the key to a secret.
+ * @throws HoldfastError `FAILED_PRECONDITION` if this runner lacks the app's certificate, or the key to a secret.
  */
 export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource) {
   const { db, appCerts, secretsKey, nodeEnv = 'production' } = deps
@@ -28,7 +28,7 @@ export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource
   for (const [name, stored] of Object.entries(source.env)) {
     if ('value' in stored) env[name] = stored.value
     else if (secretsKey === undefined) {
-      throw new HoldfastError('INVALID_ARGUMENT', `${name} is a secret; start the runner with --secrets-key`)
+      throw new HoldfastError('FAILED_PRECONDITION', `${name} is a secret; start the runner with --secrets-key`)
     } else {
       env[name] = await secretsKey.decrypt({ app, name }, stored.secret)
       secrets.push(env[name])
@@ -45,5 +45,5 @@ function certsOf(appCerts: string, app: string): string {
   const folder = resolve(appCerts, app)
   if (existsSync(folder)) return folder
   const advice = `issue one with \`holdfast cert create certs --host ${app}=ADDRESS\`, and copy its folder there`
-  throw new HoldfastError('INVALID_ARGUMENT', `the runner has no certificate for ${app} in ${folder}; ${advice}`)
+  throw new HoldfastError('FAILED_PRECONDITION', `the runner has no certificate for ${app} in ${folder}; ${advice}`)
 }

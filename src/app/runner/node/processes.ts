@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { AUDIT } from '../../../common/access/audit.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
-import type { Manifest } from '../../deploy/manifest.js'
 import type { ManifestRow } from '../../deploy/rows.js'
 import { messageOf } from '../../entity/outcome.js'
 import type { HostLaunch, HostProcess, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
@@ -67,11 +66,11 @@ export class NodeProcesses implements Processes {
     this.#spares = new SparePool(deps.spares)
   }
 
-  async inspect(source: ReleaseSource, isWanted = () => true): Promise<ManifestRow> {
+  async inspect(source: ReleaseSource, isWanted = () => true, { mayMigrate = true } = {}): Promise<ManifestRow> {
     const { loadMs } = this.#timeouts
     const hung = `did not finish loading within ${loadMs / 1_000} s; move slow top-level code into a handler`
     const controller = new AbortController()
-    let manifest: Manifest | undefined
+    let loaded: ManifestRow | undefined
     let subject = 'the app'
     let cancelTimer = () => {}
     const job: Job = {
@@ -79,7 +78,7 @@ export class NodeProcesses implements Processes {
       controller,
       logs: this.#collectorFor(source, 'check'),
       memoryMb: this.#deps.memoryMb,
-      request: (load) => ({ kind: 'inspect', ...load }),
+      request: (load) => ({ kind: 'inspect', mayMigrate, ...load }),
       onMessage: (message) => {
         if (message.kind === 'loading') cancelTimer = this.#deps.clock.setTimer(loadMs, () => controller.abort(hung))
         if (message.kind === 'migrating') {
@@ -89,7 +88,8 @@ export class NodeProcesses implements Processes {
           if (!isWanted()) controller.abort('was interrupted, because the deploy has ended')
         }
         if (message.kind !== 'manifest') return
-        manifest = message.manifest
+        const { kind: _, ...row } = message
+        loaded = row
         controller.abort('was checked')
       },
     }
@@ -98,7 +98,7 @@ export class NodeProcesses implements Processes {
     try {
       const reason = await exited
       if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
-      return manifest === undefined ? { error: `${subject} ${reason}` } : { manifest }
+      return loaded ?? { error: `${subject} ${reason}` }
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
       const { code, message } = error
@@ -109,10 +109,11 @@ export class NodeProcesses implements Processes {
   }
 
   start(launch: HostLaunch, events: ProcessEvents): HostProcess {
-    const { app, generation, tasks, graceMs, memoryMb } = launch
     const { listen, advertise = listen, insecure, logger, hasMetrics = false } = this.#deps
+    const { app, id, generation, tasks, graceMs, requestGraceMs = graceMs, memoryMb } = launch
     const name = `host-${launch.id}`
     const network = { listen, advertise, insecure }
+    const assignment = { app, id, generation, tasks, graceMs, requestGraceMs }
     let readyChild: Child | undefined
     let isStopping = false
     const job: Job = {
@@ -120,8 +121,10 @@ export class NodeProcesses implements Processes {
       controller: new AbortController(),
       logs: this.#collectorFor(launch, name),
       memoryMb,
-      request: (load) => ({ kind: 'host', ...load, ...network, app, generation, tasks, graceMs, name, hasMetrics }),
+      request: (load) => ({ kind: 'host', ...load, ...network, ...assignment, name, hasMetrics }),
       onMessage: (message, child) => {
+        // A host may also stop by itself, after reading its plan.
+        if (message.kind === 'load') isStopping ||= message.load.isDraining
         if (message.kind === 'load') events.onLoad(message.load)
         else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })
         else if (message.kind === 'ready' && readyChild === undefined) {

@@ -15,9 +15,11 @@ export interface LoadRequest {
 
 export interface HostRequest extends LoadRequest {
   readonly app: string
+  readonly id: number
   readonly generation: number
   readonly tasks: readonly string[] | null
   readonly graceMs: number
+  readonly requestGraceMs: number
   /** The host name or IP address to listen on. */
   readonly listen: string
   /** The host name or IP address that others dial. */
@@ -30,7 +32,7 @@ export interface HostRequest extends LoadRequest {
 
 /** A child gets exactly one `inspect` or `host` message. */
 export type ToChild =
-  | ({ readonly kind: 'inspect' } & LoadRequest)
+  | ({ readonly kind: 'inspect'; readonly mayMigrate: boolean } & LoadRequest)
   | ({ readonly kind: 'host' } & HostRequest)
   | { readonly kind: 'stop' }
   | { readonly kind: 'scrape' }
@@ -40,7 +42,7 @@ export type FromChild =
   | { readonly kind: 'loading' }
   /** The bundle has loaded, and its `migrate` hook is running. Repeated as a heartbeat. */
   | { readonly kind: 'migrating' }
-  | { readonly kind: 'manifest'; readonly manifest: Manifest }
+  | { readonly kind: 'manifest'; readonly manifest: Manifest; readonly needsMigration?: true }
   | { readonly kind: 'ready'; readonly httpAddress: string | null }
   /** Also serves as the heartbeat. */
   | { readonly kind: 'load'; readonly load: HostLoad }

@@ -119,8 +119,9 @@ export class SimHost implements SimulatedHost {
       const emptied = Object.fromEntries(Object.keys(DEFINITION_OPTION_TYPES).map((list) => [list, []]))
       this.options = { ...this.options, ...emptied, ...changed }
     }
-    const { limits: _, generation, checkReplay = true, ...options } = this.options
-    const ports = { ...this.#spawn(), generation, checksReplay: checkReplay }
+    const { limits: _, generation, assign, checkReplay = true, ...options } = this.options
+    const spawned = this.#spawn()
+    const ports = { ...spawned, generation, assignment: assign?.(spawned), checksReplay: checkReplay }
     const { process } = this
     const open = async () => {
       const isAlive = () => process.isAlive

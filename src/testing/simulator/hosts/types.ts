@@ -1,4 +1,5 @@
 import type { AppLimits } from '../../../app/entity/limits.js'
+import type { AppPorts, Assignment } from '../../../app/host/ports.js'
 import type { App, AppDefinitions, AppOptions } from '../../../app/host/types.js'
 import type { Holdfast } from '../../../client/types.js'
 import type { Duration } from '../../../common/base/duration.js'
@@ -21,6 +22,11 @@ export interface SimulatedAppOptions extends AppOptions {
    * @internal
    */
   readonly generation?: number | undefined
+  /**
+   * Creates the assignment of such a host, for each of its processes.
+   * @internal
+   */
+  readonly assign?: ((ports: AppPorts) => Assignment) | undefined
 }
 
 /** What {@link SimulatedHost.partition} separates a host from. `'apps'` means both the other hosts and all callers. */

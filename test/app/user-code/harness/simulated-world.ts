@@ -47,6 +47,7 @@ export class SimulatedWorld implements World {
     const deps: HttpDeps = {
       app: this.app,
       name: 'test',
+      graceMs: 8_000,
       clock: (this.#host as SimHost).process.clock,
       logger: { log: (_, message) => this.log.push(message) },
       userCode: { runEntity: (_, action) => action(), runHandler: (_, action) => action() },

@@ -1,41 +1,48 @@
 import { performance } from 'node:perf_hooks'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
 import { connect } from '../../../../client/index.js'
+import { realClock } from '../../../../client/real-ports.js'
 import { AUDIT } from '../../../../common/access/audit.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
 import { formatAddress, isLoopback } from '../../../../common/process/addresses.js'
 import { startApp } from '../../../create-app.js'
+import { PlanFollower } from '../../../deploy/assignment.js'
 import { type AppLimits, appLimits } from '../../../entity/limits.js'
-import { hostLoadOf } from '../../../host/app.js'
+import { hostLoadOf, stopHostingOf } from '../../../host/app.js'
 import type { HostMetrics } from '../../../host/metrics.js'
 import { onlyTasks } from '../../../workflow/task.js'
 import type { FromChild, HostRequest } from '../protocol.js'
 import { HttpTraffic } from './http-traffic.js'
+import { runOnStop } from './on-stop.js'
 import { writeRecord } from './output.js'
 import { loadRelease } from './release.js'
 
 const REPORT_INTERVAL_MS = 1_000
 /** A deploy waits to hear that the old host takes no new work. */
 const DRAIN_REPORT_INTERVAL_MS = 100
+/** Requests in flight get this long before the host stops serving entities, in case no other host is left to do that. */
+const REQUEST_HEAD_START_MS = 1_000
 /** The memory for which the default limits of a host are meant. */
 const FULL_MEMORY_MB = 2_048
 
 type Send = (message: FromChild) => void
 
-/** Runs a release as an ordinary host, until `stopped` resolves and the host has drained. */
+/** Runs a release as an ordinary host, until `stopped` resolves or the plan dismisses it, and it has drained. */
 export async function runHost(
   request: HostRequest,
   send: Send,
   stopped: Promise<void>,
   metrics?: HostMetrics,
 ): Promise<void> {
-  const { tasks, listen, advertise, insecure, env } = request
-  const [db, { module, settings, http, tracing }] = await Promise.all([connect(), loadRelease(request.file)])
+  const { tasks, listen, advertise, insecure, env, generation, requestGraceMs } = request
+  const [db, { module, settings, http, tracing, onStop }] = await Promise.all([connect(), loadRelease(request.file)])
   const address = formatAddress({ host: listen, port: 0 })
   const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
-  const { app, httpServer, isolation } = await startApp(
+  const assignment = new PlanFollower({ db, clock: realClock }, request)
+  const { app, gateway, isolation } = await startApp(
     db,
     {
       name: request.app,
@@ -50,14 +57,16 @@ export async function runHost(
     },
     limitsFor(settings.memoryMb),
     {
-      generation: request.generation,
+      generation,
+      assignment,
+      requestGraceMs,
       hostName: request.name,
       memoryMb: settings.memoryMb,
       metrics,
       advertisedHost: advertise,
     },
   )
-  const traffic = httpServer && new HttpTraffic(httpServer)
+  const traffic = gateway && new HttpTraffic(gateway.server)
   const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })
   send({ kind: 'ready', httpAddress })
 
@@ -75,10 +84,17 @@ export async function runHost(
   report()
   setInterval(report, REPORT_INTERVAL_MS)
 
-  await stopped
+  const isRemoved = (await Promise.race([stopped, assignment.dismissed])) === 'removed'
   setInterval(report, DRAIN_REPORT_INTERVAL_MS)
-  await traffic?.drain()
+  if (!isRemoved) await traffic?.drain()
+  // A long response must not keep this host taking calls and tasks, so it finishes with the app as a mere caller.
+  const requestsEnded = gateway?.close()
+  if (!isRemoved) await Promise.race([requestsEnded, sleep(REQUEST_HEAD_START_MS)])
+  const hostingStopped = stopHostingOf(app)
+  report()
+  await Promise.all([requestsEnded, hostingStopped])
   await app.close()
+  if (onStop !== undefined) await runOnStop(onStop)
   await db.close()
 }
 

@@ -42,8 +42,8 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
   captureConsole()
   send({ kind: 'loading' })
   if (request.kind === 'inspect') {
-    const manifest = await inspectRelease(request.file, () => send({ kind: 'migrating' }))
-    return send({ kind: 'manifest', manifest })
+    const loaded = await inspectRelease(request, () => send({ kind: 'migrating' }))
+    return send({ kind: 'manifest', ...loaded })
   }
   if (request.hasMetrics) metrics = new LazyHostMetrics(request.app, request.name)
   await runHost(request, send, stopped, metrics)

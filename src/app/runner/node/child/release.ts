@@ -29,10 +29,13 @@ export async function loadRelease(file: string) {
 }
 
 /**
- * Describes a bundle and runs its migration, during which it calls `onMigrating` every second. It does not open the
- * app, which would claim shards for code that may yet be refused.
+ * Describes a bundle and may run its migration, during which it calls `onMigrating` every second. It does not open
+ * the app, which would claim shards for code that may yet be refused.
  */
-export async function inspectRelease(file: string, onMigrating: () => void): Promise<Manifest> {
+export async function inspectRelease(
+  { file, mayMigrate }: { file: string; mayMigrate: boolean },
+  onMigrating: () => void,
+): Promise<{ manifest: Manifest; needsMigration?: true }> {
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
   const { module, settings, http, tracing, migrate } = await loadRelease(file)
@@ -47,13 +50,13 @@ export async function inspectRelease(file: string, onMigrating: () => void): Pro
   if (migrate === undefined && typeof module.migrate === 'function' && !isRunnable(module.migrate))
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
   const manifest = manifestOf([module], settings, warnings, availableParallelism())
-  if (migrate !== undefined) {
-    onMigrating()
-    // The runner kills this process once it has the outcome, which also ends the timer.
-    setInterval(onMigrating, HEARTBEAT_INTERVAL_MS)
-    await runMigration(migrate)
-  }
-  return manifest
+  if (migrate === undefined) return { manifest }
+  if (!mayMigrate) return { manifest, needsMigration: true }
+  onMigrating()
+  // The runner kills this process once it has the outcome, which also ends the timer.
+  setInterval(onMigrating, HEARTBEAT_INTERVAL_MS)
+  await runMigration(migrate)
+  return { manifest }
 }
 
 /** Runs the hook, and fails if it leaves work behind. The runner would kill that work, and activate the release. */

@@ -1,0 +1,117 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { type App, createApp } from '../../src/app/index.js'
+import { connect, type Holdfast } from '../../src/client/index.js'
+import { startLocalCluster } from '../../src/testing/index.js'
+import { eventually } from '../support/eventually.js'
+import { ProjectFolder } from '../support/project-folder.js'
+import { CliProcess } from './cli-process.js'
+import { CliHarness } from './harness.js'
+
+/** The response to /stream stays open until the key `finish` exists. */
+const source = (label: string, defect = '') => `
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connect } from 'holdfast'
+import { defineApp, fn } from 'holdfast/app'
+${defect}
+const db = await connect()
+export const label = fn('label', { shards: 4 }, () => '${label}')
+export default defineApp({
+  minHosts: 2,
+  maxHosts: 2,
+  onStop: () => sleep(100).then(() => db.put('flushed ${label}', true)),
+  async fallback({ url }, response) {
+    response.write('${label}')
+    while (url === '/stream' && !(await db.get('finish'))) await sleep(100)
+    response.end()
+  },
+})`
+
+const project = new ProjectFolder()
+const runners: CliProcess[] = []
+let cluster: Awaited<ReturnType<typeof startLocalCluster>>
+let db: Holdfast
+let shop: App
+let url: string
+
+beforeAll(async () => {
+  cluster = await startLocalCluster({ nodes: 1 })
+  db = await connect({ endpoints: cluster.endpoints, timeout: '1m' })
+  shop = await createApp(db, { name: 'shop', timeout: '1m' })
+  const options = { cwd: project.path, env: { HOLDFAST_ENDPOINTS: cluster.endpoints.join() } }
+  for (const _ of [1, 2]) runners.push(new CliProcess('runner --memory-mb 4096 --http shop=0'.split(' '), options))
+  const [first] = await Promise.all(runners.map((runner) => runner.until(/.*"msg":"ready".*/)))
+  url = JSON.parse(first![0]).http.shop
+}, 120_000)
+
+afterAll(async () => {
+  await Promise.all(runners.map((runner) => runner.stop('SIGKILL')))
+  await shop?.close()
+  await db?.close()
+  await cluster?.stop()
+  project.remove()
+})
+
+async function cli(line: string) {
+  const argv = [...line.split(' '), '-e', cluster.endpoints.join(), '--timeout', '2m']
+  const { exit, out, err } = await new CliHarness(connect).run(argv)
+  return { exit, out, err }
+}
+
+const deploy = (text: string, flags = ' --min-healthy-time 0') =>
+  cli(`deploy ${project.write('app.ts', text)} --app shop${flags}`)
+const calls = [() => shop.invoke('label'), async () => (await fetch(url, { method: 'POST' })).text()]
+
+async function answers(): Promise<unknown[]> {
+  const all = await Promise.all(calls.flatMap((call) => Array.from({ length: 10 }, call)))
+  return [...new Set(all)]
+}
+
+/** Invokes the function and sends HTTP requests during `action`, and expects all of them to succeed. */
+async function underLoad(action: () => Promise<void>): Promise<void> {
+  const failures: unknown[] = []
+  let isDone = false
+  const loops = calls.map(async (call) => {
+    for (; !isDone; await sleep(50)) await call().catch((error) => failures.push(error))
+  })
+  await action().finally(() => {
+    isDone = true
+    return Promise.all(loops)
+  })
+  expect(failures).toEqual([])
+}
+
+/** Each test continues where the previous one ended. */
+describe.sequential('an app on two runners', { timeout: 200_000 }, () => {
+  it('finishes a streamed response after a deploy has returned, and then runs onStop', async () => {
+    expect(await deploy(source('v1'))).toMatchObject({ exit: 0 })
+    const stream = await fetch(`${url}/stream`)
+    expect(await deploy(source('v2'))).toMatchObject({ exit: 0 })
+    expect(await answers()).toEqual(['v2'])
+    await db.put('finish', true)
+    expect(await stream.text()).toBe('v1')
+    await eventually(() => db.get('flushed v1'))
+  })
+
+  it('loses no request to a release that crashes after it has started, and rolls it back', () =>
+    underLoad(async () => {
+      const { exit, err } = await deploy(source('v3', "setTimeout(() => { throw new Error('late') }, 1500)"), '')
+      expect(err).toMatch(/release 3 of shop crashed, and was rolled back to release 2.*Error: late/s)
+      expect(exit).not.toBe(0)
+      expect(await answers()).toEqual(['v2'])
+      expect((await cli('app status shop')).out).toMatch(/Release: +2\nState: +awake\n.*\nWarning: +release 3 of shop/)
+    }))
+
+  it('runs no old code after a deploy and a rollback while one runner is paused', async () => {
+    const spread = /^host-\d+ +(\S+) +2 +ready.*\nhost-\d+ +(?!\1)\S+ +2 +ready/m
+    await eventually(async () => spread.test((await cli('app status shop')).out) || sleep(200, false))
+    await underLoad(async () => {
+      process.kill(runners[1]!.pid, 'SIGSTOP')
+      expect(await deploy(source('v4'))).toMatchObject({ exit: 0, err: '' })
+      expect(await answers()).toEqual(['v4'])
+      expect(await cli('rollback shop')).toMatchObject({ exit: 0, out: expect.stringContaining('release 2 of shop') })
+      process.kill(runners[1]!.pid, 'SIGCONT')
+      expect(await answers()).toEqual(['v2'])
+    })
+  })
+})
