@@ -47,6 +47,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     schedule: async () => (await import('./commands/schedule.js')).scheduleCommand,
     limit: async () => (await import('./commands/limit.js')).limitCommand,
     consumer: async () => (await import('./commands/consumer.js')).consumerCommand,
+    outbox: async () => (await import('./commands/outbox.js')).outboxCommand,
     'dead-letter': async () => (await import('./commands/dead-letter.js')).deadLetterCommand,
   },
   'Security:': {

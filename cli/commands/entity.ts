@@ -176,7 +176,8 @@ function deleteCommand(context: Context): Command {
     summary: 'permanently delete an entity',
     details: `
 Deletes the state and the timers at once, and the history after the type's retention. A host must be
-running. Exits with 1 if the entity does not exist.`,
+running. Exits with 1 if the entity does not exist. Messages that it has sent are still delivered;
+to drop them, see \`holdfast outbox\`.`,
     examples: ['holdfast entity delete table/t-17'],
   })
     .addArgument(entityArgument())

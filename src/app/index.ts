@@ -51,6 +51,8 @@ export type {
   AppDefinitions,
   AppOptions,
   DeadLetter,
+  DiscardWaitingMessagesOptions,
+  WaitingMessage,
   EntityWatchOptions,
   Handle,
   HandleMethods,

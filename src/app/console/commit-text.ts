@@ -7,10 +7,11 @@ import { timerLabel } from '../host/inspect/failures.js'
 import { isFinished } from '../workflow/run.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
-export function causeOf({ call, fired, settled, deleted, rebuilt, sends }: Commit): string {
+export function causeOf({ call, fired, settled, isDiscarded, deleted, rebuilt, sends }: Commit): string {
   if (call?.name === ':cancel') return 'call cancelled by its caller'
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
   if (fired !== undefined) return timerLabel(fired)
+  if (isDiscarded) return `operator discarded ${settled}`
   if ((deleted || rebuilt || sends?.[0]?.isResent) && settled === undefined) return 'operator'
   return settled === undefined ? 'maintenance' : `reply to ${settled}`
 }

@@ -8,7 +8,7 @@ import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
 import type { PendingWork } from './pending-work.js'
-import { type Commit, type EntityKey, entityName, type MessageContent, type RowWrite } from './rows.js'
+import { type Commit, type EntityKey, entityName, type MessageContent, type PendingMessage, type RowWrite } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
 /** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
@@ -31,6 +31,10 @@ export interface Sender {
   readonly name: string
   /** The size of the undelivered messages, including those of the current step. */
   readonly outboxBytes: number
+  /** The size of the current step's messages. */
+  readonly commitBytes: number
+  /** The part of `outboxBytes` that is for one type, or for one receiver. */
+  waitingBytes(type: string, to?: string): number
   /** Sends a message by type name. Its arguments must be storable, and must not be changed afterwards. */
   send(message: MessageContent): void
   /** The host's definition of the entity's type. */
@@ -108,17 +112,27 @@ export class HandlerContext {
   [SENDER](): Sender {
     const entity = this.#entity
     const commit = this.#currentCommit()
-    const { messages, messageBytes } = entity.pending
-    const earlierBytes = messageBytes - (messages.get(commit.settled ?? '')?.bytes ?? 0)
+    const { messages, messageBytes, queues } = entity.pending
+    const settled = messages.get(commit.settled ?? '')
+    const commitBytes = (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, 0)
     const sender = {
       name: entityName(entity.key),
       definition: entity.definition,
       key: entity.key,
       write: (row: RowWrite) => void entity.extraRows.push(row),
-      outboxBytes: (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, earlierBytes),
+      outboxBytes: messageBytes - (settled?.bytes ?? 0) + commitBytes,
+      commitBytes,
+      waitingBytes(type: string, to?: string) {
+        const bytesOf = (message?: PendingMessage) =>
+          message?.type === type && (to ?? message.to) === message.to ? message.bytes : 0
+        const queue = to === undefined ? queues.byType.get(type) : queues.queueOf({ type, to })
+        return (commit.sends ?? []).reduce((sum, each) => sum + bytesOf(each), (queue?.bytes ?? 0) - bytesOf(settled))
+      },
       send(message: MessageContent) {
         addMessage(entity, commit, message)
-        sender.outboxBytes += commit.sends!.at(-1)!.bytes
+        const { bytes } = commit.sends!.at(-1)!
+        sender.outboxBytes += bytes
+        sender.commitBytes += bytes
       },
     }
     return sender

@@ -10,7 +10,7 @@ const defaults = {
   snapshotAfterBytes: 4 * KiB,
   /** Maximum size of the pending messages in a snapshot. Further messages are stored in overflow rows. */
   outboxInlineBytesMax: 32 * KiB,
-  /** While an entity's outbox is larger than this, work that would add to it waits. See `Backpressure`. */
+  /** While a sender's backlog for one receiver is larger than this, work that would add to it waits. See `Backpressure`. */
   outboxBytesTarget: 1 * MiB,
   /** While an outbox is larger than this, messages that cannot wait without risking a deadlock fail. */
   outboxBytesMax: 32 * MiB,

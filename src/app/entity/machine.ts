@@ -11,6 +11,7 @@ import { ReadOnlyAccess } from './isolation/read-only.js'
 import { expectUnshared, type Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
 import { addMessage, deadLetterKey, parseMessageId } from './message.js'
+import { type Receiver, receiverName } from './message-queues.js'
 import { applyWithOverflow, withoutOverflow } from './outbox-rows.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
 import { PendingWork } from './pending-work.js'
@@ -79,6 +80,24 @@ export interface Step {
   readonly deadLetter?: DeadLetterMessage
 }
 
+/** Limits where one handler may send. See `EntityMachine.withGate`. */
+export interface SendGate {
+  isFull(receiver: Receiver): boolean
+  /** If set, the state is encoded first, so that a refused step can be undone without a reload. */
+  readonly expectsRefusal: boolean
+}
+
+/** Thrown instead of taking a step that would send to a full receiver. */
+export class ReceiverFullError extends Error {
+  override readonly name = 'ReceiverFullError'
+  readonly receiver: Receiver
+
+  constructor({ type, to }: Receiver) {
+    super(`${receiverName({ type, to })} is full`)
+    this.receiver = { type, to }
+  }
+}
+
 /** The result of running a command. */
 export interface CallStep {
   readonly step: Step
@@ -130,6 +149,7 @@ export class EntityMachine {
   #lastDeletedWakeAt: number | null = null
   /** See `Snapshot.activeAt`. */
   #activeAt = 0
+  #gate: SendGate | undefined
   /** The cost of the reducers since the last snapshot. For commits before the load, that of applying their deltas. */
   #cost: ReducerCost = { addedBytes: 0, operations: 0 }
 
@@ -235,6 +255,31 @@ export class EntityMachine {
   }
 
   /**
+   * Calls `takeStep`, but undoes its handler if that sends to a receiver that the gate considers full.
+   *
+   * @throws ReceiverFullError in that case. There is no commit, and the machine may be stale.
+   */
+  withGate<T>(gate: SendGate | undefined, takeStep: () => T): T {
+    if (gate === undefined) return takeStep()
+    if (gate.expectsRefusal) this.#packed ??= encodeStrictly(this.#state).slice()
+    const cost = { ...this.#cost }
+    this.#gate = gate
+    try {
+      return takeStep()
+    } catch (error) {
+      // Only building a step discards the encoded state, so that still is the state from before the handler.
+      if (error instanceof ReceiverFullError && this.#packed !== null) {
+        this.#state = null
+        this.#cost = cost
+        this.isStale = false
+      }
+      throw error
+    } finally {
+      this.#gate = undefined
+    }
+  }
+
+  /**
    * Runs a command. Rejections and failures also produce a commit, so that they pass through the shard's fence and a
    * retry of the call finds the same outcome. With a `refusal`, the call fails with that error instead of running.
    */
@@ -252,7 +297,7 @@ export class EntityMachine {
     try {
       const command = handlerOf(this.definition, 'commands', name)
       if (refusal) throw refusal
-      if (this.isOutboxExhausted) throw outboxExhaustedError(this.limits)
+      if (this.isOutboxExhausted) throw this.#exhaustedError()
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
       const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...values), owner)
       commit.outcome = reply === undefined ? {} : { reply }
@@ -261,6 +306,7 @@ export class EntityMachine {
       return { step: this.#buildHandlerStep(commit), outcome, failure: null }
     } catch (error) {
       this.#abortStep(commit)
+      if (error instanceof ReceiverFullError) throw error
       const { outcome, failure } = this.#outcomeOf(error, 'commands', name, owner)
       return { step: this.#buildStep({ timeMs, call, outcome }), outcome: encode(outcome), failure }
     }
@@ -324,6 +370,11 @@ export class EntityMachine {
     return this.#runHandler(commit, 'the onRejected handler', (ctx) =>
       onRejected(ctx, { type, to, name, args }, rejection),
     )
+  }
+
+  /** Removes a message from the outbox for an operator. No handler runs, because the message may have been delivered. */
+  discardMessage({ id }: PendingMessage, nowMs: number): Step {
+    return this.#buildStep({ timeMs: this.#nextCommitTime(nowMs), settled: id, isDiscarded: true })
   }
 
   /**
@@ -484,8 +535,14 @@ export class EntityMachine {
       return this.#buildHandlerStep(commit)
     } catch (error) {
       this.#abortStep(commit)
-      throw this.#handlerError(what, error)
+      throw error instanceof ReceiverFullError ? error : this.#handlerError(what, error)
     }
+  }
+
+  /** Whoever can wait without risking a deadlock does so. The others fail, which stops a runaway cycle. */
+  #exhaustedError(): Error {
+    const fullest = this.pending.queues.fullest()
+    return this.#gate?.isFull(fullest) ? new ReceiverFullError(fullest) : outboxExhaustedError(this.limits)
   }
 
   #abortStep(commit: Commit): void {
@@ -529,6 +586,8 @@ export class EntityMachine {
 
   /** Builds the step of a handler that has succeeded. Only such a step can create or delete the entity. */
   #buildHandlerStep(commit: Commit): Step {
+    const refused = this.#gate && commit.sends?.find((each) => this.isOutboxExhausted || this.#gate!.isFull(each))
+    if (refused) throw new ReceiverFullError(refused)
     const existed = this.exists
     if (commit.deleted) this.#applyDeletion(commit)
     else {

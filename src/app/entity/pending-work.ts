@@ -1,6 +1,8 @@
+import { MessageQueues } from './message-queues.js'
 import type { Commit, PendingMessage, Snapshot } from './rows.js'
 
 const NONE: ReadonlyMap<string, never> = new Map<string, never>()
+const NO_QUEUES = new MessageQueues()
 
 /**
  * An entity's unfired timers and undelivered messages, and the time of its entry in the shard's timer index. A new
@@ -16,6 +18,7 @@ export class PendingWork {
   // The maps are created lazily: most entities have no pending work, and an empty Map takes 200 bytes.
   #timers: Map<string, number> | null = null
   #messages: Map<string, PendingMessage> | null = null
+  #queues: MessageQueues | null = null
   #overflowRows: Map<string, PendingMessage[]> | null = null
   /** Caches `firstTimerMs`, because an entity can have thousands of timers. Null if it must be computed again. */
   #firstTimerMs: number | null = null
@@ -33,6 +36,11 @@ export class PendingWork {
   /** The undelivered messages by id, in the order in which they were sent. */
   get messages(): ReadonlyMap<string, PendingMessage> {
     return this.#messages ?? NONE
+  }
+
+  /** The same messages by receiver. */
+  get queues(): Omit<MessageQueues, 'add' | 'remove'> {
+    return this.#queues ?? NO_QUEUES
   }
 
   /** Returns the undelivered messages in the overflow row that holds or held `message`. */
@@ -87,6 +95,8 @@ export class PendingWork {
   #addMessage(message: PendingMessage): void {
     this.#messages ??= new Map()
     this.#messages.set(message.id, message)
+    this.#queues ??= new MessageQueues()
+    this.#queues.add(message)
     this.messageBytes += message.bytes
     if (message.overflowRow === undefined) this.inlineMessageBytes += message.bytes
     else {
@@ -99,6 +109,7 @@ export class PendingWork {
     const message = this.#messages?.get(id)
     if (message === undefined) return
     this.#messages!.delete(id)
+    this.#queues!.remove(message)
     this.messageBytes -= message.bytes
     if (message.overflowRow === undefined) this.inlineMessageBytes -= message.bytes
     else {

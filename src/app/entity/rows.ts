@@ -142,6 +142,8 @@ export interface Commit {
   fired?: string
   /** The id of a message whose receiver has responded. It is no longer pending. */
   settled?: string
+  /** An operator has discarded the `settled` message, so its receiver has not responded. */
+  isDiscarded?: true
   events?: StoredEvent[]
   /**
    * What the events did to the state, as encoded deltas (see delta/format.ts). Null if the commit's snapshot records that

@@ -24,6 +24,7 @@ import { ConsumerClient } from './caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
 import { deleteEntity, listEntities, rebuildEntity } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
+import { discardOutbox, listOutbox } from './caller/outbox.js'
 import { RequestTracker } from './caller/requests.js'
 import { invokeRun, RunHandle, startRun } from './caller/run.js'
 import { RunQuery } from './caller/runs.js'
@@ -49,6 +50,8 @@ import type {
   App,
   AppOptions,
   DeadLetter,
+  DiscardWaitingMessagesOptions,
+  WaitingMessage,
   ListDeadLettersOptions,
   ListEntitiesOptions,
   RebuildEntityOptions,
@@ -284,6 +287,14 @@ class AppImpl implements App {
 
   discardDeadLetter(id: string): Promise<boolean> {
     return repairDeadLetter(this.#context, 'discard', id)
+  }
+
+  listWaitingMessages(sender: unknown, id?: string): AsyncIterable<WaitingMessage> {
+    return listOutbox(this.#context, typeNameOf(sender), id)
+  }
+
+  async discardWaitingMessages(sender: unknown, id: string, options: DiscardWaitingMessagesOptions): Promise<number> {
+    return discardOutbox(this.#context, targetOf(sender, id), options)
   }
 
   async resumeEntity(definition: unknown, id: string): Promise<void> {

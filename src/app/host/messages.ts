@@ -35,13 +35,25 @@ export interface EntityAddress {
 export interface CallsRequest extends EntityAddress {
   readonly op: 'calls'
   readonly calls: readonly Call[]
-  /** Set if the calls are messages: the size of their sender's outbox. See `Backpressure`. */
+  /** Set if the calls are messages: their sender's backlog for this receiver. See `Backpressure`. */
   readonly senderOutboxBytes?: number | undefined
 }
 
 /** Resends or discards a dead letter of the addressed entity. The reply says whether the dead letter existed. */
 export interface DeadLetterRequest extends EntityAddress, MessagePosition {
   readonly op: 'resend' | 'discard'
+}
+
+/**
+ * Discards some of the addressed entity's waiting messages, and replies with their number. It spares those sent after
+ * `revision`, so a late retry is harmless.
+ */
+export interface DiscardMessagesRequest extends EntityAddress {
+  readonly op: 'discardMessages'
+  readonly receiverType: string
+  /** Null stands for all receivers of the type. */
+  readonly receiverId: string | null
+  readonly revision: number
 }
 
 /** See `App.rebuildEntity`. Repeating it gives the same state, as long as the reducers are deterministic. */
@@ -147,6 +159,7 @@ export type HostRequest =
   | QueryRequest
   | PollRequest
   | DeadLetterRequest
+  | DiscardMessagesRequest
   | RebuildRequest
   | (EntityAddress & { readonly op: 'state'; readonly revision: number | null })
   | (EntityAddress & { readonly op: 'resume' })
@@ -168,6 +181,8 @@ export interface Failure {
   readonly message: string
   /** The calls of the request may have been committed. */
   readonly mayHaveRun?: true
+  /** Only the first call is refused, and not just briefly. It should fail, so that the calls behind it can run. */
+  readonly failsFirstCall?: true
   /** Only hosts with at least this definition version can serve the shard. */
   readonly schemaVersion?: number
 }

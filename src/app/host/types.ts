@@ -119,14 +119,24 @@ export interface ListEntitiesOptions {
   readonly after?: string | undefined
 }
 
-/** A message that did not succeed and was not passed to `onRejected`. It is kept until it is resent or discarded. */
-export interface DeadLetter extends Message {
+/** A message that has been sent, and is in its sender's outbox. */
+export interface WaitingMessage extends Message {
   /** Identifies the message within the app, as in `room/lobby#17.0`. */
   readonly id: string
   /** The id of the entity or consumer partition that sent it. */
   readonly from: string
   /** When it was sent, in milliseconds since the Unix epoch. */
   readonly sentAt: number
+}
+
+/** The options of {@link App.discardWaitingMessages}. */
+export interface DiscardWaitingMessagesOptions {
+  /** Whose messages to discard: all receivers of a type, as in `'inbox'`, or one, as in `'inbox/ann'`. */
+  readonly to: string
+}
+
+/** A message that did not succeed and was not passed to `onRejected`. It is kept until it is resent or discarded. */
+export interface DeadLetter extends WaitingMessage {
   /**
    * The code of the receiver's `RejectedError` or `HoldfastError`. The message has had no effect, unless this is
    * `OUTCOME_UNKNOWN`.
@@ -356,6 +366,23 @@ export interface App extends WorkflowClient {
    * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the request. Repeating the request is safe.
    */
   discardDeadLetter(id: string): Promise<boolean>
+  /**
+   * Iterates over the undelivered messages of a type, or of its entity `id`, each sender's oldest first. It includes
+   * deleted senders, and needs no host. The listing is not a snapshot: messages may be delivered meanwhile.
+   */
+  listWaitingMessages(sender: Entity | Consumer | string, id?: string): AsyncIterable<WaitingMessage>
+  /**
+   * Permanently drops the messages that an entity or consumer partition has sent to `to` so far, and that still wait.
+   * Resolves with their number. `onRejected` does not run, and a message that is on its way may still arrive.
+   *
+   * @example
+   * ```ts
+   * await app.discardWaitingMessages(Shop, 'main', { to: 'analytics' })
+   * ```
+   * @throws HoldfastError `SUSPENDED` if the sender is, or `OUTCOME_UNKNOWN` if no host confirms the request. Repeating
+   * the request is safe.
+   */
+  discardWaitingMessages(sender: Entity | Consumer | string, id: string, options: DiscardWaitingMessagesOptions): Promise<number>
   /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
   resumeEntity(definition: Entity | string, id: string): Promise<void>
   /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */

@@ -14,14 +14,15 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return result
   // Each can give the other more to do: a step that fails in either may stop the run, or start the steps after a catch.
-  do sendDueMessages(ctx, run)
+  let needsCommit: boolean
+  do needsCommit = sendDueMessages(ctx, run)
   while (maybeResolveWaiter(ctx, run))
   if (run.function !== undefined) applyFunctionEffects(ctx, run, run.function, wasFinished)
   syncPermits(ctx, run)
   resetRestartedSteps(ctx, run)
-  maybeReportStuck(ctx, run)
+  if (maybeReportStuck(ctx, run)) needsCommit = true
   if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)
-  const dueMs = nextDueMs(ctx)
+  const dueMs = needsCommit ? ctx.nowMs : nextDueMs(ctx)
   if (dueMs === beforeMs) return result
   if (dueMs === null) ctx.cancelTimer('due')
   else ctx.setTimer('due', dueMs - ctx.nowMs)

@@ -1,9 +1,10 @@
 /**
  * Sends the messages that a run's state calls for: commands to entities, starts and cancellations to children, and its
- * outcome to its parent. Whatever does not fit into the outbox is sent by the commit that settles an earlier message.
+ * outcome to its parent. Whatever does not fit into the outbox is sent by a later commit, such as the one that settles
+ * an earlier message.
  */
 import { HoldfastError } from '../../common/base/errors.js'
-import { HandlerContext, type Sender } from '../entity/context.js'
+import { HandlerContext } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
 import { isEqualValue } from '../entity/equality.js'
 import {
@@ -29,24 +30,27 @@ import {
   nodesOf,
   type RunState,
 } from './run.js'
+import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 import { stuckReportOf } from './stuck.js'
 import type { TaskFailure } from './types.js'
 import { type VersionPins, versionsIn, workflowKey } from './versions.js'
 
-/** The limit on a run's outbox, and so on a command's arguments and a child's input and result. */
-const OUTBOX_BYTES_MAX = 256 * 1024
 /** A parent stores the names of the steps that a retry would repeat, so their length is limited. */
 const STEP_NAMES_LENGTH_MAX = 100
 
-export function sendDueMessages(ctx: RunContext, run: RunState): void {
-  let sender: Sender | undefined
+/** Returns whether messages are left that only need another commit. */
+export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
+  if (nextSender(run) < 0) return false
+  const room = new OutboxRoom(HandlerContext.senderOf(ctx))
+  const waiting = new Set<NodeState>()
   // Search from the start each time, because a message that cannot be sent fails its step, which may stop the run.
-  for (let index = nextSender(run); index >= 0; index = nextSender(run)) {
-    sender ??= HandlerContext.senderOf(ctx)
-    const { children } = run.nodes[index]!
+  for (let index = nextSender(run); index >= 0; index = nextSender(run, waiting)) {
+    const node = run.nodes[index]!
+    const { children } = node
     const send = children === undefined ? maybeSendCommand : hasOrders(children) ? maybeSendOrders : maybeStartChild
-    if (!send(ctx, sender, run, index)) return
+    if (!send(ctx, room, run, index)) waiting.add(node)
   }
+  return room.needsCommit
 }
 
 export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }: ParentLink): void {
@@ -60,10 +64,12 @@ export function isReportDue(name: string, run: RunState): boolean {
   return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
 }
 
-export function maybeReportStuck(ctx: RunContext, run: RunState): void {
-  if (run.status !== 'stuck' && run.reported === undefined) return
-  const sender = HandlerContext.senderOf(ctx)
-  if (isReportDue(sender.name, run) && hasRoom(sender, 0)) reportStuck(ctx, run)
+/** Returns whether a report is left that only needs another commit. */
+export function maybeReportStuck(ctx: RunContext, run: RunState): boolean {
+  if (run.status !== 'stuck' && run.reported === undefined) return false
+  const room = new OutboxRoom(HandlerContext.senderOf(ctx))
+  if (isReportDue(room.sender.name, run) && room.fits(0, run.parent!.type, run.parent!.id)) reportStuck(ctx, run)
+  return room.needsCommit
 }
 
 /** Tells the parent whether the run is stuck now. */
@@ -102,8 +108,8 @@ export function checked<T>(check: () => T): T | HoldfastError {
 }
 
 /** Returns the index of the first node that has a message to send, or -1. */
-export function nextSender(run: RunState): number {
-  return findNumber(run, (node) => hasMessageToSend(run, node))
+export function nextSender(run: RunState, except?: ReadonlySet<NodeState>): number {
+  return findNumber(run, (node) => !except?.has(node) && hasMessageToSend(run, node))
 }
 
 function hasMessageToSend(run: RunState, node: NodeState): boolean {
@@ -116,7 +122,8 @@ function hasOrders({ toStop, toRetry = [] }: Children): boolean {
   return toStop.length > 0 || toRetry.length > 0
 }
 
-function maybeSendCommand(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, index: number): boolean {
+  const { sender } = room
   const node = run.nodes[index]!
   const [to, ...args] = inputValues(run, node)
   const event = { at: ctx.nowMs, node: index }
@@ -125,7 +132,7 @@ function maybeSendCommand(ctx: RunContext, sender: Sender, run: RunState, index:
     return payloadBytes(`the arguments of ${node.name}`, args)
   })
   if (bytes instanceof HoldfastError) ctx.emit('failed', { ...event, ...definiteFailure(bytes), dueAt: null })
-  else if (!hasRoom(sender, bytes)) return false
+  else if (!room.fits(bytes, node.spec.target, to as string)) return false
   else {
     sender.send({
       type: node.spec.target,
@@ -140,12 +147,13 @@ function maybeSendCommand(ctx: RunContext, sender: Sender, run: RunState, index:
   return true
 }
 
-function maybeStartChild(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, index: number): boolean {
+  const { sender } = room
   const node = run.nodes[index]!
   const item = nextItem(run, node)!
   const input = childInput(run, node, item)
   const bytes = checked(() => payloadBytes(`the input of ${node.name}`, input))
-  if (typeof bytes === 'number' && !hasRoom(sender, bytes)) return false
+  if (typeof bytes === 'number' && !room.fits(bytes, node.spec.target)) return false
   const id = childId(sender.name, run, index, [item, node.jobNumber])
   const event = { at: ctx.nowMs, node: index, item, child: id }
   ctx.emit('childStarted', event)
@@ -183,7 +191,8 @@ function keyOriginOf(parent: string, run: RunState, index: number, item: number)
 }
 
 /** Tells open children to retry or to stop. A retry that is still unsent goes first, as the operator gave it first. */
-function maybeSendOrders(ctx: RunContext, sender: Sender, run: RunState, index: number): boolean {
+function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, index: number): boolean {
+  const { sender } = room
   const { spec, children } = run.nodes[index]!
   const { toStop, toRetry = [] } = children!
   const isRetry = toRetry.length > 0
@@ -191,7 +200,7 @@ function maybeSendOrders(ctx: RunContext, sender: Sender, run: RunState, index: 
   const name = isRetry ? 'retryForParent' : stopName
   let count = 0
   for (const child of isRetry ? toRetry : toStop) {
-    if (!hasRoom(sender, 0)) break
+    if (!room.fits(0, spec.target)) break
     sender.send({ type: spec.target, to: childId(sender.name, run, index, child), name, args: [], node: index })
     count++
   }
@@ -239,12 +248,8 @@ function listOf(names: readonly string[]): string {
   return text.length > STEP_NAMES_LENGTH_MAX ? `${text.slice(0, STEP_NAMES_LENGTH_MAX).toWellFormed()}…` : text
 }
 
-function hasRoom({ outboxBytes }: Sender, bytes: number): boolean {
-  return outboxBytes + bytes <= OUTBOX_BYTES_MAX
-}
-
 function payloadBytes(what: string, value: unknown): number {
   const bytes = sizeOf(what, value)
-  if (bytes > OUTBOX_BYTES_MAX) throw tooLarge(what, bytes, OUTBOX_BYTES_MAX)
+  if (bytes > MESSAGE_BYTES_MAX) throw tooLarge(what, bytes, MESSAGE_BYTES_MAX)
   return bytes
 }

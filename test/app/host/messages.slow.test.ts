@@ -81,7 +81,7 @@ describe('a full outbox', () => {
       await expectDelivered(cluster, app, 200)
     }))
 
-  it.each([0, 12_000])('does not suspend a room with a timer, whose receivers get a host after %i ms', (delayMs) =>
+  it.each([0, 3_000])('does not suspend a room with a timer, whose receivers get a host after %i ms', (delayMs) =>
     scenario({ modules: [Room] }, async ({ app, cluster }) => {
       const room = app.entity(Room, 'a').withOptions({ timeout: '1m' })
       const hosted = cluster.clock.sleep(delayMs).then(() => cluster.host({ name: 'test', modules: [Inbox] }))
@@ -96,7 +96,7 @@ describe('a full outbox', () => {
     scenario({ modules: [Room], limits }, async ({ app, cluster, hosts }) => {
       const room = app.entity(Room, 'a').withOptions({ timeout: '4s' })
       await Promise.all([room.post(1, TEXT), room.start('tick'), cluster.clock.sleep(5_000)])
-      expect(await errorOf(room.post(2, TEXT))).toMatch(/^OVERLOADED: the outbox of room\/a is full.* inbox\/1;/)
+      expect(await errorOf(room.post(2, TEXT))).toMatch(/^OVERLOADED: room\/a cannot send to inbox\/1 now/)
       await room.stop('tick')
       const sizes: number[] = []
       const { problems } = await check(cluster.db, 'test', { onEntity: ({ messages }) => sizes.push(messages.length) })

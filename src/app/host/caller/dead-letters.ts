@@ -45,7 +45,7 @@ function mayRunTwice({ message: { id, name, type, to } }: DeadLetterMessage): Ho
   return new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }
 
-async function requireSenderType(context: AppContext, type: string): Promise<StoredEntityType> {
+export async function requireSenderType(context: AppContext, type: string): Promise<StoredEntityType> {
   const { directory } = context
   if (!directory.entityTypes.has(type)) await directory.refresh()
   const isConsumer = directory.entityTypes.get(type)?.category === 'consumer'

@@ -275,7 +275,9 @@ export class RequestTracker {
     for (const { pending } of sent) pending.isSent = false
     if (reply.type === 'outcomes')
       for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
-    if (reply.type === 'failure') {
+    const failsFirstCall = reply.type === 'failure' && reply.failsFirstCall === true
+    if (failsFirstCall) sent[0]!.pending.fail(reply)
+    else if (reply.type === 'failure') {
       for (const { pending } of sent) {
         pending.mayHaveRun ||= reply.mayHaveRun === true
         pending.lastFailure = reply
@@ -284,7 +286,7 @@ export class RequestTracker {
     }
     // A call needs no cancellation if it turns out that none of its attempts can have run.
     for (const cancellation of queue.cancellations ?? []) if (!cancellation.mayHaveRun) cancellation.resolve(undefined)
-    if (reply.type === 'failure' && isRetryable(reply)) {
+    if (reply.type === 'failure' && isRetryable(reply) && !failsFirstCall) {
       const attempt = queue.attempt++
       return this.#retryLater(attempt, () => this.#send(queue))
     }

@@ -265,15 +265,15 @@ export class PartitionDriver implements ShardDriver {
   }
 
   /**
-   * Commits the effects, `rows` and the event from `record` atomically. First waits while too many earlier messages are
-   * undelivered.
+   * Commits the effects, `rows` and the event from `record` atomically. First waits while one of their receivers has too
+   * many undelivered messages.
    */
   async #commit(
     effects: BatchEffects,
     rows: readonly RowWrite[],
     record: (ctx: PartitionContext) => void,
   ): Promise<void> {
-    const hasBacklog = ({ pending }: EntityMachine) => pending.messageBytes > COMMIT_MAX.messageBytes
+    const hasBacklog = ({ pending }: EntityMachine) => effects.receivers.some((receiver) => pending.queues.backlogOf(receiver) > COMMIT_MAX.messageBytes)
     while (effects.sends.length > 0 && hasBacklog((await this.#activation()).machine!))
       await this.#waitUntil(this.#nowMs() + 1_000)
     const step = (ctx: PartitionContext) => {

@@ -7,6 +7,7 @@ import type { PartitionContext } from '../../consumer/partition.js'
 import type { ConsumerContext } from '../../consumer/types.js'
 import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
 import { expectUnshared } from '../../entity/isolation/shared-objects.js'
+import type { Receiver } from '../../entity/message-queues.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { decode, encodeChecked } from '../../entity/values.js'
 import { callHandler, logUnhandledRejection } from '../call-handler.js'
@@ -23,6 +24,8 @@ export class BatchEffects {
   /** The last write to each row, by encoded key. */
   readonly rows = new Map<string, RowWrite>()
   readonly sends: ((ctx: PartitionContext) => void)[] = []
+  /** The receiver of each of the `sends`. */
+  readonly receivers: Receiver[] = []
   rowBytes = 0
   messageBytes = 0
   /** Whether the handler has changed an object between two of its writes or messages. */
@@ -150,6 +153,7 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
         const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
         effects.expectUnshared('a message', args)
         effects.messageBytes += MESSAGE_BYTES + bytes.length
+        effects.receivers.push({ type, to: id })
         effects.sends.push((ctx) =>
           (ctx.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),
         )

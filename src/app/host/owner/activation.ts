@@ -2,7 +2,8 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectLoadable } from '../../entity/loadable.js'
-import { type Call, EntityMachine, type LogTail, type Step, withoutState } from '../../entity/machine.js'
+import { type Call, EntityMachine, type LogTail, ReceiverFullError, type SendGate, type Step, withoutState } from '../../entity/machine.js'
+import type { Receiver } from '../../entity/message-queues.js'
 import { messageOf, type Outcome, RejectedError } from '../../entity/outcome.js'
 import { MESSAGE_EXPIRED, receiptRow } from '../../entity/receipts.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
@@ -19,6 +20,7 @@ import {
 import { decodeArguments, encode, encodeChecked } from '../../entity/values.js'
 import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../log.js'
 import {
+  type DiscardMessagesRequest,
   type Failure,
   failure,
   failureOf,
@@ -34,7 +36,7 @@ import {
 import type { Invocation } from '../ports.js'
 import { backoffMs } from '../timing.js'
 import { withTraceparent } from '../tracing.js'
-import { Backpressure, outboxFull } from './backpressure.js'
+import { Backpressure, isFull, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'
 import { DeadLetterRepairs } from './dead-letters.js'
 import type { FailureIndex } from './failures.js'
@@ -54,6 +56,8 @@ const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
 const TIMERS_PER_BATCH_MAX = 256
+/** Each discarded message is a commit, so one request discards at most this many. */
+const DISCARDS_MAX = 1_000
 const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
 
 /**
@@ -216,6 +220,8 @@ export class Activation implements ActiveEntity {
         return this.#delete(request.revision, respond)
       case 'rebuild':
         return this.#rebuild(request, respond)
+      case 'discardMessages':
+        return machine === null ? this.#respondWithLoadFailure(respond) : this.#discardMessages(machine, request, respond)
       case 'resend':
       case 'discard':
         this.#deadLetters ??= new DeadLetterRepairs(this)
@@ -283,7 +289,7 @@ export class Activation implements ActiveEntity {
   resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null {
     const machine = this.#machine
     if (machine === null) return this.#loadFailure!
-    if (machine.limits.exceeds('outboxBytesTarget', machine.pending.messageBytes)) return outboxFull(machine)
+    if (isFull(machine, message)) return outboxFull(machine, message)
     try {
       const step = this.runUserCode(() => machine.resendMessage(message, this.shard.nowMs()))
       step.rows.push(deletion)
@@ -375,15 +381,16 @@ export class Activation implements ActiveEntity {
     }
     // Wait until the previous timers are committed. Otherwise a timer that sets itself again would outrun the store.
     if (this.#lastTimerRevision > this.committed) return Number.POSITIVE_INFINITY
-    const timers = this.#timerRetries?.schedule(pending, nowMs) ?? [...pending.timers]
+    // A timer that waits for a receiver holds up no other. The commit that settles a message brings the entity back here.
+    const readyAtMs = (name: string) => this.#backpressure?.timerReadyAtMs(machine, name) ?? 0
+    const scheduled = this.#timerRetries?.schedule(pending, nowMs) ?? [...pending.timers]
+    const timers = scheduled.map(([name, atMs]) => [name, Math.max(atMs, readyAtMs(name))] as const)
     const due = timers.filter(([, atMs]) => atMs <= nowMs).sort(([, a], [, b]) => a - b)
     if (due.length === 0) return timers.reduce((min, [, atMs]) => Math.min(min, atMs), Number.POSITIVE_INFINITY)
     const retryAtMs = (failures: number) => nowMs + backoffMs(this.shard.host.ports.random, failures, HANDLER_BACKOFF)
     for (const [name] of due.slice(0, TIMERS_PER_BATCH_MAX)) {
       const dueMs = pending.timers.get(name) ?? Number.POSITIVE_INFINITY
-      if (dueMs > nowMs) continue
-      // Later timers wait too, to keep their order. The commit that settles a message brings the entity back here.
-      if (this.#backpressure?.blocksTimer(machine, name)) break
+      if (dueMs > nowMs || readyAtMs(name) > nowMs) continue
       const postpone = (error: HoldfastError) => {
         // Stay in memory, because an eviction would reset the backoff and hide the timer from the metrics.
         this.usedMs = Number.POSITIVE_INFINITY
@@ -392,7 +399,11 @@ export class Activation implements ActiveEntity {
         this.shard.failures.onTimerFailed(this.key.id, name, dueMs, error)
       }
       const invocation = { handler: `the timer ${name.split(':', 1)[0]}`, input: name }
-      if (!this.#tryStep(machine, () => machine.fireTimer(name, nowMs), invocation, postpone)) return nowMs
+      const gate = this.#backpressure?.gateForTimer(machine, name)
+      const fire = () => machine.withGate(gate, () => machine.fireTimer(name, nowMs))
+      const hasFired = this.#unlessFull(machine, () => this.#tryStep(machine, fire, invocation, postpone))
+      if (hasFired instanceof ReceiverFullError) this.#backpressure!.onTimerRefused(machine, name, hasFired.receiver, nowMs)
+      if (hasFired !== true) return nowMs
       this.#lastTimerRevision = machine.revision
     }
     return Number.POSITIVE_INFINITY
@@ -559,11 +570,39 @@ export class Activation implements ActiveEntity {
     this.shard.confirmOwnership(() => respond(loadFailure))
   }
 
-  /** Tells the caller to retry once the outbox has drained. */
-  #refuse(machine: EntityMachine, call: Call, respond: Respond): void {
-    this.#backpressure!.onRefused(machine, call, this.shard.nowMs())
-    const reply = outboxFull(machine)
-    this.shard.afterConfirmedCommit(() => respond(reply))
+  #discardMessages(machine: EntityMachine, request: DiscardMessagesRequest, respond: Respond): void {
+    const { type, receiverType, receiverId, revision } = request
+    // Other senders would wait forever for the replies.
+    if (machine.definition.category !== 'entity' && machine.definition.category !== 'consumer')
+      return respond(failure(invalidArgument('the type', type, 'an entity type or a consumer')))
+    const matches = (message: PendingMessage) =>
+      message.type === receiverType && message.to === (receiverId ?? message.to) && message.revision <= revision
+    const messages = [...machine.pending.messages.values()].filter(matches).slice(0, DISCARDS_MAX)
+    for (const message of messages)
+      this.#record(machine, this.runUserCode(() => machine.discardMessage(message, this.shard.nowMs())))
+    this.#outbox?.prune(machine.pending)
+    const outcomes = [encode({ reply: messages.length })]
+    this.shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes }))
+  }
+
+  /** Returns the error instead of throwing it if `action` is refused by a `SendGate`. */
+  #unlessFull<T>(machine: EntityMachine, action: () => T): T | ReceiverFullError {
+    try {
+      return action()
+    } catch (error) {
+      if (!(error instanceof ReceiverFullError)) throw error
+      if (machine.isStale) this.#reload()
+      return error
+    }
+  }
+
+  /** Tells the caller to retry once the receiver has caught up, or to give up if the receiver is not catching up. */
+  #refuse(machine: EntityMachine, call: Call, receiver: Receiver, respond: Respond): void {
+    const nowMs = this.shard.nowMs()
+    this.#backpressure!.onCallRefused(machine, call, nowMs)
+    const reply = outboxFull(machine, receiver)
+    const isStalled = this.#outbox?.isStalled(machine.pending, receiver, nowMs)
+    this.shard.afterConfirmedCommit(() => respond(isStalled ? { ...reply, failsFirstCall: true } : reply))
   }
 
   #call(request: CallBatch): void {
@@ -578,14 +617,12 @@ export class Activation implements ActiveEntity {
     }
     const deferral = calls[0] && this.shard.driver?.deferralOf?.(machine, calls[0])
     if (deferral) return this.shard.confirmOwnership(() => respond(deferral))
-    const mustWait = (call: Call) => this.#backpressure?.blocksCall(machine, call, senderOutboxBytes) === true
-    // Messages are retried without end, so refuse them before each retry costs a search of the log.
-    if (senderOutboxBytes !== undefined && calls[0] !== undefined && mustWait(calls[0]))
-      return this.#refuse(machine, calls[0], respond)
+    // Messages are retried without end, so each retry of a refused one must not cost a search of the log.
+    const mayHaveRun = ({ id }: Call) => this.#backpressure?.refusedCalls.has(id) !== true
     const needsReceipt =
-      found === null && calls.some((call) => call.receipt === 'keep' && this.#mayBeErased(machine, call))
+      found === null && calls.some((call) => mayHaveRun(call) && call.receipt === 'keep' && this.#mayBeErased(machine, call))
     // This check is repeated after a search, because another attempt of the same call may have run meanwhile.
-    if (needsReceipt || calls.some((call) => needsSearch(call, request, recent))) {
+    if (needsReceipt || calls.some((call) => mayHaveRun(call) && needsSearch(call, request, recent))) {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
     }
     const outcomes: Uint8Array[] = []
@@ -597,12 +634,17 @@ export class Activation implements ActiveEntity {
         found?.get(call.id) ?? (isTooOld && !call.receipt ? { outcome: tooOldOutcome(this.key) } : undefined)
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
-      if (known === undefined && mustWait(call)) {
-        if (outcomes.length === 0) return this.#refuse(machine, call, respond)
+      if (known === undefined && slice.isUsedUp()) break
+      const gate = this.#backpressure?.gateForCall(machine, call, senderOutboxBytes)
+      const outcome =
+        known === undefined
+          ? this.#unlessFull(machine, () => this.#run(machine, call, nowMs, isTooOld, gate))
+          : repeatedOutcome(call, known)
+      if (outcome instanceof ReceiverFullError) {
+        if (outcomes.length === 0) return this.#refuse(machine, call, outcome.receiver, respond)
         break
       }
-      if (known === undefined && slice.isUsedUp()) break
-      outcomes.push(known === undefined ? this.#run(machine, call, nowMs, isTooOld) : repeatedOutcome(call, known))
+      outcomes.push(outcome)
       bytes += outcomes.at(-1)!.length
       if (this.#machine === null || limits.exceeds('messageBytesTarget', bytes + load.bytes)) break
     }
@@ -617,7 +659,7 @@ export class Activation implements ActiveEntity {
     return erasedAt > 0 && issuedAt <= erasedAt && (revision === 0 || createdAt > issuedAt)
   }
 
-  #run(machine: EntityMachine, call: Call, nowMs: number, isExpired: boolean): Uint8Array {
+  #run(machine: EntityMachine, call: Call, nowMs: number, isExpired: boolean, gate?: SendGate): Uint8Array {
     if (call.receipt === 'release') {
       this.shard.commits.add([receiptRow(this.key, String(decodeArguments(call.args)[0]), null)])
       return encode({})
@@ -627,11 +669,12 @@ export class Activation implements ActiveEntity {
     const span = tracer && startCommandSpan(tracer, this.key, call)
     // The expiry is committed like any rejection, so that no other delivery of the call can still run.
     const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : this.#refusalOf(invocation)
-    const run = () => machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), refusal)
+    const run = () => machine.withGate(gate, () => machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), refusal))
     const { step, outcome, failure } = this.runUserCode(span ? () => span.run(run) : run, invocation)
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
     this.shard.host.ports.metrics?.onCall(machine.definition.type, result)
     this.#recent!.add(call.id)
+    this.#backpressure?.refusedCalls.delete(call.id)
     if (call.receipt === 'keep' && !isExpired) step.rows.push(receiptRow(this.key, call.id, outcome))
     if (hasRecord(call)) step.rows.push(...recordRows(machine, step.commit, outcome))
     this.#record(machine, step)
@@ -742,10 +785,7 @@ export class Activation implements ActiveEntity {
   #record(machine: EntityMachine, step: Step): void {
     const { shard } = this
     const { revision, commit, deadLetter } = step
-    if (commit.sends !== undefined) {
-      this.#backpressure ??= new Backpressure()
-      this.#backpressure.onSent(commit)
-    }
+    if (commit.sends !== undefined) this.#backpressure ??= new Backpressure()
     this.usedMs = Number.POSITIVE_INFINITY
     shard.driver?.beforeCommit?.(this, step)
     shard.commits.addStep(step)

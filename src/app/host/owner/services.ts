@@ -110,6 +110,8 @@ export interface ActiveEntity {
   readonly key: EntityKey
   /** The last revision that is durable. Messages and updates of later revisions must not be sent yet. */
   readonly committed: number
+  /** Null while the entity is being loaded, or if it cannot run. */
+  readonly machine: EntityMachine | null
   /** Runs `action` now, or after the load in progress, even if that fails. It never runs once the shard is lost. */
   whenLoaded(action: () => void): void
   /** Takes a step that records the receiver's outcome. Returns false if the message stays pending and needs a retry. */

@@ -145,6 +145,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'delete':
     case 'resend':
     case 'discard':
+    case 'discardMessages':
       return ['repair']
     case 'report':
       return ['host']

@@ -66,6 +66,7 @@ const hasFieldsOfRequest = byOp(
     delete: { revision: isCount },
     rebuild: { from: orNull(isCount), dryRun: isFlag },
     resend: { revision: isCount, position: isCount },
+    discardMessages: { receiverType: isId, receiverId: orNull(isId), revision: isCount },
     discard: { revision: isCount, position: isCount },
   } satisfies Record<HostRequest['op'], object>,
   { type: isText, id: isId },
