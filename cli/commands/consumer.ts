@@ -1,7 +1,8 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import { describeRetentionHold } from '../../src/app/console/commit-text.js'
 import { readConsumer } from '../../src/app/host/inspect/consumers.js'
-import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admin/apps.js'
+import { notFound } from '../../src/common/base/arguments.js'
+import { type AppCommandOptions, appOption, findTypes, withApp, withAppOf } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { oneLine, table } from '../output/tables.js'
@@ -43,12 +44,35 @@ export function consumerCommand(context: Context): Command {
       await writeResult(context.terminal, options, {}, 'acknowledged')
     })
 
-  return commandGroup('consumer', { summary: 'show the lag of consumers, and handle their dead letters' }, [
+  return commandGroup('consumer', { summary: 'show the lag of consumers, handle their dead letters, and delete them' }, [
     listCommand(context),
     retry,
     skip,
     acknowledge,
+    deleteCommand(context),
   ])
+}
+
+function deleteCommand(context: Context): Command {
+  return clusterCommand('delete', {
+    summary: 'permanently delete a consumer that no host runs any more',
+    details: `
+Deletes its position, rows, dead letters and undelivered messages, and releases the commits that its
+source keeps for it. A host that starts with the consumer later creates a new one. If the command is
+interrupted, repeat it with --app.`,
+    examples: ['holdfast consumer delete leaders'],
+  })
+    .argument('<name>', 'the consumer')
+    .addOption(appOption())
+    .action(async (name: string, options: AppCommandOptions) => {
+      await withCluster(context, options, async (db) => {
+        // A consumer whose deletion was interrupted is no longer registered.
+        const appName = options.app ?? (await findTypes(db, options, 'consumer', name))[0]!.app
+        const existed = await withApp(db, appName, options, (app) => app.consumer(name).delete())
+        if (!existed) throw notFound('the consumer', name, 'one that `holdfast consumer list` shows')
+      })
+      await writeResult(context.terminal, options, {}, 'deleted')
+    })
 }
 
 function listCommand(context: Context): Command {

@@ -50,9 +50,9 @@ export interface PartitionState {
   missed: number
   /**
    * Calls of the handler that never returned, with the hosts that made them and the time of the last. `id` is the source
-   * entity of a single commit, or null for a larger batch. See `CrashGuard`.
+   * entity of a single commit, or null for a larger batch. `size` is its number of commits. See `CrashGuard`.
    */
-  unfinished: { readonly id: string | null; readonly hosts: readonly string[]; readonly at: number }[]
+  unfinished: { readonly id: string | null; readonly hosts: readonly string[]; readonly at: number; readonly size?: number }[]
 }
 
 /**

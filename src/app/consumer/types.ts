@@ -145,4 +145,12 @@ export interface ConsumerHandle {
    * @throws RejectedError `NOT_FOUND` if there are none.
    */
   skip(id: string, revision: number): Promise<void>
+  /**
+   * Permanently deletes the consumer with its position, rows, dead letters and undelivered messages. Its source then no
+   * longer keeps commits for it. Resolves with false if there is no such consumer. A host that starts with the consumer
+   * later creates a new one, which begins at its `from`. It needs no host, and is safe to repeat after any error.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` while a live host runs the consumer.
+   */
+  delete(): Promise<boolean>
 }

@@ -29,6 +29,7 @@
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
+ * | `[A, 'deletedConsumers', name]` | the `EntityTypeRow` of a deleted consumer, until its rows are purged |
  * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
  * | `[A, 'heartbeats', name]` | `HeartbeatRow` |
  * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
@@ -345,6 +346,7 @@ export const keys = {
   index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
   ...appKeys,
   blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
+  deletedConsumer: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'deletedConsumers', name],
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
   registryChanged: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsChanged'],
   entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],

@@ -121,10 +121,12 @@ export interface Job extends EntityAddress {
   readonly attempt: number
   /** See `NodeState.deferrals`. */
   readonly deferrals?: number
-  /** The job was lost repeatedly, and may be what crashes its hosts. A worker runs one suspect at a time. */
+  /** The job was lost repeatedly, and may be what crashes its hosts. See `Suspects`. */
   readonly isSuspect: boolean
   /** The job counts toward a rate, so the worker tells the run once the handler has been called. */
   readonly reportsStart?: true
+  /** This suspect need not run alone. */
+  readonly mayJoinSuspects?: true
   /** See `RunState.hashesKeys`. */
   readonly hashesKeys?: true
   /** See `RunState.keyOrigin`. */

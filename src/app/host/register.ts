@@ -5,6 +5,7 @@ import type { EntityDefinition } from '../entity/definition.js'
 import { recordInitialState } from '../entity/isolation/shared-objects.js'
 import { type EntityTypeRow, keys } from '../entity/rows.js'
 import { scheduler } from '../schedule/scheduler.js'
+import { purgeDeletedConsumer } from './consumers/deletion.js'
 import { writeOrigins } from './consumers/source.js'
 import { entityIds, type StoredEntityType } from './inspect/lists.js'
 import type { AppPorts } from './ports.js'
@@ -26,6 +27,7 @@ export async function registerEntityType(
   const key = keys.entityTypes(app, type)
   const current = entityTypeRow(definition)
   const entry = await ports.db.getEntry<EntityTypeRow>(key)
+  if (entry === undefined) await purgeDeletedConsumer(ports.db, app, type)
   const stored = entry?.value ?? { ...current, schemaVersion: 0 }
   if (stored.category !== category || stored.source !== current.source) {
     const what = (row: EntityTypeRow) => (row.source === undefined ? row.category : `${row.category} of ${row.source}`)
@@ -66,6 +68,7 @@ export async function registerEntityType(
   try {
     await ports.db.batch([
       { check: key, ifVersion: entry?.version ?? 0 },
+      { check: keys.deletedConsumer(app, type), ifAbsent: true },
       { put: key, value: row, codec: 'msgpack' },
       registryChange(app),
     ])

@@ -91,9 +91,14 @@ export function isCurrentJob(run: RunState | undefined, { startedAt, node, jobNu
   )
 }
 
-/** Whether a task was lost so often that it may be crashing its hosts. A worker runs only one suspect at a time. */
+/** Whether a task was lost so often that it may be crashing its hosts. */
 export function isSuspect({ losses }: NodeState): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
+}
+
+/** Whether a suspect may run beside others. It may not once it was lost while alone, or twice more among others. */
+export function mayJoinSuspects(node: NodeState): boolean {
+  return isSuspect(node) && node.crashes === 0 && node.losses < 2 * LOSSES_UNTIL_SUSPECT
 }
 
 export function argumentsOf(run: RunState, node: NodeState): unknown[] {

@@ -28,7 +28,7 @@ const ERRORS_LENGTH_MAX = 30_000
 const FAILURES_BYTES_MAX = 32 * 1024
 /**
  * A job that was lost with its host this many times becomes a *suspect*: it may be the cause of the crashes. A worker
- * runs one suspect at a time, to tell the cause from the jobs that only ran beside it.
+ * starts with one suspect at a time, to tell the cause from the jobs that only ran beside it.
  */
 export const LOSSES_UNTIL_SUSPECT = 2
 

@@ -100,7 +100,7 @@ describe('a full outbox', () => {
       await room.stop('tick')
       const sizes: number[] = []
       const { problems } = await check(cluster.db, 'test', { onEntity: ({ messages }) => sizes.push(messages.length) })
-      expect([problems, sizes]).toEqual([[], [11]])
+      expect([problems, sizes]).toEqual([[], [10]])
       await hosts[0]!.restart({ modules })
       await expectDelivered(cluster, app, 1)
     }))

@@ -59,7 +59,8 @@ describe('a task that kills its process', () => {
       expect(await errorOf(results(poison))).toMatch(/^STUCK.*lost with its host 3 times/)
       await results([...before, ...after])
       expect(await app.listRuns({ workflow: jobs }).counts()).toMatchObject({ completed: 20, stuck: 1 })
-      expect(starts.length).toBeLessThanOrEqual(20 * 3 + 5)
+      // Besides the two first crashes, up to two can happen while the task runs among other suspects.
+      expect(starts.length).toBeLessThanOrEqual(20 * 4 + 7)
     }),
   )
 })

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import { type Commit, keys } from '../../../src/app/entity/rows.js'
 import { NonRetryableError, type Run, type RunStatus, task, type Workflow, workflow } from '../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../src/testing/index.js'
-import { errorOf, scenario } from '../host/fixtures.js'
+import { errorOf, scenario, take } from '../host/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
 
 const ONE_SHARD = { shards: 1 }
@@ -100,6 +101,27 @@ describe('a run with a stuck descendant', () => {
       await cluster.host({ name: 'test', modules: [fragile] })
       await result
       expect((await run.history()).map(({ type }) => type)).toContain('childResumed')
+    })
+  })
+
+  it('learns of a child that became stuck under release 0.2.0, which sent no report', () => {
+    const { top, modules } = fixture()
+    return scenario({ modules: [top, Account] }, async ({ app, cluster, hosts }) => {
+      const others = modules.filter((each) => each !== top)
+      const childHost = await cluster.host({ name: 'test', modules: others.filter((each) => !('name' in each)) })
+      const run = await app.start(top, ['child', 'leaf'])
+      await cluster.clock.sleep(1_000)
+      hosts[0]!.crash()
+      await childHost.restart({ modules: others })
+      await cluster.clock.sleep(2_000)
+      childHost.crash()
+      const id = (await run.graph()).nodes.at(-1)!.children!.open[0]!
+      const prefix = keys.entity({ shard: ['test', 'leaf', 0], id })
+      const rows = await take(9, cluster.db.scan<Commit>({ prefix }))
+      const { key, value } = rows.find((row) => row.value.sends !== undefined)!
+      await cluster.db.put(key, { ...value, sends: [], events: value.events!.slice(0, -1) }, { codec: 'msgpack' })
+      await childHost.restart({ modules })
+      await expectStatus(cluster, run, 'stuck')
     })
   })
 

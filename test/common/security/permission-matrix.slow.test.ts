@@ -180,6 +180,7 @@ function hostRows(): Row[] {
     rebuild: [['rebuild an entity', 'repair', { from: null, dryRun: true }]],
     resend: [['resend a dead letter', 'repair', { revision: 1, position: 0 }]],
     discard: [['discard a dead letter', 'repair', { revision: 1, position: 0 }]],
+    discardMessages: [['discard waiting messages', 'repair', { receiverType: 'a', receiverId: null, revision: 1 }]],
     report: [['the report of a task', 'host', { args }]],
   }
   const row = (what: string, verb: string, envelope: unknown): Row => ({

@@ -42,10 +42,16 @@ export function* auditMessages(ledger: Ledger): Generator<string> {
   for (const [name, { key, commits }] of ledger.logs) {
     if (key.shard[1] === 'register') continue
     surplus += ledger.shownBy(name).at(-1)!.balance - OPENING_BALANCE
+    const discarded = new Set(commits.flatMap(({ settled, isDiscarded }) => (isDiscarded ? [settled] : [])))
     const lastAt = new Map<string, number>()
     for (const { id, type, to, issuedAt, args } of commits.flatMap(({ sends = [] }) => sends)) {
       const receiver = `${type}/${to}`
       const run = ledger.commitsOf(receiver).find(({ call }) => call?.id === id)
+      // A discarded message that was on its way may arrive at any time, or never.
+      if (discarded.has(id)) {
+        if (run?.events === undefined) surplus += args[0] as number
+        continue
+      }
       if (ledger.deadLetters.has(id)) {
         const hasHandlerFailed = /onRejected handler .*(on purpose|would take)/.test(ledger.deadLetters.get(id)!.reason)
         if (

@@ -45,6 +45,7 @@ const EXPECTED_LINES = [
   new RegExp(`^error: .*(${ON_PURPOSE}|would take \\d+ bytes)`),
   /^warn: the message .* was dead-lettered: (OUTCOME_UNKNOWN|.*; then the onRejected handler)/,
 ]
+const DISCARD_ERRORS = ['OUTCOME_UNKNOWN', 'UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'COMPACTED']
 /** The amounts that the first request to an idle app should compare with each limit. Some include that request. */
 const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, watchersMax: 1, shardCallsMax: 0 }
 
@@ -95,6 +96,7 @@ class Run {
     const watching = new AbortController()
     for (const watcher of this.#watchers) world.spawn(watcher.run(app, watching.signal))
     world.spawn(this.#callers.run())
+    world.spawn(this.#discardMessages(app))
     await this.#fleet.run(this.#db)
     await this.#fleet.stopSomeHosts()
     await this.#settleAndAudit()
@@ -102,6 +104,21 @@ class Run {
     if (world.plan.checksForLeaks) await this.#checkForLeaks(app)
     await Promise.all(ACCOUNTS.map((type) => app.entity(type, '0').withOptions({ timeout: SETTLE_MS }).query('shown')))
     await this.#fleet.finish(this.#db, EXPECTED_LINES)
+  }
+
+  /** Acts as an operator who gives up on waiting messages. */
+  async #discardMessages(app: SimHost): Promise<void> {
+    const world = this.#world
+    const random = world.cluster.random.fork('discards')
+    if (random.chance(0.5)) return
+    while (!world.isHealed) {
+      const [sender, receiver] = [randomAccount(random), randomAccount(random)]
+      const to = random.pick([receiver.type, `${receiver.type}/${receiver.id}`])
+      await app.discardWaitingMessages(sender.type, sender.id, { to }).catch((error) => {
+        if (!DISCARD_ERRORS.includes(error.code)) throw error
+      })
+      await world.sleep(random.between(0, 1_000))
+    }
   }
 
   /**
@@ -134,10 +151,11 @@ class Run {
     world.count('messages dead-lettered', ledger.deadLetters.size)
     for (const shardRecords of ledger.shardRecords)
       world.count('takeovers', new Set(shardRecords.map(({ claimId }) => claimId)).size - 1)
-    for (const { fired, settled, trimmedMs } of [...ledger.logs.values()].flatMap(({ commits }) => commits)) {
+    for (const { fired, settled, isDiscarded, trimmedMs } of [...ledger.logs.values()].flatMap(({ commits }) => commits)) {
       world.count('commits')
       if (fired !== undefined) world.count('timers')
       if (settled !== undefined) world.count('messages')
+      if (isDiscarded) world.count('messages discarded')
       if (Number.isFinite(trimmedMs)) world.count('commits trimmed')
     }
   }

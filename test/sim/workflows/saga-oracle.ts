@@ -81,8 +81,11 @@ export function* earlyTimeouts({ nodes }: RunGraph, history: readonly HistoryEve
 export function* orderViolations({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
   /** The tasks and commands in progress, and the open children, each with the name of its step. */
   const inProgress = new Map<string, string>()
+  /** The steps that have had a stuck child. Other compensations may overtake theirs. */
+  const heldBack = new Set<string>()
   let lastCompensated = nodes.length
   for (const { type, node = '', child, changes } of history) {
+    if (type === 'childStuck') heldBack.add(node)
     if (type === 'childStarted' || type === 'sent') inProgress.set(child ?? node, node)
     else if (child || ['completed', 'failed', 'aborted'].includes(type)) inProgress.delete(child ?? node)
     if ([...inProgress.values()].filter((step) => step === node).length > MAP_CONCURRENCY)
@@ -91,8 +94,8 @@ export function* orderViolations({ nodes }: RunGraph, history: readonly HistoryE
       if (compensates !== undefined) {
         const index = nodes.findIndex((each) => each.name === compensates)
         if (inProgress.size > 0) yield `${name} started while ${[...inProgress.values()]} was running`
-        if (index > lastCompensated) yield `${name} started out of order`
-        lastCompensated = index
+        if (index > lastCompensated && !heldBack.has(compensates)) yield `${name} started out of order`
+        if (!heldBack.has(compensates)) lastCompensated = index
       }
       if (task !== undefined) inProgress.set(name, name)
     }

@@ -79,7 +79,12 @@ export class SagaWorkload {
           ctx.emit('added', [item.key, 1])
           return digest(item.key, args)
         },
-        give: (ctx, key: string) => ctx.emit('added', [key, -1]),
+        give: (ctx, key: string) => {
+          // This makes children stuck too. Only sagas are retried, so the repair must come from the top.
+          const declines = digest(key, ['give']) % 3 === 0 ? 'once' : 'never'
+          if (this.#declines({ key: `give ${key}`, declines })) throw new RejectedError('DECLINED')
+          ctx.emit('added', [key, -1])
+        },
       },
       views: { taken: ({ taken }) => taken },
     },

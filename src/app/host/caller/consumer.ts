@@ -5,9 +5,11 @@ import type { ConsumerHandle, ConsumerStatus } from '../../consumer/types.js'
 import { expectId } from '../../entity/definition.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { keys, type RowKey, shardNumber } from '../../entity/rows.js'
+import { deleteConsumer } from '../consumers/deletion.js'
 import { readConsumer } from '../inspect/consumers.js'
 import { shardsOf } from '../inspect/lists.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
+import { expectNoTransaction } from './requests.js'
 
 /** Implements `app.consumer`. Reads go to the store, and repairs to the hosts that own the partitions. */
 export class ConsumerClient implements ConsumerHandle {
@@ -57,6 +59,14 @@ export class ConsumerClient implements ConsumerHandle {
       id,
       revision,
     )
+  }
+
+  async delete(): Promise<boolean> {
+    expectNoTransaction()
+    const { db, directory } = this.#context
+    const existed = await deleteConsumer(db, directory.app, this.#name, directory.nowMs())
+    await directory.refresh()
+    return existed
   }
 
   async #callAllPartitions(command: string): Promise<void> {

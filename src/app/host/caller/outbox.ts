@@ -21,7 +21,7 @@ export async function discardOutbox(
   options: DiscardWaitingMessagesOptions,
 ): Promise<number> {
   expectOptions(options, { to: 'a string' })
-  const [, receiverType, receiverId = null] = /^([^/]+)(?:\/(.+))?$/s.exec(options.to) ?? []
+  const [, receiverType = "", receiverId = null] = /^([^/]+)(?:\/(.+))?$/s.exec(options.to) ?? []
   if (!isId(receiverType) || (receiverId !== null && !isId(receiverId)))
     throw invalidArgument('to', options.to, "a type or one receiver, as in 'inbox' or 'inbox/ann'")
   const { app, shards } = await requireSenderType(context, type)

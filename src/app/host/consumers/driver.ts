@@ -9,7 +9,7 @@ import {
 } from '../../consumer/partition.js'
 import type { EntityMachine, Step } from '../../entity/machine.js'
 import { messageOf } from '../../entity/outcome.js'
-import { keys, type RowKey, type RowWrite } from '../../entity/rows.js'
+import { type EntityTypeRow, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import { rethrowExpiredScan } from '../log.js'
 import type { Activation, ShardDriver } from '../owner/activation.js'
@@ -24,6 +24,7 @@ import { readOrigin, type SourceItem, SourceReader, type StoredCommit, sourceSha
 
 const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
 const DEAD_LETTER_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
+const REGISTRATION_POLL_MS = 5_000
 /** How long a partition retries dead letters before it returns to new commits. */
 const DEAD_LETTER_TIME_SLICE_MS = 1_000
 /**
@@ -91,6 +92,7 @@ export class PartitionDriver implements ShardDriver {
    */
   async #run(): Promise<void> {
     const shard = this.#shard
+    await this.#waitUntilRegistered()
     if ((await this.#state()).offset === null) {
       const key = keys.origin(shard.key, this.#definition.source.type, this.#definition.shards)
       const origin = await shard.fetch(() => readOrigin(this.#ports.db, key))
@@ -111,6 +113,22 @@ export class PartitionDriver implements ShardDriver {
         await this.#consume(batches.take(), this.#definition.maxAttempts)
         await this.#crashGuard.onBatchConsumed()
       } else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
+    }
+  }
+
+  /**
+   * Leaves a deleted consumer idle, until a host that starts has registered it again. A deletion claims the shard after
+   * it has removed the registration, so one check after each claim is enough.
+   */
+  async #waitUntilRegistered(): Promise<void> {
+    const { type, shards, source } = this.#definition
+    const key = keys.entityTypes(this.#shard.key[0], type)
+    for (let checks = 0; ; checks++) {
+      const row = await this.#shard.fetch(() => this.#ports.db.get<EntityTypeRow>(key))
+      if (row?.source === source.type && row.shards === shards) return
+      const advice = 'remove it from the code, or restart this host to create it again'
+      if (checks === 0) this.#ports.logger.log('warn', `consumer ${type} has been deleted, and does not run; ${advice}`)
+      await this.#waitUntil(this.#nowMs() + REGISTRATION_POLL_MS)
     }
   }
 

@@ -79,6 +79,7 @@ const isJob = objectOf({
   deferrals: anyOf(exactly(undefined), isCount),
   isSuspect: isFlag,
   reportsStart: anyOf(exactly(undefined), exactly(true)),
+  mayJoinSuspects: anyOf(exactly(undefined), exactly(true)),
   hashesKeys: anyOf(exactly(undefined), exactly(true)),
   keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),
   traceparent: isTraceparent,

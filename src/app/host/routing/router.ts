@@ -204,7 +204,10 @@ export class Router {
   }
 
   #invalidatePlacement(): void {
-    for (const placement of this.#placements.values()) {
+    for (const [type, placement] of this.#placements) {
+      // A consumer that was deleted can return with another number of partitions.
+      const { shards = placement.shards } = this.directory.entityTypes.get(type) ?? {}
+      if (shards !== placement.shards) this.#placements.delete(type)
       placement.hosts = []
       placement.liveVersion = null
     }

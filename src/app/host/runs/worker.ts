@@ -20,6 +20,7 @@ import { backoffMs } from '../timing.js'
 import type { App } from '../types.js'
 import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import type { OutputChannel } from './output-sender.js'
+import { Suspects } from './suspects.js'
 import { TaskSlots } from './task-slots.js'
 
 /** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
@@ -55,11 +56,10 @@ export class Worker implements FunctionHost {
   readonly #jobs = new Map<string, WorkerJob>()
   /** Executions whose handler is still running although their job has been dropped. */
   readonly #orphans = new Set<WorkerJob>()
-  /**
-   * Jobs that were lost repeatedly and may be crashing their hosts, oldest first. They run one at a time, so that the
-   * next crash can be attributed to one of them.
-   */
-  readonly #suspects = new Set<WorkerJob>()
+  readonly #suspects = new Suspects({
+    startAlone: (execution) => this.#announceSuspect(execution),
+    start: (execution) => this.#startSoon(execution),
+  })
   readonly #slice: TimeSlice
   readonly #reports = { count: 0, bytes: 0 }
   #unstarted: WorkerJob[] = []
@@ -155,7 +155,7 @@ export class Worker implements FunctionHost {
    */
   async close(graceMs: number): Promise<void> {
     this.#phase = 'draining'
-    for (const execution of [...this.#suspects].slice(1)) execution.interrupt()
+    for (const execution of [...this.#suspects.waiting]) execution.interrupt()
     await this.#waitUntilIdle(graceMs)
     for (const execution of this.#jobs.values()) execution.interrupt()
     await this.#waitUntilIdle(LAST_REPORTS_MS)
@@ -170,7 +170,7 @@ export class Worker implements FunctionHost {
     const { type, id, task } = execution.job
     const endsJob = !['started', 'suspected', 'progressed', 'late'].includes(outcome.type)
     // A handler that never ends must not keep the other suspects from running.
-    if (outcome.type === 'progressed' && outcome.isOverdue) this.#removeSuspect(execution)
+    if (outcome.type === 'progressed' && outcome.isOverdue) this.#suspects.remove(execution)
     if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
     if (outcome.type === 'late' && this.#phase === 'closed')
       logger.log('warn', `task ${task} of ${type}/${id} succeeded after its host had closed, and may have run twice`)
@@ -239,22 +239,15 @@ export class Worker implements FunctionHost {
     const execution = new (task.isDurable ? FunctionJob : JobExecution)(this, task, job, this.nextSerial())
     this.#jobs.set(job.name, execution)
     if (!job.isSuspect) this.#startSoon(execution)
-    else if (this.#suspects.add(execution).size === 1) this.#announceSuspect()
+    else this.#suspects.add(execution)
     return true
   }
 
   /** A suspect starts only after its run has recorded that, because the run's owner may die in the same crash. */
-  #announceSuspect(): void {
-    const [next] = this.#suspects
-    if (next === undefined) return
+  #announceSuspect(execution: WorkerJob): void {
     this.ports.clock.defer(() => {
-      if (!next.isStopped) this.report(next, { type: 'suspected' }, 0)
+      if (!execution.isStopped) this.report(execution, { type: 'suspected' }, 0)
     })
-  }
-
-  #removeSuspect(execution: WorkerJob): void {
-    const [runningSuspect] = this.#suspects
-    if (this.#suspects.delete(execution) && execution === runningSuspect) this.#announceSuspect()
   }
 
   #startSoon(execution: WorkerJob): void {
@@ -291,7 +284,7 @@ export class Worker implements FunctionHost {
     if (this.#jobs.get(execution.job.name) !== execution) return
     this.#jobs.delete(execution.job.name)
     if (!execution.isStopped) this.#orphans.add(execution)
-    this.#removeSuspect(execution)
+    this.#suspects.remove(execution)
     for (const respond of execution.waitingOwners.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()
   }

@@ -1,0 +1,52 @@
+import type { WorkerJob } from './execution.js'
+
+interface SuspectsDeps {
+  /** Starts a job after recording that it runs alone, so that a crash counts against it. */
+  startAlone(execution: WorkerJob): void
+  start(execution: WorkerJob): void
+}
+
+/**
+ * Paces the jobs of a worker that were lost repeatedly, and may be crashing their hosts.
+ *
+ * The first runs alone, so that the next crash can be attributed to it. Usually all of them are innocent, because the
+ * hosts died for another reason. So each one that ends makes room for two more, as in TCP's slow start. A crash among
+ * several suspects counts against none, but a job that keeps being lost is no longer allowed to share.
+ */
+export class Suspects {
+  readonly waiting = new Set<WorkerJob>()
+  readonly #running = new Set<WorkerJob>()
+  readonly #deps: SuspectsDeps
+  #window = 1
+  #isRunningAlone = false
+
+  constructor(deps: SuspectsDeps) {
+    this.#deps = deps
+  }
+
+  add(execution: WorkerJob): void {
+    this.waiting.add(execution)
+    this.#startSome()
+  }
+
+  remove(execution: WorkerJob): void {
+    const wasRunning = this.#running.delete(execution)
+    if (!wasRunning && !this.waiting.delete(execution)) return
+    if (wasRunning) this.#window++
+    if (this.#running.size === 0) this.#isRunningAlone = false
+    if (this.#running.size + this.waiting.size === 0) this.#window = 1
+    this.#startSome()
+  }
+
+  #startSome(): void {
+    for (const execution of this.waiting) {
+      const mustRunAlone = this.#window === 1 || !execution.job.mayJoinSuspects
+      if (this.#isRunningAlone || this.#running.size >= (mustRunAlone ? 1 : this.#window)) return
+      this.waiting.delete(execution)
+      this.#running.add(execution)
+      this.#isRunningAlone = mustRunAlone
+      if (mustRunAlone) this.#deps.startAlone(execution)
+      else this.#deps.start(execution)
+    }
+  }
+}
