@@ -52,7 +52,6 @@ export type {
   AppOptions,
   DeadLetter,
   DiscardWaitingMessagesOptions,
-  WaitingMessage,
   EntityWatchOptions,
   Handle,
   HandleMethods,
@@ -62,6 +61,7 @@ export type {
   MemoryOptions,
   RebuildEntityOptions,
   ResendDeadLetterOptions,
+  WaitingMessage,
 } from './host/types.js'
 export {
   type ExposeEntityOptions,

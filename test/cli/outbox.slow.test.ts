@@ -28,7 +28,9 @@ const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '60
 it('holdfast outbox lists and discards the messages of a deleted entity', async () => {
   for (const to of ['a', 'b']) await app.entity(Room, 'lobby').post(to)
   await app.deleteEntity(Room, 'lobby')
-  expect((await holdfast('outbox list')).out).toMatch(/^room\/lobby#1.0 .* add to list\/a\nroom\/lobby#2.0 .*list\/b\n$/)
+  expect((await holdfast('outbox list')).out).toMatch(
+    /^room\/lobby#1.0 .* add to list\/a\nroom\/lobby#2.0 .*list\/b\n$/,
+  )
   expect((await holdfast('outbox discard room/lobby list/a')).out).toBe('discarded 1\n')
   expect(JSON.parse((await holdfast('outbox list room/lobby --json')).out)).toMatchObject({ to: 'b', args: ['hello'] })
 })
@@ -36,7 +38,10 @@ it('holdfast outbox lists and discards the messages of a deleted entity', async 
 it('holdfast consumer deletes a consumer once no host runs it', async () => {
   const notes = consumer('notes', { source: Room }, () => {})
   const host = await createApp(cluster.db, { name: 'chat', consumers: [notes] })
-  expect(await holdfast('consumer delete notes')).toMatchObject({ exit: 5, err: expect.stringContaining('still run by') })
+  expect(await holdfast('consumer delete notes')).toMatchObject({
+    exit: 5,
+    err: expect.stringContaining('still run by'),
+  })
   await host.close()
   expect((await holdfast('consumer delete notes')).out).toBe('deleted\n')
   expect((await holdfast('consumer list')).out).not.toContain('notes')

@@ -35,6 +35,7 @@ const UNBRANDED_CLASSES = {
     'HostLink',
     'HttpError',
     'LogTrimmedError',
+    'ReceiverFullError',
     'UnstorableResultError',
   ],
   "created and tested by the workflow's copy": ['Ref'],

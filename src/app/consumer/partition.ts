@@ -52,7 +52,12 @@ export interface PartitionState {
    * Calls of the handler that never returned, with the hosts that made them and the time of the last. `id` is the source
    * entity of a single commit, or null for a larger batch. `size` is its number of commits. See `CrashGuard`.
    */
-  unfinished: { readonly id: string | null; readonly hosts: readonly string[]; readonly at: number; readonly size?: number }[]
+  unfinished: {
+    readonly id: string | null
+    readonly hosts: readonly string[]
+    readonly at: number
+    readonly size?: number
+  }[]
 }
 
 /**

@@ -8,7 +8,14 @@ import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
 import type { PendingWork } from './pending-work.js'
-import { type Commit, type EntityKey, entityName, type MessageContent, type PendingMessage, type RowWrite } from './rows.js'
+import {
+  type Commit,
+  type EntityKey,
+  entityName,
+  type MessageContent,
+  type PendingMessage,
+  type RowWrite,
+} from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
 /** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */

@@ -51,11 +51,11 @@ import type {
   AppOptions,
   DeadLetter,
   DiscardWaitingMessagesOptions,
-  WaitingMessage,
   ListDeadLettersOptions,
   ListEntitiesOptions,
   RebuildEntityOptions,
   ResendDeadLetterOptions,
+  WaitingMessage,
 } from './types.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000

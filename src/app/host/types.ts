@@ -377,12 +377,16 @@ export interface App extends WorkflowClient {
    *
    * @example
    * ```ts
-   * await app.discardWaitingMessages(Shop, 'main', { to: 'analytics' })
+   * await app.discardWaitingMessages('shop', 'main', { to: 'analytics' })
    * ```
    * @throws HoldfastError `SUSPENDED` if the sender is, or `OUTCOME_UNKNOWN` if no host confirms the request. Repeating
    * the request is safe.
    */
-  discardWaitingMessages(sender: Entity | Consumer | string, id: string, options: DiscardWaitingMessagesOptions): Promise<number>
+  discardWaitingMessages(
+    sender: Entity | Consumer | string,
+    id: string,
+    options: DiscardWaitingMessagesOptions,
+  ): Promise<number>
   /** Resumes a suspended entity. Does nothing if the entity is not suspended. */
   resumeEntity(definition: Entity | string, id: string): Promise<void>
   /** Returns this process's estimate of the cluster's time, in milliseconds since the Unix epoch. */

@@ -19,7 +19,8 @@ export class OutboxRoom {
   fits(bytes: number, type: string, to?: string): boolean {
     const { sender } = this
     if (sender.waitingBytes(type, to) + bytes > MESSAGE_BYTES_MAX) return false
-    if (sender.waitingBytes(type) + bytes > TYPE_BYTES_MAX || sender.outboxBytes + bytes > OUTBOX_BYTES_MAX) return false
+    if (sender.waitingBytes(type) + bytes > TYPE_BYTES_MAX || sender.outboxBytes + bytes > OUTBOX_BYTES_MAX)
+      return false
     const fitsCommit = sender.commitBytes + bytes <= MESSAGE_BYTES_MAX
     this.needsCommit ||= !fitsCommit
     return fitsCommit

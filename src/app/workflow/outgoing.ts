@@ -18,6 +18,7 @@ import {
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
+import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 import { heldLimitsOf } from './permit-state.js'
 import {
   type Children,
@@ -30,7 +31,6 @@ import {
   nodesOf,
   type RunState,
 } from './run.js'
-import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 import { stuckReportOf } from './stuck.js'
 import type { TaskFailure } from './types.js'
 import { type VersionPins, versionsIn, workflowKey } from './versions.js'

@@ -58,7 +58,11 @@ const hostAnalytics = ({ cluster }: Fixture) => cluster.host({ name: 'test', mod
 describe('a blocked receiver', () => {
   it.each([
     ['has no host', ['analytics', 'a'], hostAnalytics],
-    ['is suspended, and has a healthy sibling', ['billing', 'a'], ({ app }: Fixture) => app.resumeEntity('billing', 'a')],
+    [
+      'is suspended, and has a healthy sibling',
+      ['billing', 'a'],
+      ({ app }: Fixture) => app.resumeEntity('billing', 'a'),
+    ],
   ] as const)('that %s holds up only what is sent to it', (_, blocked, repair) =>
     scenario({ modules, limits }, async (fixture) => {
       const { app, cluster } = fixture

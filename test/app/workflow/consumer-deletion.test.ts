@@ -29,7 +29,9 @@ describe('deleting a consumer', () => {
       await Promise.all(upTo(600).map((item) => app.entity(source, 'a').add(item)))
       await cluster.clock.sleep(1_000)
       const notes = app.consumer('notes')
-      expect(await errorOf(notes.delete())).toMatch(`FAILED_PRECONDITION: the consumer notes is still run by ${host.host}`)
+      expect(await errorOf(notes.delete())).toMatch(
+        `FAILED_PRECONDITION: the consumer notes is still run by ${host.host}`,
+      )
       await host.close()
       await app.deleteEntity(source, 'a')
       await cluster.clock.sleep(10_000)
@@ -55,7 +57,10 @@ describe('deleting a consumer', () => {
       if (deletion === 'finished') await app.consumer('notes').delete()
       else {
         const key = keys.entityTypes('test', 'notes')
-        await cluster.db.batch([{ put: keys.deletedConsumer('test', 'notes'), value: await cluster.db.get(key) }, { delete: key }])
+        await cluster.db.batch([
+          { put: keys.deletedConsumer('test', 'notes'), value: await cluster.db.get(key) },
+          { delete: key },
+        ])
       }
       await cluster.host({ name: 'test', consumers: [notesOf(List, partitions)] })
       await cluster.clock.sleep(2_000)

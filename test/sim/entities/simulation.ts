@@ -151,7 +151,9 @@ class Run {
     world.count('messages dead-lettered', ledger.deadLetters.size)
     for (const shardRecords of ledger.shardRecords)
       world.count('takeovers', new Set(shardRecords.map(({ claimId }) => claimId)).size - 1)
-    for (const { fired, settled, isDiscarded, trimmedMs } of [...ledger.logs.values()].flatMap(({ commits }) => commits)) {
+    for (const { fired, settled, isDiscarded, trimmedMs } of [...ledger.logs.values()].flatMap(
+      ({ commits }) => commits,
+    )) {
       world.count('commits')
       if (fired !== undefined) world.count('timers')
       if (settled !== undefined) world.count('messages')

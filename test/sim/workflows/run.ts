@@ -21,8 +21,14 @@ await runSuite({
     ...['task: crash', 'task: block', 'task: restart'],
     ...['saga completed', 'saga failed', 'saga cancelled', 'compensated: completed', 'compensated: unknown'],
     ...['sent', 'childCompleted', 'childFailed', 'childrenStopped', 'aborted', 'timedOut', 'progressed'],
-    ...['childRefused', 'old children after a deploy', 'charges after their timeout', 'charges after their refund'],
     ...['output resets', 'chunks of a zombie'],
+    ...[
+      'childStuck',
+      'childRefused',
+      'old children after a deploy',
+      'charges after their timeout',
+      'charges after their refund',
+    ],
     ...HISTORY_EVENT_TYPES.split(' '),
   ],
 })

@@ -79,9 +79,12 @@ export class SagaWorkload {
           ctx.emit('added', [item.key, 1])
           return digest(item.key, args)
         },
+        inspect: (_, key: string) => {
+          if (this.#declines({ key: `inspect ${key}`, declines: 'once' })) throw new RejectedError('DECLINED')
+        },
         give: (ctx, key: string) => {
           // This makes children stuck too. Only sagas are retried, so the repair must come from the top.
-          const declines = digest(key, ['give']) % 3 === 0 ? 'once' : 'never'
+          const declines = digest(key, ['give']) % 2 === 0 ? 'once' : 'never'
           if (this.#declines({ key: `give ${key}`, declines })) throw new RejectedError('DECLINED')
           ctx.emit('added', [key, -1])
         },
@@ -108,8 +111,15 @@ export class SagaWorkload {
     // Some children have no compensation, so their parent must undo them if they are cancelled halfway.
     if (digest(parcel.item.key, []) % 3 === 0)
       return w.call(this.#stock, 'all').take(parcel.item, ...parcel.args) as never
-    return this.#take(w, parcel.item, parcel.args) as never
+    const taken = this.#take(w, parcel.item, parcel.args)
+    if (!parcel.item.key.startsWith('outage/')) w.after(taken).child(this.#inspection, parcel.item.key)
+    return taken as never
   })
+
+  /** A grandchild of a saga, which is stuck until the saga is retried or stopped. */
+  readonly #inspection = workflow('inspection', { shards: 1 }, (w, key: string) =>
+    w.call(this.#stock, 'all').inspect(key),
+  )
 
   readonly #unpack = workflow('unpack', { shards: 1 }, (w, parcel: Parcel) => {
     if (typeof parcel !== 'number') w.call(this.#stock, 'all').give(parcel.item.key)
@@ -137,7 +147,7 @@ export class SagaWorkload {
         if (step.isCaught) w.catch(refs.at(-1)!)
       }
     })
-    this.definitions = [saga, this.#parcel, this.#unpack, this.#stock, this.#tasks]
+    this.definitions = [saga, this.#parcel, this.#inspection, this.#unpack, this.#stock, this.#tasks]
   }
 
   async drive(app: App): Promise<void> {
@@ -177,7 +187,7 @@ export class SagaWorkload {
 
   async unfinishedWork(app: App): Promise<string[]> {
     const open: string[] = []
-    for (const name of ['saga', 'parcel', 'unpack']) {
+    for (const name of ['saga', 'parcel', 'inspection', 'unpack']) {
       const runs = app.listRuns({ workflow: name })
       const { running, stuck } = await runs.counts()
       if (stuck > 0 && name === 'saga') await runs.retry()

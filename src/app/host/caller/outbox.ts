@@ -21,13 +21,20 @@ export async function discardOutbox(
   options: DiscardWaitingMessagesOptions,
 ): Promise<number> {
   expectOptions(options, { to: 'a string' })
-  const [, receiverType = "", receiverId = null] = /^([^/]+)(?:\/(.+))?$/s.exec(options.to) ?? []
+  const [, receiverType = '', receiverId = null] = /^([^/]+)(?:\/(.+))?$/s.exec(options.to) ?? []
   if (!isId(receiverType) || (receiverId !== null && !isId(receiverId)))
     throw invalidArgument('to', options.to, "a type or one receiver, as in 'inbox' or 'inbox/ann'")
   const { app, shards } = await requireSenderType(context, type)
   const { tail } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
   if (tail === null) return 0
-  const request: DiscardMessagesRequest = { op: 'discardMessages', type, id, receiverType, receiverId, revision: tail.revision }
+  const request: DiscardMessagesRequest = {
+    op: 'discardMessages',
+    type,
+    id,
+    receiverType,
+    receiverId,
+    revision: tail.revision,
+  }
   const doubt = `some messages from ${type}/${id} to ${options.to} may have been discarded`
   for (let total = 0; ; ) {
     const count = (await requestRepair(context, request, doubt)) as number

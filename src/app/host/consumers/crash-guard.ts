@@ -66,7 +66,9 @@ export class CrashGuard {
     // A quarantine can expire only once the commit is dead-lettered. Otherwise slow restarts could outlast it each
     // time, and the partition would never get past the commit.
     const elapsedMs = isDeadLetter ? this.#shard.nowMs() - at : 0
-    if (id === null ? suspicion.commits > 0 && commits.length > suspicion.batchSize : isQuarantined(crashes, elapsedMs)) {
+    if (
+      id === null ? suspicion.commits > 0 && commits.length > suspicion.batchSize : isQuarantined(crashes, elapsedMs)
+    ) {
       const advice = 'check whether the handler crashes or blocks the process'
       return new HoldfastError('COMMAND_FAILED', `${crashes} hosts were lost while handling this commit; ${advice}`)
     }
@@ -101,7 +103,5 @@ function suspicionOf(crashed: PartitionState['unfinished'][number] | undefined) 
 
 function isQuarantined(crashes: number, elapsedMs: number): boolean {
   const { initialMs, factor, maxMs } = QUARANTINE
-  return (
-    crashes >= CRASHES_MAX && elapsedMs < Math.min(maxMs, initialMs * factor ** (crashes - CRASHES_MAX))
-  )
+  return crashes >= CRASHES_MAX && elapsedMs < Math.min(maxMs, initialMs * factor ** (crashes - CRASHES_MAX))
 }

@@ -74,10 +74,20 @@ async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation
   const found = await db.getEntry<ShardRecord>(recordKey)
   if (found === undefined) return true
   const { sequence, schemaVersion, lastCommitAt = 0, erasedAt = 0, purgedRevision = 0 } = found.value
-  const record = { claimId: 'deleted', sequence, schemaVersion, erasedAt: Math.max(erasedAt, lastCommitAt), purgedRevision }
+  const record = {
+    claimId: 'deleted',
+    sequence,
+    schemaVersion,
+    erasedAt: Math.max(erasedAt, lastCommitAt),
+    purgedRevision,
+  }
   const commit = (ifVersion: number, operations: readonly BatchOperation[]) => {
     record.sequence++
-    return tryBatch(db, [{ check: recordKey, ifVersion }, { put: recordKey, value: record, codec: 'msgpack' }, ...operations])
+    return tryBatch(db, [
+      { check: recordKey, ifVersion },
+      { put: recordKey, value: record, codec: 'msgpack' },
+      ...operations,
+    ])
   }
   const span = { start: [...recordKey, null], end: keys.shardRecord([shard[0], shard[1], shard[2] + 1]) }
   let version = await commit(found.version, [isCurrent])
@@ -87,7 +97,10 @@ async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation
     if (page.length === 0) return true
     record.purgedRevision = Math.max(record.purgedRevision, ...page.map((key) => commitAt(key)?.revision ?? 0))
     span.start = page.at(-1) as typeof span.start
-    version = await commit(version, page.map((key) => ({ delete: key })))
+    version = await commit(
+      version,
+      page.map((key) => ({ delete: key })),
+    )
   }
   return false
 }

@@ -291,7 +291,8 @@ export class PartitionDriver implements ShardDriver {
     rows: readonly RowWrite[],
     record: (ctx: PartitionContext) => void,
   ): Promise<void> {
-    const hasBacklog = ({ pending }: EntityMachine) => effects.receivers.some((receiver) => pending.queues.backlogOf(receiver) > COMMIT_MAX.messageBytes)
+    const hasBacklog = ({ pending }: EntityMachine) =>
+      effects.receivers.some((receiver) => pending.queues.backlogOf(receiver) > COMMIT_MAX.messageBytes)
     while (effects.sends.length > 0 && hasBacklog((await this.#activation()).machine!))
       await this.#waitUntil(this.#nowMs() + 1_000)
     const step = (ctx: PartitionContext) => {

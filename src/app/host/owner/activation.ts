@@ -2,7 +2,15 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectLoadable } from '../../entity/loadable.js'
-import { type Call, EntityMachine, type LogTail, ReceiverFullError, type SendGate, type Step, withoutState } from '../../entity/machine.js'
+import {
+  type Call,
+  EntityMachine,
+  type LogTail,
+  ReceiverFullError,
+  type SendGate,
+  type Step,
+  withoutState,
+} from '../../entity/machine.js'
 import type { Receiver } from '../../entity/message-queues.js'
 import { messageOf, type Outcome, RejectedError } from '../../entity/outcome.js'
 import { MESSAGE_EXPIRED, receiptRow } from '../../entity/receipts.js'
@@ -221,7 +229,9 @@ export class Activation implements ActiveEntity {
       case 'rebuild':
         return this.#rebuild(request, respond)
       case 'discardMessages':
-        return machine === null ? this.#respondWithLoadFailure(respond) : this.#discardMessages(machine, request, respond)
+        return machine === null
+          ? this.#respondWithLoadFailure(respond)
+          : this.#discardMessages(machine, request, respond)
       case 'resend':
       case 'discard':
         this.#deadLetters ??= new DeadLetterRepairs(this)
@@ -402,7 +412,8 @@ export class Activation implements ActiveEntity {
       const gate = this.#backpressure?.gateForTimer(machine, name)
       const fire = () => machine.withGate(gate, () => machine.fireTimer(name, nowMs))
       const hasFired = this.#unlessFull(machine, () => this.#tryStep(machine, fire, invocation, postpone))
-      if (hasFired instanceof ReceiverFullError) this.#backpressure!.onTimerRefused(machine, name, hasFired.receiver, nowMs)
+      if (hasFired instanceof ReceiverFullError)
+        this.#backpressure!.onTimerRefused(machine, name, hasFired.receiver, nowMs)
       if (hasFired !== true) return nowMs
       this.#lastTimerRevision = machine.revision
     }
@@ -579,7 +590,10 @@ export class Activation implements ActiveEntity {
       message.type === receiverType && message.to === (receiverId ?? message.to) && message.revision <= revision
     const messages = [...machine.pending.messages.values()].filter(matches).slice(0, DISCARDS_MAX)
     for (const message of messages)
-      this.#record(machine, this.runUserCode(() => machine.discardMessage(message, this.shard.nowMs())))
+      this.#record(
+        machine,
+        this.runUserCode(() => machine.discardMessage(message, this.shard.nowMs())),
+      )
     this.#outbox?.prune(machine.pending)
     const outcomes = [encode({ reply: messages.length })]
     this.shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes }))
@@ -620,7 +634,8 @@ export class Activation implements ActiveEntity {
     // Messages are retried without end, so each retry of a refused one must not cost a search of the log.
     const mayHaveRun = ({ id }: Call) => this.#backpressure?.refusedCalls.has(id) !== true
     const needsReceipt =
-      found === null && calls.some((call) => mayHaveRun(call) && call.receipt === 'keep' && this.#mayBeErased(machine, call))
+      found === null &&
+      calls.some((call) => mayHaveRun(call) && call.receipt === 'keep' && this.#mayBeErased(machine, call))
     // This check is repeated after a search, because another attempt of the same call may have run meanwhile.
     if (needsReceipt || calls.some((call) => mayHaveRun(call) && needsSearch(call, request, recent))) {
       return this.#searches === null ? this.#search([request]) : void this.#searches.push(request)
@@ -669,7 +684,10 @@ export class Activation implements ActiveEntity {
     const span = tracer && startCommandSpan(tracer, this.key, call)
     // The expiry is committed like any rejection, so that no other delivery of the call can still run.
     const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : this.#refusalOf(invocation)
-    const run = () => machine.withGate(gate, () => machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), refusal))
+    const run = () =>
+      machine.withGate(gate, () =>
+        machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), refusal),
+      )
     const { step, outcome, failure } = this.runUserCode(span ? () => span.run(run) : run, invocation)
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
     this.shard.host.ports.metrics?.onCall(machine.definition.type, result)

@@ -158,7 +158,8 @@ class CleaningPass {
     this.#holds = holds
     // A new consumer must not inherit the losses of a deleted one with the same name.
     const { overrunConsumers } = shard.fence.summary
-    for (const name of overrunConsumers) if (holds.every(({ consumer }) => consumer !== name)) overrunConsumers.delete(name)
+    for (const name of overrunConsumers)
+      if (holds.every(({ consumer }) => consumer !== name)) overrunConsumers.delete(name)
     this.#expiredBeforeMs = shard.nowMs() - commitLifetimeMs(shard.definition)
     const heldFromMs = holds.map(({ neededFromMs, holdMs }) => Math.max(neededFromMs, this.#expiredBeforeMs - holdMs))
     this.#endMs = Math.min(this.#expiredBeforeMs, ...heldFromMs)

@@ -121,7 +121,8 @@ export class EntityOutbox {
     this.inFlight--
     const settle = (outcome: Uint8Array, at: number) => sender.settleMessage(messages[at]!, decode<Outcome>(outcome))
     if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
-    const isDiscarded = sender.machine !== null && sender.machine.pending.queues.queueOf(delivery.receiver) === undefined
+    const isDiscarded =
+      sender.machine !== null && sender.machine.pending.queues.queueOf(delivery.receiver) === undefined
     if (isDiscarded) return void this.#receivers.delete(name)
     if (reply.type === 'failure') sender.onUndelivered(messages[0]!, reply)
     if (reply.type === 'failure' && attempt === WARN_AT_ATTEMPT) {

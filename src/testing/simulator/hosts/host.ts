@@ -79,7 +79,8 @@ export class SimHost implements SimulatedHost {
   readonly resendDeadLetter: App['resendDeadLetter'] = (id, options) => this.#app.resendDeadLetter(id, options)
   readonly discardDeadLetter: App['discardDeadLetter'] = (id) => this.#app.discardDeadLetter(id)
   readonly listWaitingMessages: App['listWaitingMessages'] = (of, id) => this.#app.listWaitingMessages(of, id)
-  readonly discardWaitingMessages: App['discardWaitingMessages'] = (...args) => this.#app.discardWaitingMessages(...args)
+  readonly discardWaitingMessages: App['discardWaitingMessages'] = (...args) =>
+    this.#app.discardWaitingMessages(...args)
 
   resumeEntity(of: Entity | string, id: string): Promise<void> {
     return this.#app.resumeEntity(of, id)
