@@ -3,6 +3,6 @@ standsFor: two handlers under a concurrency of 1
 edits:
   - file: src/app/workflow/advance.ts
     text: |-
-      && node.spec.limits === undefined) setStatus
+      Boolean(run.permits?.length)
     replacement: |-
-      && true) setStatus
+      false

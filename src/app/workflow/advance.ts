@@ -8,7 +8,7 @@
 
 import { advanceChildren, prepareChildren, reopenItems } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
-import { collectOutcome, functionSteps, hasWork, loseJob, matchSignal } from './functions/state.js'
+import { collectOutcome, functionSteps, hasWork, loseJob, matchSignal, maybeHoldBack } from './functions/state.js'
 import { type Edge, hasChildren, isAction, isEdge, type NodeInput, RERUN_INPUT } from './graph.js'
 import {
   awaitDecision,
@@ -54,12 +54,12 @@ export function advance(run: RunState, at: number): void {
 export function stop(run: RunState, reason: Stop, at: number): void {
   run.stop = reason
   delete run.isWaiting
-  // Running tasks need not be awaited unless this run or its parent may compensate afterwards.
-  const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0
+  // Running tasks need not be awaited unless this run or its parent may compensate afterwards, or other runs may be
+  // waiting for its permits.
+  const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0 || Boolean(run.permits?.length)
   for (const node of nodesOf(run)) {
     if (node.children) node.children.toStop = [...node.children.open]
-    // A permit must not be released while its handler is still running.
-    if (isRunningTask(node) && !awaitsTasks && node.spec.limits === undefined) setStatus(node, 'cancelled', at)
+    if (isRunningTask(node) && !awaitsTasks) setStatus(node, 'cancelled', at)
   }
   advanceStop(run, reason, at)
 }
@@ -83,8 +83,9 @@ export function beginAttempt(run: RunState, node: NodeState, at: number): void {
 function advanceFunction(run: RunState, state: FunctionState, at: number): void {
   const own = run.nodes[FUNCTION_NODE]!
   const steps = functionSteps(run)
-  if (own.status !== 'running') loseJob(run, state)
+  if (own.status !== 'running') loseJob(run, state, at)
   for (const node of steps) {
+    if (maybeHoldBack(run, node, at)) continue
     if (node.status === 'pending') matchSignal(state, node, at)
     if (node.status === 'pending') advancePending(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
@@ -130,7 +131,7 @@ function failsRun(run: RunState, node: NodeState): boolean {
 
 function advanceStop(run: RunState, reason: Stop, at: number): void {
   const steps = forwardSteps(run)
-  if (run.function !== undefined && steps[0]!.status !== 'running') loseJob(run, run.function)
+  if (run.function !== undefined && steps[0]!.status !== 'running') loseJob(run, run.function, at)
   for (const node of steps) stopNode(run, node, at)
   const isStepStuck = steps.some((node) => needsRepair(run, node))
   const hasStopped = steps.every((node) => isSettled(node) || isStuckUndoing(node))

@@ -19,7 +19,7 @@ import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
 import { resetOf } from './output-events.js'
-import { inAcquisitionOrder, permitPlaceholders, selfDeadlock } from './permit-state.js'
+import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
 import {
   dependentsOf,
@@ -85,8 +85,10 @@ export function start(
   expectPriority(priority)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
   if (blocked !== undefined) throw rejection('LIMIT_DEADLOCK', selfDeadlock('the child run', blocked.id).message)
-  const stored = [graph, input, ...(versions ? [versions] : []), ...permitPlaceholders(graph, fairnessKey)]
-  const bytes = sizeOf('the graph and input', ancestorLimits ? [...stored, ancestorLimits] : stored)
+  const stored = [graph, input, ...(versions ? [versions] : []), ...(ancestorLimits ?? [])]
+  const permitBytes = graph.nodes.reduce((sum, spec) => sum + permitBytesOf(spec, fairnessKey), 0)
+  const bytes = sizeOf('the graph and input', stored) + permitBytes
+  if (bytes > VALUES_BYTES_MAX) throw tooLarge('the graph and input', bytes, VALUES_BYTES_MAX)
   const traceparent = HandlerContext.traceparentOf(ctx)
   ctx.emit('started', {
     at: ctx.nowMs,

@@ -1,6 +1,7 @@
 /** Derives from a run's state which permits it needs. A `node` of undefined stands for the run as a whole. */
+import { encode } from '../entity/values.js'
 import { type LimitSpec, limiterIdOf } from '../limit/protocol.js'
-import type { Graph } from './graph.js'
+import type { NodeSpec } from './graph.js'
 import { isFinished, type Permit, type RunState } from './run.js'
 
 /** The encoded size of a `Permit`, without the id of its limiter. */
@@ -74,10 +75,9 @@ export function setMayHaveStarted(run: RunState, node: number | undefined, mayHa
   }
 }
 
-/** Returns a string of the size of each permit that a graph may have at once, to count toward the run's size limit. */
-export function permitPlaceholders({ nodes }: Pick<Graph, 'nodes'>, fairnessKey: string): string[] {
-  const specs = nodes.flatMap(({ limits = [] }) => limits)
-  return specs.map((spec) => limiterIdOf(spec, fairnessKey) + ' '.repeat(PERMIT_BYTES))
+/** Returns how much the permits of a step may add to the run's state, which counts toward its size limit. */
+export function permitBytesOf({ limits = [] }: NodeSpec, fairnessKey: string): number {
+  return limits.reduce((sum, spec) => sum + PERMIT_BYTES + encode(limiterIdOf(spec, fairnessKey)).length, 0)
 }
 
 /** Describes why work that needs this limit would wait for its own run. */

@@ -126,7 +126,8 @@ function hasAllGrants(permits: readonly Permit[] = []): boolean {
 function request(ctx: RunContext, run: RunState, node: number | undefined, { id, spec }: NeededLimit): void {
   const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
   ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== undefined && { node }) })
-  const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt: startedAt }
+  const declaredAt = (node === undefined ? undefined : run.nodes[node]!.askedAt) ?? startedAt
+  const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
   send(ctx, id, 'acquire', [tagOf(run, run.permits!.at(-1)!), details])
 }
 

@@ -236,7 +236,7 @@ export const reducers = {
   /** The task threw `SkipBranch`. */
   skipped: reducer((node, { at }: NodeEvent & AttemptInfo & { error?: string }) => setStatus(node, 'skipped', at)),
   reassigned: reducer((node, { at, wasLost }: NodeEvent & { error: string; wasLost: boolean }, run) => {
-    if (node.number === FUNCTION_NODE) loseJob(run, run.function!)
+    if (node.number === FUNCTION_NODE) loseJob(run, run.function!, at)
     if (wasLost && node.notice !== 'interrupted') node.losses++
     if (wasLost && node.notice === 'suspected') node.crashes++
     delete node.notice
@@ -257,7 +257,7 @@ export const reducers = {
   /** `isDefinite` says that no worker ever had the attempt. */
   noWorker: reducer((node, e: NodeEvent & { error: string; isDefinite?: true }, run) => {
     if (e.isDefinite) setMayHaveStarted(run, e.node, false)
-    if (node.number === FUNCTION_NODE) loseJob(run, run.function!)
+    if (node.number === FUNCTION_NODE) loseJob(run, run.function!, e.at)
     node.hasNoWorker = true
     delete node.overdueOn
   }),

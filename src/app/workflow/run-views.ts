@@ -133,8 +133,8 @@ export function nodeOf(runName: string, run: RunState, index: number): GraphNode
 }
 
 /** A function that waits for its steps is running, although it has no job. */
-function functionStatusOf({ stop }: RunState, { status }: NodeState): GraphNode['status'] {
-  if (status === 'pending') return 'running'
+function functionStatusOf({ stop, isWaiting }: RunState, { status }: NodeState): GraphNode['status'] {
+  if (status === 'pending' && !isWaiting) return 'running'
   return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
 }
 

@@ -95,6 +95,8 @@ export interface NodeState {
   delivery?: 'ready' | 'delivered' | 'uncaught'
   /** The step whose outcome the function had just received when it asked for this one. */
   readonly askedAfter?: string
+  /** When the function asked for this step. It is stored only for a step with limits, as the age of their numbers. */
+  readonly askedAt?: number
   /** The encoded size of `spec`, if `RunState.bytes` does not include it. */
   readonly specBytes?: number
   /** The size of the value, if it has moved to a row of the journal. */

@@ -3,6 +3,7 @@ import { readLimits } from '../../../src/app/host/inspect/limits.js'
 import { shardsOf } from '../../../src/app/host/inspect/lists.js'
 import {
   type App,
+  durable,
   type HistoryEvent,
   limit,
   type Priority,
@@ -19,6 +20,7 @@ import { ignoreExpectedError } from './graphs.js'
 
 const BURSTS = 2
 const RUNS_PER_BURST = 7
+const WORKFLOWS = ['limited', 'exclusive', 'inline']
 const TENANTS = ['a', 'b']
 const POOL_CONCURRENCY = 2
 const RATE = { count: 3, per: 600 }
@@ -64,7 +66,16 @@ export class LimitWorkload {
     const exclusive = workflow('exclusive', { shards: 2, limit: serial }, (w, key: string) => {
       w.after(w.run(use, [`serial/${key}`])).run(use.withLimit(pool), ['pool', `serial/${key}`])
     })
-    this.definitions = [use, limited, exclusive]
+    const inline = durable('inline', { shards: 2, limit: serial }, async (ctx, key: string) => {
+      const own = { ...options, limit: [pace, pool] }
+      const [name, round] = key.split(' ') as [string, string?]
+      await Promise.all([
+        ctx.step('shared', own, (step) => this.#use(step, ['pool', 'pace', `serial/${name}`])),
+        ctx.run(use.withLimit(tenant), [`tenant/${name}`, `serial/${name}`]),
+      ])
+      return round === undefined ? ctx.continueAsNew(`${key} again`) : undefined
+    })
+    this.definitions = [use, limited, exclusive, inline]
   }
 
   async drive(app: App): Promise<void> {
@@ -79,7 +90,7 @@ export class LimitWorkload {
 
   async unfinishedWork(app: App): Promise<string[]> {
     const open: string[] = []
-    for (const name of ['limited', 'exclusive'])
+    for (const name of WORKFLOWS)
       for await (const { id, status } of app.listRuns({ workflow: name }))
         if (status === 'running' || status === 'stuck') open.push(`${name}/${id} is ${status}`)
     if (open.length > 0) return open
@@ -104,7 +115,7 @@ export class LimitWorkload {
     const random = this.#random
     const fairnessKey = random.pick(TENANTS)
     const priority = random.pick<Priority>([1, 3, 3])
-    const run = await app.start(random.chance(0.6) ? 'limited' : 'exclusive', fairnessKey, {
+    const run = await app.start(random.pick(WORKFLOWS), fairnessKey, {
       id,
       fairnessKey,
       priority,

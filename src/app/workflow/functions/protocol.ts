@@ -25,6 +25,8 @@ export interface InlineAttempt {
   readonly attempt: number
   readonly deferrals?: number
   readonly progress?: Uint8Array
+  /** See `Job.reportsStart`. */
+  readonly reportsStart?: true
 }
 
 /** What a job has to do, according to a committed state of its run. */

@@ -9,6 +9,8 @@ import { outcomeOf } from '../compensation.js'
 import { withEffects } from '../effects.js'
 import { CHILDREN_MAX, isAction, NODES_MAX } from '../graph.js'
 import { isCurrentJob, type JobReport, recordReport, reportToRecord } from '../jobs.js'
+import { permitBytesOf } from '../permit-state.js'
+import { unreportedStarts } from '../permits.js'
 import {
   FUNCTION_NODE,
   type FunctionState,
@@ -152,7 +154,7 @@ function recordTurns(ctx: RunContext, report: FunctionReport, completed: Readonl
     if (refusal !== undefined) break
     entries.push({ ...journalTurnOf(turn.at, turn), ...(delivered && deliveryOf(ctx, run, delivered)) })
     const { node, ending } = turn
-    const steps = turn.steps.map(({ name, spec, bytes }) => ({ name, spec, bytes }))
+    const steps = turn.steps.map(({ name, spec, bytes }) => ({ name, spec, bytes: bytes + permitBytesOf(spec, run.fairnessKey) }))
     ctx.emit('resumed', {
       at: ctx.nowMs,
       ...(node !== undefined && { node }),
@@ -190,7 +192,7 @@ function limitExceededBy(run: RunState, { steps, ending }: TurnReport, delivered
   const concurrency = [...staying, ...steps].reduce((sum, { spec }) => sum + (spec.concurrency ?? 0), 0)
   if (concurrency > CHILDREN_MAX)
     return `with ${what}, the function's maps would have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`
-  const bytes = steps.reduce((sum, step) => sum + step.bytes, ending?.bytes ?? 0)
+  const bytes = steps.reduce((sum, step) => sum + step.bytes + permitBytesOf(step.spec, run.fairnessKey), ending?.bytes ?? 0)
   const available = availableBytesOf(run) + (leaving === undefined ? 0 : leaving.bytes + leaving.specBytes!)
   if (bytes <= available) return undefined
   const problem = `with ${what}, the function needs ${bytes} more bytes, but only ${available} are available in this run`
@@ -236,12 +238,14 @@ function failureOf(node: NodeState): StepFailure {
   return { step: node.name, name: 'SkipBranch', message, mayHaveBeenApplied }
 }
 
-function attemptOf({ startedAt }: RunState, node: NodeState): InlineAttempt {
+function attemptOf(run: RunState, node: NodeState): InlineAttempt {
+  const { startedAt } = run
   const { name, jobNumber, execution, count, deferrals, progress } = node
   return {
     name,
     jobId: { startedAt, node: node.number!, jobNumber, execution },
     attempt: count + 1,
+    ...(node.spec.limits && unreportedStarts(run, node.number).length > 0 && { reportsStart: true }),
     ...(deferrals !== undefined && { deferrals }),
     ...(progress && { progress: encode([progress.value]) }),
   }

@@ -5,10 +5,12 @@
  * step is open until a turn has delivered its outcome.
  */
 import { isAction } from '../graph.js'
+import { setMayHaveStarted } from '../permit-state.js'
 import {
   FUNCTION_NODE,
   type FunctionState,
   hasCompensation,
+  hasFailed,
   isSettled,
   type NodeState,
   nodesOf,
@@ -68,11 +70,26 @@ export function dropWaits(run: RunState, state: FunctionState, at: number): void
 }
 
 /** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */
-export function loseJob(run: RunState, state: FunctionState): void {
+export function loseJob(run: RunState, state: FunctionState, at: number): void {
   if (state.job === undefined) return
   delete state.job
   for (const node of nodesOf(run).filter(isRunningInline)) {
     node.isUncertain = true
     delete node.overdueOn
+    // The lost attempt may have used up its start, so the next one needs new permits.
+    if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
   }
+}
+
+/**
+ * Keeps an inline step from holding or requesting permits while its function cannot run it, because a few broken runs
+ * would otherwise block all others. Returns whether the step is held back.
+ */
+export function maybeHoldBack(run: RunState, node: NodeState, at: number): boolean {
+  const own = run.nodes[FUNCTION_NODE]!
+  if (node.spec.type !== 'step' || node.spec.limits === undefined || !(hasFailed(own) || own.hasNoWorker)) return false
+  // No job has started this attempt: a job reports all those that it has, and `loseJob` has dealt with the others.
+  if (node.status === 'running') setMayHaveStarted(run, node.number, false)
+  if (node.status === 'running' || node.status === 'waiting') setStatus(node, 'pending', at)
+  return node.status === 'pending'
 }
