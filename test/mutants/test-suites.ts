@@ -54,7 +54,8 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
   ],
   workflows: [
     { file: 'test/app/limit/limiter.test.ts' },
-    { file: 'test/app/limit/limits.test.ts' }, { file: 'test/app/limit/functions.test.ts' },
+    { file: 'test/app/limit/limits.test.ts' },
+    { file: 'test/app/limit/functions.test.ts' },
     { file: 'test/app/limit/tasks.slow.test.ts' },
   ],
   ttl: [{ file: 'test/sim/client/ttl.test.ts' }, { file: 'test/sim/client/locks.test.ts' }],

@@ -50,17 +50,43 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
   const own = Object.entries(smallLimits).flatMap(([name, values]) =>
     random.chance(0.3) ? [[name, random.pick(values)]] : [],
   )
+  // More frequent scans by the limiters' shards can saturate a slow store, and their queues then drain too late.
+  if (runsLimits(seed)) own.push(['timerIndexPeriodMs', 2_000], ['inlineWaitersMax', random.pick([1, 2, 128])])
   const deploys = plan.deploys || (runsSagas(seed) && random.chance(0.6))
   return { ...plan, deploys, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
 }
 
-/** Every third seed runs sagas, deploys, slow charges and limits instead of the other workloads, which keeps each seed short. */
+/** Every third seed runs sagas, deploys and slow charges, and every sixth runs limits. That keeps each seed short. */
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
+  if (runsLimits(job.seed)) return simulateLimits(job)
   return runsSagas(job.seed) ? simulateSagas(job) : simulateGraphs(job)
 }
 
 function runsSagas(seed: number): boolean {
   return seed % 3 === 0
+}
+
+function runsLimits(seed: number): boolean {
+  return seed % 6 === 5
+}
+
+function simulateLimits(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
+    const limits = new LimitWorkload(world)
+    return {
+      definitions: () => limits.definitions,
+      randomEntity: () => ({ type: 'holdfast.limiter', id: 'pool' }),
+      async run(fleet) {
+        const db = world.cluster.client()
+        const app = await fleet.start()
+        await Promise.all([fleet.run(db), limits.drive(app)])
+        await fleet.stopSomeHosts()
+        if (!(await settles(world, app, [limits]))) return
+        await limits.verify(app)
+        await fleet.finish(db, EXPECTED_LINES)
+      },
+    }
+  })
 }
 
 function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
@@ -69,32 +95,22 @@ function simulateSagas(job: EntityJob): Promise<EntityOutcome> {
     const deploys = new DeployWorkload(world)
     const charges = new SlowChargeWorkload(world)
     const output = new OutputWorkload(world)
-    const limits = new LimitWorkload(world)
     return {
       definitions: (version) => [
         ...sagas.definitions,
         ...deploys.definitions(version),
         ...charges.definitions,
         ...output.definitions,
-        ...limits.definitions,
       ],
       randomEntity: (random) => ({ type: random.pick(['saga', 'parcel', 'stock']), id: 'a' }),
       async run(fleet) {
         const db = world.cluster.client()
         const app = await fleet.start()
-        await Promise.all([
-          fleet.run(db),
-          sagas.drive(app),
-          deploys.drive(app),
-          charges.drive(app),
-          output.drive(app),
-          limits.drive(app),
-        ])
+        await Promise.all([fleet.run(db), sagas.drive(app), deploys.drive(app), charges.drive(app), output.drive(app)])
         await fleet.stopSomeHosts()
-        if (!(await settles(world, app, [sagas, deploys, charges, output, limits]))) return
+        if (!(await settles(world, app, [sagas, deploys, charges, output]))) return
         await sagas.verify(app)
         await deploys.verify(app)
-        await limits.verify(app)
         await charges.pauseDuringCharge(app)
         await charges.verify(app)
         await output.pauseDuringOutput()

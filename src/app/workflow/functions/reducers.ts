@@ -132,7 +132,13 @@ function addSteps(
   for (const { name, spec, bytes } of steps) {
     const number = state.nextNumber++
     const stored = spec.compensates === undefined ? spec : { ...spec, compensates: first + spec.compensates }
-    run.nodes[number] = { ...newNode(stored, name, at), number, specBytes: bytes, ...(askedAfter && { askedAfter }), ...(spec.limits && { askedAt: at }) }
+    run.nodes[number] = {
+      ...newNode(stored, name, at),
+      number,
+      specBytes: bytes,
+      ...(askedAfter && { askedAfter }),
+      ...(spec.limits && { askedAt: at }),
+    }
   }
 }
 

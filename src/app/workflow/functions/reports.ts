@@ -154,7 +154,11 @@ function recordTurns(ctx: RunContext, report: FunctionReport, completed: Readonl
     if (refusal !== undefined) break
     entries.push({ ...journalTurnOf(turn.at, turn), ...(delivered && deliveryOf(ctx, run, delivered)) })
     const { node, ending } = turn
-    const steps = turn.steps.map(({ name, spec, bytes }) => ({ name, spec, bytes: bytes + permitBytesOf(spec, run.fairnessKey) }))
+    const steps = turn.steps.map(({ name, spec, bytes }) => ({
+      name,
+      spec,
+      bytes: bytes + permitBytesOf(spec, run.fairnessKey),
+    }))
     ctx.emit('resumed', {
       at: ctx.nowMs,
       ...(node !== undefined && { node }),
@@ -192,7 +196,10 @@ function limitExceededBy(run: RunState, { steps, ending }: TurnReport, delivered
   const concurrency = [...staying, ...steps].reduce((sum, { spec }) => sum + (spec.concurrency ?? 0), 0)
   if (concurrency > CHILDREN_MAX)
     return `with ${what}, the function's maps would have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`
-  const bytes = steps.reduce((sum, step) => sum + step.bytes + permitBytesOf(step.spec, run.fairnessKey), ending?.bytes ?? 0)
+  const bytes = steps.reduce(
+    (sum, step) => sum + step.bytes + permitBytesOf(step.spec, run.fairnessKey),
+    ending?.bytes ?? 0,
+  )
   const available = availableBytesOf(run) + (leaving === undefined ? 0 : leaving.bytes + leaving.specBytes!)
   if (bytes <= available) return undefined
   const problem = `with ${what}, the function needs ${bytes} more bytes, but only ${available} are available in this run`
