@@ -72,7 +72,7 @@ function optionsOf(labels, width) {
   return {
     width,
     height: HEIGHT,
-    padding: [12, 8, 0, 0],
+    padding: [12, 26, 0, 0],
     series: [{}, ...series],
     legend: { markers: { width: 0, fill: (_, at) => series[at - 1]?.stroke } },
     cursor: { y: false, drag: { x: false }, sync: { key: 'charts' } },

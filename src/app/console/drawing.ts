@@ -146,12 +146,12 @@ function doesWork({ type }: GraphNode): boolean {
   return ['task', 'command', 'child', 'map', 'loop'].includes(type)
 }
 
-function statusOf({ status, execution, hasNoWorker, isOverdue, compensates }: GraphNode): string {
-  const label = hasNoWorker ? 'no worker' : isOverdue ? 'overdue' : status
+function statusOf({ status, execution, hasNoWorker, isOverdue, compensates, children }: GraphNode): string {
+  const label = hasNoWorker ? 'no worker' : isOverdue ? 'overdue' : children?.stuck ? 'child stuck' : status
   const text = label + (execution > 0 ? `, execution ${execution}` : '')
   return compensates === undefined ? text : `undo: ${text}`
 }
 
-function colorOf({ status, hasNoWorker, isOverdue }: GraphNode): GraphNode['status'] {
-  return hasNoWorker || isOverdue ? 'sidelined' : status
+function colorOf({ status, hasNoWorker, isOverdue, children }: GraphNode): GraphNode['status'] {
+  return hasNoWorker || isOverdue || children?.stuck ? 'sidelined' : status
 }

@@ -158,7 +158,10 @@ export function dim(text: Content): Html {
 
 export function table(headings: readonly string[], rows: readonly (readonly Content[])[], ifEmpty = 'None.'): Html {
   if (rows.length === 0) return html`<p class="card empty">${ifEmpty}</p>`
-  const lines = rows.map((cells) => html`<tr>${cells.map((cell) => html`<td>${cell}</td>`)}</tr>`)
+  // On a narrow screen, each row becomes a block whose cells are labelled with their headings.
+  const lines = rows.map(
+    (cells) => html`<tr>${cells.map((cell, at) => html`<td data-label="${headings[at]}">${cell}</td>`)}</tr>`,
+  )
   return html`<div class="scroll"><table><thead><tr>${headings.map((text) => html`<th>${text}</th>`)}</tr></thead><tbody>${lines}</tbody></table></div>`
 }
 
@@ -183,6 +186,14 @@ export function note(tone: string, text: Content): Html {
 /** Renders the parts of a text that are between backticks as code. */
 export function withCode(text: string): Content {
   return text.split('`').map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part))
+}
+
+/** Shortens the generated ids of child runs in a text, such as `$1s1s…xv6.3`, to their positions, such as `#3`. */
+export function withoutChildIds(text: string): string {
+  return text.replace(
+    /(\/?)\$[0-9a-z]{28}\.(\d+)/g,
+    (_, slash: string, item: string) => `${slash ? '' : 'child'} #${item}`,
+  )
 }
 
 export function duration(ms: number): Html {

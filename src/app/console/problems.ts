@@ -3,8 +3,8 @@ import type { ClusterStatus } from '../../client/status.js'
 import type { EntityCategory } from '../entity/definition.js'
 import { typeLabel } from '../host/inspect/lists.js'
 import { type Problem, type ProblemKind, problemTitle } from '../host/inspect/problems.js'
-import { type Content, type Html, html } from './html.js'
-import { count, dim, link, PATHS, urlOf, withCode } from './layout.js'
+import { type Content, html } from './html.js'
+import { count, dim, link, PATHS, urlOf, withCode, withoutChildIds } from './layout.js'
 
 const RANGES_SHOWN = 5
 
@@ -58,17 +58,34 @@ export function attentionItem(problem: Problem): AttentionItem {
     tone: toneOfProblem(problem),
     title: problemTitle(problem),
     place: type === undefined ? app : `${app} / ${typeLabel(type)}`,
-    cause: [example, kind === 'deployment' ? withCode(cause) : cause],
+    cause: [example, kind === 'deployment' ? withCode(cause) : withoutChildIds(cause)],
     repair: kind === 'unchecked' ? undefined : { label: REPAIR_LABELS[kind], url: repairUrl(problem) },
   }
 }
 
 /** Renders the counts of problems for a cell of a list. */
 export function problemBadges(problems: readonly Problem[]): Content {
-  const badges = problems.map((problem) => {
-    const { type, cause } = problem
-    return html`<a class="badge ${toneOfProblem(problem)}" href="${repairUrl(problem)}" title="${type && `${typeLabel(type)}: `}${cause}">${problemTitle(problem)}</a>`
-  })
+  return badgeList(problems, repairUrl)
+}
+
+/** Renders the problems of a whole app for a cell of a list, with those of the same kind added up. */
+export function appProblemBadges(problems: readonly Problem[]): Content {
+  const totals = new Map<ProblemKind, Problem>()
+  for (const problem of problems) {
+    const { count = 0, isPartial = false } = totals.get(problem.kind) ?? {}
+    totals.set(problem.kind, {
+      ...problem,
+      count: count + problem.count,
+      isPartial: isPartial || problem.isPartial === true,
+    })
+  }
+  return badgeList([...totals.values()], ({ app }) => urlOf(PATHS.app, { app }))
+}
+
+function badgeList(problems: readonly Problem[], urlOfProblem: (problem: Problem) => string): Content {
+  const badges = problems.map(
+    (each) => html`<a class="badge ${toneOfProblem(each)}" href="${urlOfProblem(each)}">${problemTitle(each)}</a>`,
+  )
   return badges.length === 0 ? dim('none') : html`<div class="badges">${badges}</div>`
 }
 
@@ -82,10 +99,15 @@ export function problemsOfType(problems: readonly Problem[], { app, type }: { ap
 export function entityLink(
   { app, type, category }: { app: string; type: string; category: EntityCategory },
   id: string,
-): Html {
+): Content {
+  if (category === 'limiter') return id
   if (category === 'scheduler') return link('/schedules', {}, 'schedules')
   if (category === 'consumer') return link('/consumers', {}, `partition ${Number.parseInt(id, 10)}`)
-  return link(category === 'workflow' ? PATHS.run : PATHS.entity, { app, type, id }, id)
+  return link(
+    category === 'workflow' ? PATHS.run : PATHS.entity,
+    { app, type, id },
+    category === 'workflow' ? withoutChildIds(id) : id,
+  )
 }
 
 export function clusterItems({ nodes, ranges, replication }: ClusterStatus): AttentionItem[] {

@@ -16,6 +16,8 @@ export const PAGE_ROWS = 50
 export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler', 'limiter']
 /** Problems matter most while ranges are unavailable, so a page does not wait for those. */
 const CHECK_TIMEOUT_MS = 3_000
+/** A rate over a shorter time would be a spike. */
+const RATE_INTERVAL_MS_MIN = 1_000
 
 export interface ConsolePorts {
   readonly db: Holdfast
@@ -74,7 +76,8 @@ export class ConsoleRequest {
 
   /** The earlier samples of the charts. A page that is being refreshed has them already. */
   get history(): readonly Figures[] {
-    return this.optional('refresh') === undefined ? this.#history : []
+    if (this.optional('refresh') !== undefined) return []
+    return this.#history.filter(({ time }) => time < Date.now() - RATE_INTERVAL_MS_MIN)
   }
 
   /** How this request looks for problems. All checks share one deadline, which starts at the first. */

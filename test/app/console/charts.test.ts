@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { nodeCharts } from '../../../src/app/console/charts.js'
+import { type AppFigures, overviewCharts, restrictedTo } from '../../../src/app/console/figures.js'
 import { nodesTable } from '../../../src/app/console/pages/cluster.js'
 import type { NodeReport } from '../../../src/client/index.js'
 import { RequestCounter } from '../../../src/common/base/request-counter.js'
@@ -47,4 +48,25 @@ it('shows the rate of conflicts, and the oldest lock with the range that it wait
   const at = (time: number, conflicts: number) => nodeCharts(nodes(conflicts)).map((chart) => ({ ...chart, time }))
   expect(between(at(0, 10), at(2_000, 16))).toMatchObject({ conflicts: 3, n1: 12 })
   expect(nodesTable(nodes(16)).text.replaceAll(/<.*?>/g, ' ')).toMatch(/16 +12 s +in range +4 , waits for range +7/)
+})
+
+it('the history of the charts has only the types that the viewer may inspect', () => {
+  const figures = (commits: Record<string, number>): AppFigures => ({
+    types: Object.entries(commits).map(([type, commits]) => ({
+      app: 'shop',
+      type,
+      category: 'entity',
+      commits,
+      running: 0,
+      stuck: 0,
+      lag: 0,
+    })),
+    loads: [],
+  })
+  const commitsChart = (time: number, apps: AppFigures) => {
+    const [chart] = overviewCharts(restrictedTo(figures({ cart: 0 }), { time, cluster: null, apps }))
+    return [{ ...chart, time }]
+  }
+  const before = commitsChart(0, figures({ cart: 10, payroll: 0 }))
+  expect(between(before, commitsChart(2_000, figures({ cart: 16, payroll: 500 })))).toEqual({ shop: 3 })
 })

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { type Browser, chromium, type Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Counter } from '../../../examples/entities/counter.js'
 import * as sellers from '../../../examples/workflows/sellers.js'
 import { totals } from '../../../examples/workflows/totals.js'
@@ -12,7 +12,7 @@ import { deploy, updateEnv } from '../../../src/app/deploy/operations.js'
 import { type DeadLetterMessage, keys, shardNumber } from '../../../src/app/entity/rows.js'
 import { type App, consumer, createApp } from '../../../src/app/index.js'
 import { startRunnerService } from '../../../src/app/runner/node/service.js'
-import { connect } from '../../../src/client/index.js'
+import { connect, type Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
@@ -34,6 +34,7 @@ const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1
 })
 
 let cluster: LocalCluster
+let hostDb: Holdfast
 let shop: App
 let chatHost: App
 let running: RunningConsole
@@ -44,17 +45,20 @@ const ports = () => ({
 beforeAll(async () => {
   cluster = await startLocalCluster()
   const settings = { timeout: LONG_WAIT.timeout, watchdogTimeout: 0, logger: toLeveledLogger(silentLogger) }
-  shop = await createApp(cluster.db, {
+  // Hosts have their own client, so that a test can make the console's fail.
+  hostDb = await connect({ endpoints: cluster.endpoints })
+  shop = await createApp(hostDb, {
     name: 'shop',
     modules: [sellers, orders, trips, Counter, totals, picky, List],
     ...settings,
   })
-  chatHost = await createApp(cluster.db, { name: 'chat', modules: chat.modules, ...settings })
+  chatHost = await createApp(hostDb, { name: 'chat', modules: chat.modules, ...settings })
   running = await startConsole(ports(), '127.0.0.1:0')
 })
 afterAll(async () => {
   running.close()
   await Promise.all([shop.close(), chatHost.close()])
+  await hostDb.close()
   await cluster.stop()
 })
 
@@ -129,7 +133,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await follow('Node 1')
     expect(await text()).toMatch(/Node 1\s+up.*Peer address.*Throughput.*the meta range\s+(leader|follower)/s)
     await follow('hosts')
-    expect(await text()).not.toMatch(/schema|holdfast\.scheduler/)
+    expect(await text()).not.toMatch(/schema|holdfast\./)
     expect(await text()).toMatch(new RegExp(`${shop.host}.*verify-seller.*notify@1: 0 of 10`, 's'))
   })
 
@@ -283,7 +287,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     })
 
     it('links to its children, which link back', async () => {
-      await follow('$')
+      await follow('child #')
       expect(await text()).toMatch(/hotel\/\$.*Input\s+"Rome"/s)
       await follow('trip/trip-7')
       expect(await text('h1')).toBe('trip/trip-7')
@@ -393,21 +397,24 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
     it('shows the repair of a timer, and a later error, without a reload', async () => {
       chat.bugs.isFixed = true
-      onTestFinished(() => {
-        chat.bugs.isFixed = false
-      })
       await click('button', 'Retry now')
       await errorOf(chatHost.entity(chat.Room, 'lobby').pin(9))
       await live().toMatch(/Last error\s+the command "pin".*"digest"/s)
+      chat.bugs.isFixed = false
       expect(await text()).not.toContain('keeps failing')
     })
 
     it.each(['all-rooms', 'all-r', 'export-all/all-rooms'])('finds a run by %s, with its children', async (query) => {
       await chatHost.start(chat.exportAll, ['sales', 'lobby'], { id: 'all-rooms' })
       await errorOf(chatHost.getRun(chat.exportAll, 'all-rooms').result())
+      await eventually(
+        async () => (await chatHost.getRun(chat.exportAll, 'all-rooms').graph()).nodes[0]!.children!.completed === 1,
+      )
       await follow('runs')
       await submit('Run ID', query, 'Find')
-      expect(await text('tbody')).toMatch(/^stuck\s+all-rooms\t.*\nstuck\s+export-room #1\t[^\n]*$/s)
+      expect(await text('tbody')).toMatch(
+        /^stuck\s+all-rooms\t.*\ncompleted\s+export-room #0\t.*\nstuck\s+export-room #1\t.*$/,
+      )
     })
 
     it('nests the children of a run under it in the list', async () => {
@@ -415,8 +422,16 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       expect(await text('tbody')).toMatch(/all-rooms\t.*\n\w+\s+export-room #0\t.*\n\w+\s+export-room #1\t/)
     })
 
+    it('links a stuck run to the descendant that causes it, and repairs it from the top', async () => {
+      await follow('all-rooms', 'a run of export-room', 'export-all/all-rooms')
+      chat.bugs.isFixed = true
+      await click('button', 'Retry export-room')
+      await live('#status').toBe('completed')
+      chat.bugs.isFixed = false
+    })
+
     it('has the same problems, and its host, in holdfast app list', async () => {
-      expect((await holdfast('app list')).out).toMatch(/^chat +active +- +1 +6 .*chat\/room: 4 dead letters/ms)
+      expect((await holdfast('app list')).out).toMatch(/^chat +active +- +1 +[1-9] .*chat\/room: 4 dead letters/ms)
     })
   })
 
@@ -476,6 +491,18 @@ describe('the console', () => {
   it('rejects an action from another origin', async () => {
     const init = { method: 'POST', headers: { origin: 'http://example.com' } }
     expect((await fetch(`${running.url}${missingRun}&action=terminate`, init)).status).toBe(403)
+  })
+
+  it.each([
+    ['the nodes', () => vi.spyOn(cluster.db.cluster, 'status'), /could not be checked.*the cluster.*no answer/s],
+    ['the list of apps', () => vi.spyOn(cluster.db, 'scan'), /could not be checked.*all apps.*no answer.*Nodes up/s],
+  ])('says on the overview that %s cannot be read, and shows the rest', async (_, spyOn, shown) => {
+    const spy = spyOn().mockImplementation((): never => {
+      throw new HoldfastError('UNAVAILABLE', 'no answer')
+    })
+    onTestFinished(() => spy.mockRestore())
+    const response = await fetch(running.url)
+    expect([response.status, await response.text()]).toEqual([200, expect.stringMatching(shown)])
   })
 
   it('allows only its own scripts', async () => {

@@ -29,7 +29,7 @@ import {
   toneOf,
   withCode,
 } from '../layout.js'
-import { problemBadges, problemList } from '../problems.js'
+import { appProblemBadges, problemList } from '../problems.js'
 import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
 import { hostsTable } from './cluster.js'
 import { schedulesTable } from './schedules.js'
@@ -47,7 +47,7 @@ export async function appsPage(request: ConsoleRequest): Promise<Page> {
   const rows = healths.map((health) => [
     link(PATHS.app, { app: health.app }, health.app),
     badge(statusOf(health)),
-    problemBadges(health.problems.filter(({ title }) => title !== health.state)),
+    appProblemBadges(health.problems),
     health.deployment?.release,
     health.hosts,
     reasonOf(health),

@@ -66,7 +66,9 @@ async function readAppItems(request: ConsoleRequest): Promise<AttentionItem[] | 
   const ofApps = apps.map(async (app) =>
     typeof app === 'string' ? (await request.health(app)).problems : [{ ...app, app: 'all apps' }],
   )
-  return (await Promise.all(ofApps)).flat().map(attentionItem)
+  const problems = (await Promise.all(ofApps)).flat()
+  // An app that cannot run is often the cause of the other problems.
+  return problems.sort((a, b) => Number(b.kind === 'deployment') - Number(a.kind === 'deployment')).map(attentionItem)
 }
 
 function summaryTiles(status: ClusterStatus | null, { cluster, apps }: Figures): Content {

@@ -3,7 +3,7 @@ import { failureLines } from '../../workflow/failure.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph, TaskFailure } from '../../workflow/types.js'
 import { changesOf, describeAttempt, dueText } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
-import { badge, count, dim, lines, link, PATHS, table, time, value } from '../layout.js'
+import { badge, count, dim, lines, link, PATHS, table, time, value, withoutChildIds } from '../layout.js'
 
 const CHILDREN_SHOWN = 10
 
@@ -11,12 +11,12 @@ export function stepsTable(app: string, { nodes }: RunGraph, history: readonly H
   const rows = nodes.map((node) => [
     lines([node.name, node.compensates && dim(`undoes ${node.compensates}`)]),
     targetOf(app, node),
-    badge(node.status),
+    badge(node.children?.stuck ? 'childStuck' : node.status),
     lines([
       value(node.value),
       node.progress && ['Progress: ', value(node.progress.value)],
       node.waitingFor && `Waiting for the limit ${node.waitingFor}`,
-      node.error,
+      node.error && withoutChildIds(node.error),
       stackTrace(node.failure),
       node.dueAt !== undefined && [`${dueText(node)} `, time(node.dueAt)],
       node.type === 'map' && node.children && mapProgress(node.children),
@@ -34,9 +34,17 @@ export function stepsTable(app: string, { nodes }: RunGraph, history: readonly H
 export function historyTable(app: string, { nodes }: RunGraph, events: readonly HistoryEvent[]): Html {
   const rows = events.map((event) => {
     const type = nodes.find(({ name }) => name === event.node)?.children?.workflow
-    const child = event.child && type ? link(PATHS.run, { app, type, id: event.child }, event.child) : event.child
+    const child =
+      event.child && type ? link(PATHS.run, { app, type, id: event.child }, withoutChildIds(event.child)) : event.child
     const aside = [describeAttempt(event), changesOf(event)].filter(Boolean).join('; ')
-    const details = lines([child, event.limit, event.error, stackTrace(event.failure), value(event.value), dim(aside)])
+    const details = lines([
+      child,
+      event.limit,
+      event.error && withoutChildIds(event.error),
+      stackTrace(event.failure),
+      value(event.value),
+      dim(aside),
+    ])
     return [event.revision, time(event.timestamp), badge(event.type), event.node, details]
   })
   return table(['Revision', 'Time', 'Event', 'Step', 'Details'], rows)
@@ -68,7 +76,7 @@ function childLinks(
   const shown = ids
     .slice(0, CHILDREN_SHOWN)
     .map((id) => [
-      link(PATHS.run, { app, type: workflow, id }, id),
+      link(PATHS.run, { app, type: workflow, id }, withoutChildIds(id)),
       failed.includes(id) && [' ', badge('failed', 'no result')],
       open.includes(id) && [' ', stuck.includes(id) ? badge('stuck') : badge('running', 'open')],
     ])

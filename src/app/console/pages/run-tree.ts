@@ -1,8 +1,8 @@
 /** The table of runs, in which each child is nested under its parent. */
 import { RejectedError } from '../../entity/outcome.js'
-import { keys, type RowKey, type ShardKey, shardNumber } from '../../entity/rows.js'
+import { type EntityKey, keys, type RowKey, type ShardKey, shardNumber } from '../../entity/rows.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../../host/inspect/lists.js'
-import { readGraph } from '../../host/inspect/runs.js'
+import { readGraph, readHistory } from '../../host/inspect/runs.js'
 import { CHILD_ID_PREFIX } from '../../workflow/child-protocol.js'
 import type { RunGraph } from '../../workflow/types.js'
 import { type Content, html } from '../html.js'
@@ -15,20 +15,21 @@ const CHILDREN_PER_STEP_MAX = 10
 /** Loading stops at this many runs, however deep or wide their families are. */
 const RUNS_MAX = 4 * PAGE_ROWS
 
-export interface RunName {
+interface RunName {
   readonly app: string
   readonly type: string
   readonly id: string
 }
 
 interface TreeNode extends RunName {
+  readonly key: EntityKey
   readonly graph: RunGraph
   readonly children: TreeNode[]
 }
 
 /**
  * Renders runs in the given order, except that a family stays together. Ancestors are added for context, and with
- * `withChildren` also the children that a run is waiting for, that have failed, or that have completed last.
+ * `withChildren` also a few children of each step.
  */
 export async function runTree(
   request: ConsoleRequest,
@@ -98,33 +99,40 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
     const workflow = workflows.find((each) => each.app === app && each.type === type)
     if (workflow === undefined || requested.has(nameOf(run))) return []
     requested.add(nameOf(run))
+    const key: EntityKey = { shard: [app, type, shardNumber(id, workflow.shards)], id }
     try {
-      const graph = await readGraph(request.db, { shard: [app, type, shardNumber(id, workflow.shards)], id })
-      return [{ app, type, id, graph, children: [] }]
+      return [{ app, type, id, key, graph: await readGraph(request.db, key), children: [] }]
     } catch (error) {
       // Retention may have deleted the run since it was listed.
       if (error instanceof RejectedError) return []
       throw error
     }
   }
-  const loadAll = async (first: readonly RunName[], relativesOf: (node: TreeNode) => RunName[]) => {
+  const loadAll = async (
+    first: readonly RunName[],
+    relativesOf: (node: TreeNode) => RunName[] | Promise<RunName[]>,
+  ) => {
     for (let next = first; next.length > 0; ) {
       const loaded = (await Promise.all(next.map(load))).flat()
       for (const node of loaded) nodes.set(nameOf(node), node)
-      next = loaded.flatMap(relativesOf).slice(0, Math.max(0, RUNS_MAX - nodes.size))
+      next = (await Promise.all(loaded.map(relativesOf))).flat().slice(0, Math.max(0, RUNS_MAX - nodes.size))
     }
   }
   const parentsOf = ({ app, graph }: TreeNode) => (graph.parent ? [{ app, ...graph.parent }] : [])
-  await loadAll(runs, withChildren ? childrenOf : () => [])
+  await loadAll(runs, (node) => (withChildren ? childrenOf(request, node) : []))
   await loadAll([...nodes.values()].flatMap(parentsOf), parentsOf)
   return nodes
 }
 
-function childrenOf({ app, graph }: TreeNode): RunName[] {
-  return graph.nodes.flatMap(({ children }) => {
+/** A graph names only the children that need attention. The completed ones are in the history. */
+async function childrenOf({ db }: ConsoleRequest, { app, key, graph }: TreeNode): Promise<RunName[]> {
+  const completed = graph.nodes.reduce((sum, { children }) => sum + (children?.completed ?? 0), 0)
+  const history = completed > 0 && completed <= RUNS_MAX ? await readHistory(db, key) : []
+  return graph.nodes.flatMap(({ name, children }) => {
     if (children === undefined) return []
-    const { workflow, stuck = [], failed, open, lastCompleted } = children
-    const ids = [...stuck, ...failed, ...open, ...(lastCompleted === undefined ? [] : [lastCompleted])]
+    const { workflow, stuck = [], failed, open } = children
+    const started = history.flatMap(({ node, child }) => (node === name && child ? [child] : []))
+    const ids = [...new Set([...stuck, ...failed, ...open, ...started])]
     return ids.slice(0, CHILDREN_PER_STEP_MAX).map((id) => ({ app, type: workflow, id }))
   })
 }

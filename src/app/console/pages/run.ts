@@ -24,6 +24,7 @@ import {
   time,
   urlOf,
   value,
+  withoutChildIds,
 } from '../layout.js'
 import type { ConsoleRequest } from '../request.js'
 import { runDurationMs, timeline } from '../timeline.js'
@@ -58,6 +59,8 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const isOpen = !isFinished(graph.status)
   const absent = !startsOnDemand(deployment) && missingHostWarning(graph, hosts)
   const buttons = graph.nodes.flatMap((node) => [...buttonsOf(graph, node, params)])
+  const actions = buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`)
+  const isStuck = graph.status === 'stuck'
   const to = request.number('to') ?? history.length
   const from = Math.max(0, to - HISTORY_ROWS)
   const payload = (title: string, data: unknown) =>
@@ -84,10 +87,11 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
         link(PATHS.graph, { ...params, format }, format),
       ]),
     }),
+    isStuck && actions,
     section('Graph', html`<div class="scroll graph">${new Html(await toSvg(graph))}</div>`),
     section('Timeline', timeline(graph, history)),
     html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`,
-    buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`),
+    !isStuck && actions,
     section('Steps', stepsTable(app, graph, history)),
     section('History', [
       from > 0 && html`<p>${link(PATHS.run, { ...params, to: from }, 'Older history')}</p>`,
@@ -114,7 +118,7 @@ export function problemsOf({ nodes, error }: RunGraph): { text: string; failure:
       (node) =>
         node.status === 'sidelined' || node.hasNoWorker || node.isOverdue || node.hasLateResult || hasStuckChild(node),
     )
-    .map((node) => ({ text: `${node.name}: ${node.error}`, failure: node.failure }))
+    .map((node) => ({ text: withoutChildIds(`${node.name}: ${node.error}`), failure: node.failure }))
   if (error === undefined) return problems
   const text = [error.step, error.name, error.message].filter(Boolean).join(': ')
   return [...problems, { text, failure: nodes.find(({ name }) => name === error.step)?.failure }]

@@ -104,7 +104,7 @@ async function runList(
   const idForm = search(path, params, field('Run ID', 'find', text, 'search'), 'Find')
   if (text) {
     const found = await findRunsById(request, workflows, text)
-    const hint = html`<p class="dim">Up to ${PAGE_ROWS} runs whose ID starts with this text, with their relatives. ${link(path, params, 'Show all runs')}</p>`
+    const hint = html`<p class="dim">Up to ${PAGE_ROWS} runs whose ID starts with this text, with their parents and some of their children. ${link(path, params, 'Show all runs')}</p>`
     return [idForm, hint, await runTree(request, found, { withChildren: true })]
   }
   const { runs, last } = await findRuns(request, workflows)

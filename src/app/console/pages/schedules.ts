@@ -40,7 +40,7 @@ export function schedulesTable(app: string, schedules: readonly ScheduleStatus[]
         `${count(schedule.started)} started, ${count(schedule.failed)} failed, ${count(schedule.skipped)} skipped`,
         lastSkip && dim(`Last skip: ${lastSkip.reason}`),
       ]),
-      html`<div class="tools">${schedule.isPaused ? button('resume', 'Resume') : button('pause', 'Pause')}${button('trigger', 'Run now')}</div>`,
+      html`<div class="actions">${schedule.isPaused ? button('resume', 'Resume') : button('pause', 'Pause')}${button('trigger', 'Run now')}</div>`,
     ]
   })
   return table(['Schedule', 'When', 'Next run', 'Latest runs', 'Totals', ''], rows)

@@ -10,6 +10,7 @@ import {
   type ShardRecord,
   shardNumber,
 } from '../../entity/rows.js'
+import { LIMITER } from '../../limit/protocol.js'
 import { SCHEDULER } from '../../schedule/scheduler.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { HOST_EXPIRY_MS } from '../routing/failure-detector.js'
@@ -83,13 +84,16 @@ function hostedTypeLabels(
   { entityTypes }: Pick<HostRow, 'entityTypes'>,
   registered: ReadonlyMap<string, EntityTypeRow>,
 ) {
-  return entityTypes.map(({ type, schemaVersion }) => {
+  // Every host of a workflow has the limiter, whether or not the app uses limits.
+  const listed = entityTypes.filter(({ type }) => type !== LIMITER.type)
+  return listed.map(({ type, schemaVersion }) => {
     const isVersioned = registered.get(type)?.category === 'entity' && schemaVersion > 1
     return isVersioned ? `${type}@${schemaVersion}` : typeLabel(type)
   })
 }
 
 export function typeLabel(type: string): string {
+  if (type === LIMITER.type) return 'limits'
   return type === SCHEDULER.type ? 'schedules' : type
 }
 

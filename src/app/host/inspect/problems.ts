@@ -180,7 +180,7 @@ async function findConsumerProblems({ db, nowMs }: ProblemQuery, type: Registere
     })
   }
   if (isLaggingAt(nowMs)) {
-    const cause = `it is over 30 s behind ${source}; its handler is slow or failing, or no host runs it`
+    const cause = `it is not keeping up with ${source}; its handler is slow, or no host runs it`
     findings.push({ kind: 'consumerLag', count: lag - missed, cause })
   }
   if (missed > 0)
