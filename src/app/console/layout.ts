@@ -1,6 +1,6 @@
 /** The page frame and HTML components shared by all console pages. */
 import { valueToJson } from '../../client/data/value-json.js'
-import { type Content, type Html, html } from './html.js'
+import { type Content, Html, html } from './html.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
 
@@ -41,6 +41,7 @@ export const PATHS = {
   deadLetters: '/dead-letters/:app/:type',
 } as const
 
+const LIVE_SCRIPT = new Html('<script type="module" src="/assets/live.js"></script>')
 const INLINE_LENGTH_MAX = 90
 const VALUE_LENGTH_MAX = 20_000
 
@@ -109,7 +110,7 @@ export function renderDocument(
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
 <title>${title} · Holdfast</title><link rel="icon" href="data:,">
 <link rel="stylesheet" href="/assets/uplot.css"><link rel="stylesheet" href="/assets/console.css">
-${isLive && html`<script type="module" src="/assets/live.js"></script>`}
+${isLive && LIVE_SCRIPT}
 <aside><nav><strong>Holdfast</strong>${tabs}</nav></aside>
 <main><header id="header">${trail && html`<div class="trail">${trail.map((part, at) => [at > 0 && ' / ', part])}</div>`}
 <h1>${title}</h1>${status && html`<span id="status">${badge(status)}</span>`}

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type Browser, chromium, type Page } from 'playwright-core'
+import { type Browser, chromium, type Locator, type Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Counter } from '../../../examples/entities/counter.js'
 import * as sellers from '../../../examples/workflows/sellers.js'
@@ -105,6 +105,11 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       .getByLabel(field)
       .fill(value)
       .then(() => click('button', button))
+  /** Submits a form that needs a confirmation. */
+  const confirm = async (button: string, within: Locator) => {
+    await within.getByRole('checkbox').check()
+    await Promise.all([page.waitForEvent('load'), within.getByRole('button', { name: button }).click()])
+  }
   const screenshot = async (name: string, options: Parameters<Page['screenshot']>[0] = {}) => {
     if (SCREENSHOTS) await page.screenshot({ path: join(SCREENSHOTS, `${name}.png`), fullPage: true, ...options })
   }
@@ -250,8 +255,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await expect.poll(deadLetters, LONG_WAIT).toBe(1)
     await follow('consumers')
     expect(await text()).toMatch(/counter\/odd\s+Error: not this one/)
-    await page.getByLabel("This can't be undone").check()
-    await click('button', 'Skip revision 1')
+    await confirm('Skip revision 1', page.getByRole('row', { name: 'counter/odd' }))
     await expect.poll(deadLetters, LONG_WAIT).toBe(0)
   })
 
@@ -557,7 +561,7 @@ describe('dead-lettered messages', () => {
   })
 
   it('are listed by the command line', async () => {
-    expect((await holdfast('dead-letter list --limit 1')).out).toMatch(
+    expect((await holdfast('dead-letter list --limit 1 --app shop')).out).toMatch(
       /^list\/a#1.0 +\S+Z +reject to list\/b +NO: w\n$/,
     )
   })
@@ -623,7 +627,7 @@ describe('holdfast workflow', () => {
   })
 
   it.each([
-    ['list --status stuck --since 1h', /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/],
+    ['list --status stuck --since 1h --app shop', /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/],
     ['count', /shop +verify-seller +\d +1 /],
     ['tasks', /notify@1/],
   ])('%s shows the stuck run', async (line, output) => {
