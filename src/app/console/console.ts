@@ -23,8 +23,8 @@ import { clusterPage, hostsPage, nodePage } from './pages/cluster.js'
 import { consumersPage, repairConsumer } from './pages/consumers.js'
 import { dataPage } from './pages/data.js'
 import { deadLettersPage, repairDeadLetter } from './pages/dead-letters.js'
-import { entitiesPage, entityTypesPage, resumeEntity } from './pages/entities.js'
-import { entityPage, repairEntity } from './pages/entity.js'
+import { entitiesPage, entityTypesPage, repairEntity } from './pages/entities.js'
+import { entityPage } from './pages/entity.js'
 import { callCommand, callPage, startPage, startRun } from './pages/forms.js'
 import { overviewPage } from './pages/overview.js'
 import { placementPage, rangePage } from './pages/placement.js'
@@ -65,7 +65,7 @@ export const routes = new Map<string, Route>([
   [PATHS.run, { section: 'workflows', get: runPage, post: repairRun, isLive: true }],
   [PATHS.graph, { section: 'workflows', get: graphFile }],
   ['/entities', { section: 'entities', get: entityTypesPage, isLive: true }],
-  [PATHS.entities, { section: 'entities', get: entitiesPage, post: resumeEntity, isLive: true }],
+  [PATHS.entities, { section: 'entities', get: entitiesPage, post: repairEntity, isLive: true }],
   [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity, isLive: true }],
   [PATHS.call, { section: 'entities', get: callPage, post: callCommand }],
   [PATHS.deadLetters, { section: 'entities', get: deadLettersPage, post: repairDeadLetter, isLive: true }],

@@ -88,6 +88,7 @@ const TONES = {
     'needs attention',
     'suspended',
     'failing',
+    'rolled back',
     'blocked',
     'no memory',
   ],

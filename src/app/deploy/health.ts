@@ -90,8 +90,11 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
 
 function deploymentProblems(app: string, deployment: AppStatus | null, restored: RestoredRow | undefined): Problem[] {
   const problem = (title: string, cause: string): Problem[] => [{ app, kind: 'deployment', count: 1, title, cause }]
+  const failed = deployment?.failedRelease
+  if (failed && failed.rolledBackTo === null) return problem('crashing', failed.message)
+  const rollback = failed ? problem('rolled back', failed.message) : []
   if (deployment !== null && FAULTY_STATES.includes(deployment.state))
-    return problem(deployment.state, deployment.reason)
-  if (restored === undefined) return []
+    return [...problem(deployment.state, deployment.reason), ...rollback]
+  if (restored === undefined) return rollback
   return problem('restored', `it was restored from a backup; let it run with \`holdfast app resume ${app}\``)
 }

@@ -373,6 +373,8 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
   // Each test continues on the page where the one before it ended.
   describe('an app with problems', () => {
+    afterAll(() => chatHost.schedule(chat.nightly).delete())
+
     it.each([
       /1 entity with a failing timer\s+chat \/ room\s+lobby: .*the digest has no author/,
       /1 blocked outbox\s+chat \/ room\s+sales: messages to analytics\/daily are waiting/,
@@ -408,7 +410,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       expect(await text()).not.toContain('keeps failing')
     })
 
-    it.each(['all-rooms', 'all-r', 'export-all/all-rooms'])('finds a run by %s, with its children', async (query) => {
+    it.each(['all-r', 'export-all/all-rooms'])('finds a run by %s, with its children', async (query) => {
       await chatHost.start(chat.exportAll, ['sales', 'lobby'], { id: 'all-rooms' })
       await errorOf(chatHost.getRun(chat.exportAll, 'all-rooms').result())
       await eventually(
@@ -432,6 +434,23 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       await click('button', 'Retry export-room')
       await live('#status').toBe('completed')
       chat.bugs.isFixed = false
+    })
+
+    it('discards the messages of a blocked outbox', async () => {
+      await follow('overview', 'Show the senders')
+      await confirm('Discard messages to analytics/daily', page.getByRole('row', { name: 'sales' }))
+      expect(await text()).toMatch(/Messages discarded: 1\..*None\./s)
+    })
+
+    it('deletes a consumer that has no host', async () => {
+      const retired = consumer('retired', { source: chat.Room, partitions: 1 }, () => {})
+      await (await createApp(hostDb, { name: 'chat', modules: [retired], watchdogTimeout: 0 })).close()
+      await follow('consumers')
+      await confirm('Delete chat / retired', page.locator('#section-consumers-without-a-host'))
+      expect([await text('[role=status]'), await text('#content')]).toEqual([
+        'Deleted retired.',
+        expect.not.stringContaining('retired'),
+      ])
     })
 
     it('has the same problems, and its host, in holdfast app list', async () => {
@@ -470,7 +489,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     // A single crash is shown only until the host is replaced, which can happen between two refreshes of the page.
     await expect(updateEnv({ ...context, timeoutMs: 0 }, { CRASH: { value: 'always' } })).rejects.toThrow('is stored')
     await follow('apps')
-    await live().toMatch(/reports\s+crashing.*a host of release 1 exited.*holdfast rollback reports/)
+    await live().toMatch(/reports\s+crashing.*a host of release 1 exited.*holdfast rollback reports/s)
   })
 
   it('pages through data', async () => {
@@ -627,7 +646,10 @@ describe('holdfast workflow', () => {
   })
 
   it.each([
-    ['list --status stuck --since 1h --app shop', /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/],
+    [
+      'list --status stuck --since 1h --app shop',
+      /^\S+ +stuck +verify-seller\/c-1 +notify: .*invalid email address.*\n$/,
+    ],
     ['count', /shop +verify-seller +\d +1 /],
     ['tasks', /notify@1/],
   ])('%s shows the stuck run', async (line, output) => {

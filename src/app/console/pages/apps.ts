@@ -76,7 +76,8 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
     isDeployed && readLogs(db, app, { limit: LOG_LINES.recent }),
   ])
   const { state, deployment, problems } = health
-  const others = problems.filter(({ title }) => title !== state)
+  // The note at the top has the reason for the state.
+  const others = problems.filter(({ title, cause }) => title !== state || (deployment && cause !== deployment.reason))
   const tone = others.length > 0 && toneOf(state) === 'good' ? '' : toneOf(state)
   return {
     title: app,
@@ -90,7 +91,7 @@ export async function appPage(request: ConsoleRequest): Promise<Page> {
       note(tone, html`<b class="sentence">${state}:</b> ${reasonOf(health)}`),
       others.length > 0 && section('Needs attention', problemList(others)),
       section('Hosts', deployment ? plannedHostsTable(deployment) : await hostsTable(request, [app])),
-      releases && section('Releases', releasesTable(releases)),
+      releases && section('Releases', releasesTable(releases, deployment?.failedRelease ?? null)),
       schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),
       logs && section('Recent logs', logsTable(app, logs)),
     ],
@@ -163,13 +164,16 @@ function plannedHostsTable({ hosts }: AppStatus): Html {
   )
 }
 
-function releasesTable(releases: readonly ReleaseInfo[]): Html {
+function releasesTable(releases: readonly ReleaseInfo[], failed: AppStatus['failedRelease']): Html {
   const shown = releases
     .toSorted((a, b) => b.release - a.release)
     .filter(({ status }, at) => at < PAGE_ROWS || status === 'active')
   const rows = shown.map(({ release, status, providedTasks, createdAt, author, bytes, sha256 }) => [
     release,
-    [badge(status), status === 'inactive' && providedTasks.length > 0 && dim(` provides ${providedTasks.join(', ')}`)],
+    [
+      release === failed?.release ? badge(failed.rolledBackTo === null ? 'crashing' : 'rolled back') : badge(status),
+      status === 'inactive' && providedTasks.length > 0 && dim(` provides ${providedTasks.join(', ')}`),
+    ],
     time(createdAt),
     author,
     size(bytes),

@@ -6,8 +6,8 @@ import { type FailureKind, keys, type Suspension, shardNumber } from '../../enti
 import { describeEntityFailure, listFailures } from '../../host/inspect/failures.js'
 import { entityIds, type StoredEntityType, typeLabel } from '../../host/inspect/lists.js'
 import { action, field, search } from '../form-controls.js'
-import { html } from '../html.js'
-import { buttonLink, dim, link, PATHS, type Page, table, time, urlOf } from '../layout.js'
+import { type Html, html } from '../html.js'
+import { buttonLink, count, dim, link, PATHS, type Page, type Params, table, time, urlOf } from '../layout.js'
 import { entityLink, problemBadges, problemList, problemsOfType } from '../problems.js'
 import { type ConsoleRequest, ENTITY_CATEGORIES, firstPage } from '../request.js'
 
@@ -83,11 +83,15 @@ async function problemEntitiesPage(request: ConsoleRequest): Promise<Page> {
   const { title, advice, button } = PROBLEM_LISTS[only]
   const params = { app: stored.app, type: stored.type, only, after: request.optional('after') }
   const page = await (only === 'suspended' ? readSuspended(request, stored) : readFailing(request, stored, only))
-  const rows = page.rows.map(({ id, since, cause }) => [
+  // Runs and the other built-in types depend on their messages.
+  const mayDiscard = stored.category === 'entity' || stored.category === 'consumer'
+  const rows = page.rows.map(({ id, since, cause, subject }) => [
     entityLink(stored, id),
     time(since),
     cause,
-    button !== null && action(urlOf(PATHS.entities, { ...params, id }), button),
+    button === null
+      ? mayDiscard && discardForm(PATHS.entities, { ...params, id }, subject)
+      : action(urlOf(PATHS.entities, { ...params, id }), button),
   ])
   return {
     title: `${title} of ${typeLabel(stored.type)}`,
@@ -102,7 +106,7 @@ async function problemEntitiesPage(request: ConsoleRequest): Promise<Page> {
 
 async function readFailing(request: ConsoleRequest, stored: StoredEntityType, kind: FailureKind) {
   const page = await firstPage(listFailures(request.db, stored, kind, request.optional('after')))
-  const rows = page.rows.map(({ id, failure }) => ({ id, since: failure.since, cause: describeEntityFailure(failure) }))
+  const rows = page.rows.map(({ id, failure }) => ({ ...failure, id, cause: describeEntityFailure(failure) }))
   return { rows, last: page.last?.id }
 }
 
@@ -113,14 +117,35 @@ async function readSuspended(request: ConsoleRequest, stored: StoredEntityType) 
     const entry = await request.db.getEntry<Suspension>(
       keys.entity({ shard: [app, type, shardNumber(id, shards)], id }),
     )
-    return entry === undefined ? [] : [{ id, since: versionMs(entry.version as Version), cause: entry.value.reason }]
+    return entry === undefined
+      ? []
+      : [{ id, since: versionMs(entry.version as Version), cause: entry.value.reason, subject: '' }]
   })
   return { rows: (await Promise.all(rows)).flat(), last: page.last }
 }
 
-/** Loads an entity again. That ends its suspension, and retries its timers at once. */
-export async function resumeEntity(request: ConsoleRequest): Promise<string> {
+/** The form that drops the messages of the sender in `params` that wait for `to`, which is a type or a `type/id`. */
+export function discardForm(path: string, params: Params, to: string): Html {
+  return action(urlOf(path, { ...params, action: 'discard', to }), `Discard messages to ${to}`, {
+    isIrreversible: true,
+  })
+}
+
+/**
+ * Deletes an entity or discards its messages, as the `action` parameter says. Otherwise it loads the entity again, which
+ * ends its suspension and retries its timers at once.
+ */
+export async function repairEntity(request: ConsoleRequest): Promise<string> {
   const { type } = await request.storedType(...ENTITY_CATEGORIES)
-  await request.withApp((app) => app.resumeEntity(type, request.text('id')))
-  return 'Resumed. If the cause remains, the problem is shown again.'
+  const id = request.text('id')
+  const verb = request.optional('action')
+  return request.withApp(async (app) => {
+    if (verb === 'delete') return (await app.deleteEntity(type, id)) ? 'Entity deleted.' : 'The entity does not exist.'
+    if (verb === 'discard') {
+      const discarded = await app.discardWaitingMessages(type, id, { to: request.text('to') })
+      return `Messages discarded: ${count(discarded)}.`
+    }
+    await app.resumeEntity(type, id)
+    return 'Resumed. If the cause remains, the problem is shown again.'
+  })
 }

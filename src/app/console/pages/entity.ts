@@ -29,7 +29,7 @@ import {
   value,
 } from '../layout.js'
 import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
-import { resumeEntity } from './entities.js'
+import { discardForm } from './entities.js'
 
 const LINE_LENGTH_MAX = 300
 /** The number of effects shown per commit. A single commit can have a hundred thousand events. */
@@ -105,12 +105,15 @@ function suspensionNote(params: EntityParams, suspension: StoredEntity['suspensi
 }
 
 function failureNote(params: EntityParams, failure: EntityFailure): Content {
-  const { kind, since, stack } = failure
+  const { kind, subject, since, stack } = failure
+  const receivers = [subject, subject.split('/', 1)[0]!]
   return note('bad', [
     html`<div class="sentence">${describeEntityFailure(failure)}</div>`,
     dim(['Since ', time(since)]),
     stack && html`<details><summary>Stack trace</summary><pre>${stack}</pre></details>`,
-    kind !== 'outbox' && action(urlOf(PATHS.entity, params), 'Retry now'),
+    kind === 'outbox'
+      ? receivers.map((to) => discardForm(PATHS.entity, params, to))
+      : action(urlOf(PATHS.entity, params), 'Retry now'),
   ])
 }
 
@@ -187,8 +190,8 @@ function pendingTable(tail: LogTail | null, failures: readonly EntityFailure[]):
     .map(([name, dueMs]) => [timerLabel(name), time(dueMs), isFailing('timer', name) && badge('failing')])
   const messages = [...pending.messages.values()]
     .slice(0, PAGE_ROWS)
-    .map(({ name, type, to, issuedAt }) => [
-      `message ${messageLabel(name)} to ${type}/${to}`,
+    .map(({ name, type, to, args, issuedAt }) => [
+      [`message ${messageLabel(name)} to ${type}/${to} `, value(args)],
       time(issuedAt),
       isFailing('outbox', `${type}/${to}`) && badge('blocked'),
     ])
@@ -227,12 +230,4 @@ function deleteSection(params: EntityParams): Content {
     'Delete',
     html`<div class="card">Deletes the state and the timers at once, and the history after the retention.${form}</div>`,
   )
-}
-
-/** Deletes the entity if the `action` parameter says so, and otherwise resumes it. */
-export async function repairEntity(request: ConsoleRequest): Promise<string> {
-  if (request.optional('action') !== 'delete') return resumeEntity(request)
-  const { shard, id } = await request.entityKey('entity')
-  const existed = await request.withApp((app) => app.deleteEntity(shard[1], id))
-  return existed ? 'Entity deleted.' : 'The entity does not exist.'
 }

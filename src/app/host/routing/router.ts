@@ -241,7 +241,9 @@ export class Router {
     const { app, entityTypes } = this.directory
     const advice = `start a process that lists it in createApp(db, { name: '${app}', … })`
     if (!entityTypes.has(type)) {
-      const others = [...entityTypes].filter(([, { category }]) => category !== 'scheduler' && category !== 'limiter').map(([name]) => name)
+      const others = [...entityTypes]
+        .filter(([, { category }]) => category !== 'scheduler' && category !== 'limiter')
+        .map(([name]) => name)
       const known = others.length === 0 ? 'nor any other type' : `only ${others.join(', ')}`
       const message = `no host of the app ${app} has ever run ${formatArgument(type)}, ${known}; ${advice}, or deploy a file that exports it`
       return failure({ code: 'NOT_FOUND', message })
