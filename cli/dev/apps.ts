@@ -50,6 +50,7 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, log }: DevApp
     memoryMb: defaultMemoryMb(),
     spares: 1,
     nodeEnv: 'development',
+    checksReplay: true,
     maxGraceMs: GRACE_MS,
     modules: 'node_modules',
     secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),

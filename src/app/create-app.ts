@@ -277,6 +277,7 @@ export async function startApp(
     limits,
     isolation,
     generation: deployment?.generation,
+    checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
     hostName: deployment?.hostName,
     assignment: deployment?.assignment,
   }

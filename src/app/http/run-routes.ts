@@ -136,12 +136,15 @@ function signalRoute({ type, runSchemas }: WorkflowDefinition, name: string): Ru
     path: `/:id/signals/${name}`,
     operationId: `signal.${name}`,
     summary: `Send the signal ${name}`,
+    parameters: ['Idempotency-Key'],
     body: { value: schema },
     statuses: [204],
     async serve({ app, exchange, access, id }) {
       const data = parseValue('the body', await access.admit())
       const input = await validateCopy(exchange.shared, data, (copy) => validate(`the signal ${name}`, schema, copy))
-      await access.change({ operation: 'signal', id, name, input }, () => app.getRun(type, id).signal(name, data))
+      const idempotencyKey = idempotencyKeyOf(exchange.request, access.caller)
+      const send = () => app.getRun(type, id).signal(name, data, { idempotencyKey })
+      await access.change({ operation: 'signal', id, name, input }, send)
       await exchange.sendNoContent()
     },
   }

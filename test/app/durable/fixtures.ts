@@ -1,4 +1,7 @@
-import { entity, RejectedError, type Run } from '../../../src/app/index.js'
+import { type RowKey } from '../../../src/app/entity/rows.js'
+import { onlyTasks, type TaskDefinition } from '../../../src/app/workflow/task.js'
+import { TASK_BRAND } from '../../../src/app/entity/definition.js'
+import { entity, RejectedError, type Run, type RunGraph } from '../../../src/app/index.js'
 import { type SimulatedAppOptions, type SimulatedHost, simulate } from '../../../src/testing/index.js'
 import type { Fixture } from '../host/fixtures.js'
 
@@ -50,4 +53,39 @@ export const PRODUCTION: Options = { checkReplay: false }
 /** Lists a run's steps as `name status`. */
 export async function stepsOf(run: Run<unknown, never>): Promise<string[]> {
   return (await run.graph()).nodes.map(({ name, status }) => `${name} ${status}`)
+}
+
+/** The part of a function with which a host only owns its runs. */
+export function ownerOf(definition: object): object {
+  const { [TASK_BRAND]: _, ...workflow } = definition as Record<symbol, unknown>
+  return workflow
+}
+
+/** The part of a function with which a host only executes it. */
+export function workerOf(definition: object): object {
+  return onlyTasks([definition], [(definition as TaskDefinition).id])[0]!
+}
+
+/** Waits on virtual time until the run's graph satisfies the condition, and returns that graph. */
+export async function graphWhen(
+  { clock }: Scenario['cluster'],
+  run: Run<unknown, never>,
+  condition: (graph: RunGraph) => boolean,
+): Promise<RunGraph> {
+  for (let delayMs = 10; ; delayMs = Math.min(2 * delayMs, 5_000)) {
+    const graph = await run.graph()
+    if (condition(graph)) return graph
+    await clock.sleep(delayMs)
+  }
+}
+
+export function hasStep(name: string, status?: string): (graph: RunGraph) => boolean {
+  return ({ nodes }) => nodes.some((node) => node.name === name && node.status === (status ?? node.status))
+}
+
+/** Returns the keys of the rows under a prefix. */
+export async function keysUnder({ db }: Scenario['cluster'], prefix: RowKey): Promise<RowKey[]> {
+  const found: RowKey[] = []
+  for await (const { key } of db.scan({ prefix, keysOnly: true })) found.push(key as RowKey)
+  return found
 }

@@ -6,7 +6,7 @@ import { expectName, type Handler } from '../../entity/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../workflow/builder.js'
 import type { CompensationOptions } from '../../workflow/builder-types.js'
 import type { DurableContext, StepOptions } from '../../workflow/functions/types.js'
-import { invalid, type NodeSpec } from '../../workflow/graph.js'
+import { invalid, type NodeSpec, CHILDREN_MAX } from '../../workflow/graph.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, type TaskDefinition, taskDefinitionOf } from '../../workflow/task.js'
 
 const NAME_LENGTH_MAX = 200
@@ -72,7 +72,10 @@ export function createContext(target: ContextTarget): DurableContext {
     },
     child: (workflow: unknown, input: unknown) => step('child', () => builder.child(workflow, input)),
     map: (workflow: unknown, items: unknown, options?: object) =>
-      step('map', () => builder.map(workflow, items, options)),
+      step('map', () => {
+        if (Array.isArray(items) && items.length <= CHILDREN_MAX) return builder.map(workflow, items, options)
+        throw invalidArgument('the items', items, `an array of at most ${CHILDREN_MAX} items (nest maps for more)`)
+      }),
     sleep: (name: string, duration: Duration) =>
       step(`sleep(${quoted(name)})`, () => {
         expectStepName(name)

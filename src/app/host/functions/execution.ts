@@ -132,8 +132,7 @@ export class Execution implements ContextTarget {
   guard<T>(what: string, action: () => T): T | undefined {
     if (this.#turn === null)
       this.#misuse(`the function used ctx.${what} after awaiting something that is not a step; ${OUTSIDE_ADVICE}`)
-    // What a losing branch does after the function has returned is not part of the run.
-    if (this.fault !== null || this.ending !== null) return undefined
+    if (this.fault !== null) return undefined
     try {
       return action()
     } catch (error) {
@@ -234,7 +233,10 @@ export class Execution implements ContextTarget {
   /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
   #onThrow(error: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
-    const stepError = this.#stepErrors.has(error as object) ? (error as StepFailedError) : null
+    // `Promise.any` wraps the failures of its steps.
+    const causes: unknown[] = error instanceof AggregateError ? error.errors : [error]
+    const isOfSteps = causes.length > 0 && causes.every((cause) => this.#stepErrors.has(cause as object))
+    const stepError = isOfSteps ? (causes.at(-1) as StepFailedError) : null
     if (error instanceof NonRetryableError || (stepError !== null && this.#call.failsOnUncaught))
       this.#end({ type: 'failed', error: stepErrorOf(stepError, error), value: undefined, bytes: 0 })
     else this.fault ??= { type: 'threw', error, ...(stepError && { uncaughtStep: stepError.step }) }
@@ -298,7 +300,7 @@ export class Execution implements ContextTarget {
 }
 
 function stepErrorOf(stepError: StepFailedError | null, error: unknown): StepError {
-  const failure = describeFailure(error)
+  const failure = describeFailure(stepError ?? error)
   const kind = errorKindOf({ ...failure, name: stepError?.errorName ?? failure.name })
   return { step: stepError?.step ?? FUNCTION_NAME, ...kind, message: messageWithMembers(failure) }
 }

@@ -22,6 +22,8 @@ export interface InlineResult {
 }
 
 export interface InlineStepsHost extends ExecutionHost {
+  /** The handlers that are still running although they were given up. The worker stops their timers when it closes. */
+  readonly orphans: Set<WorkerJob>
   nextSerial(): number
   /** Sends an encoded report to the current owner of a job's run, retrying until it is committed. */
   sendReport(job: Job, args: Uint8Array, respond: Respond): void
@@ -70,7 +72,7 @@ export class InlineSteps implements ExecutionHost {
     for (const [key, execution] of this.#running) {
       if (wanted.has(key)) continue
       this.#running.delete(key)
-      execution.abort('the result of this step is no longer needed')
+      this.#giveUp(execution, 'the result of this step is no longer needed')
     }
   }
 
@@ -108,7 +110,7 @@ export class InlineSteps implements ExecutionHost {
   abort(reason: string): void {
     const running = [...this.#running.values()]
     this.#running.clear()
-    for (const execution of running) execution.abort(reason)
+    for (const execution of running) this.#giveUp(execution, reason)
     this.resend(this.#results.splice(0).map(({ report }) => report))
   }
 
@@ -130,8 +132,14 @@ export class InlineSteps implements ExecutionHost {
     this.#onResult()
   }
 
-  /** An inline step has no slot of its own. */
-  onStopped(): void {}
+  onStopped(execution: WorkerJob): void {
+    this.#worker.orphans.delete(execution)
+  }
+
+  #giveUp(execution: JobExecution, reason: string): void {
+    if (!execution.isStopped) this.#worker.orphans.add(execution)
+    execution.abort(reason)
+  }
 }
 
 function keyOf({ jobId }: Pick<InlineAttempt, 'jobId'>): string {

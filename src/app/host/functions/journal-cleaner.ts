@@ -13,12 +13,47 @@ import { eraseLog, eraseSpan } from '../runs/retention.js'
  */
 const LOG_KEPT_MS = 600_000
 
+interface NewRound extends JournalId {
+  readonly hasOutput: boolean
+}
+
+/** Erases the old rounds of a shard's functions, one run at a time. */
+export class JournalCleaner {
+  readonly #shard: Shard
+  /** The current round of each run that is waiting or being cleaned, oldest first. */
+  readonly #pending = new Map<string, NewRound>()
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+  }
+
+  /** Such a run must not be erased yet. The cleaner could otherwise delete the log of a new run with the same id. */
+  isPending(id: string): boolean {
+    return this.#pending.has(id)
+  }
+
+  onNewRound(journal: NewRound): void {
+    const wasIdle = this.#pending.size === 0
+    this.#pending.set(journal.run.id, journal)
+    if (wasIdle) this.#cleanAll().catch(this.#shard.end)
+  }
+
+  async #cleanAll(): Promise<void> {
+    for (const [id, journal] of this.#pending) {
+      await eraseOldRounds(this.#shard, journal)
+      const latest = this.#pending.get(id)!
+      this.#pending.delete(id)
+      if (latest !== journal) this.#pending.set(id, latest)
+    }
+  }
+}
+
 /**
- * Erases the rounds before the previous one, with their commits and output. If this is interrupted, the next round or the run's
- * retention completes it.
+ * Erases the rounds before the previous one, with their commits and output. If this is interrupted, the next round or
+ * the run's retention completes it.
  */
-export async function eraseOldRounds(shard: Shard, current: JournalId, hasOutput: boolean): Promise<void> {
-  const { run, startedAt, round } = current
+async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
+  const { run, startedAt, round, hasOutput } = current
   if (round < 2) return
   await shard.commits.flushed()
   const previous = { ...current, round: round - 1 }

@@ -1,3 +1,4 @@
+import { JournalCheck } from './check-journals.js'
 import type { Entry, Holdfast } from '../../../client/types.js'
 import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
 import { expectOptions, notFound } from '../../../common/base/arguments.js'
@@ -91,6 +92,7 @@ const STUCK_MS = 20_000
  * - snapshots match their logs;
  * - the timer index covers all pending timers and messages;
  * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
+ * - the journals of durable functions are complete, and none outlives its run;
  * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
  *
  * @throws HoldfastError `NOT_FOUND` if there is no such app.
@@ -165,6 +167,7 @@ class ShardCheck {
   readonly #failures = new Map<string, readonly EntityFailure[]>()
   readonly #runIndexes = new RunIndexCheck()
   readonly #outputs = new OutputCheck((id, problem) => this.#report('problems', id, problem))
+  readonly #journals = new JournalCheck()
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
   #newestVersion = 0
@@ -199,6 +202,7 @@ class ShardCheck {
       ...this.#outputs.idsWithoutLog,
     ]))
       this.#report('problems', id, 'it has no log')
+    for (const id of this.#journals.remainingIds) this.#report('problems', id, 'it has a journal, but no log')
     for (const problem of this.#runIndexes.finish(this.#record))
       this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
     if (this.#newestVersion > this.#recordVersion) {
@@ -221,6 +225,7 @@ class ShardCheck {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
     else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
+    else if (index === 'journal') this.#journals.addRow(rest, value)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
@@ -275,6 +280,7 @@ class ShardCheck {
     const run = listing && (state as RunEntityState).run
     if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
     this.#outputs.addLog(id, revision, run ?? undefined)
+    for (const problem of this.#journals.finish(id, run ?? undefined)) report(problem)
     const [oldest] = messages
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'

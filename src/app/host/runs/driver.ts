@@ -36,7 +36,7 @@ import {
   type RunState,
 } from '../../workflow/run.js'
 import { schedulingOf } from '../../workflow/workflow.js'
-import { eraseOldRounds } from '../functions/journal-cleaner.js'
+import { JournalCleaner } from '../functions/journal-cleaner.js'
 import {
   DONE,
   type Failure,
@@ -84,6 +84,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   readonly #dispatcher: Dispatcher
   readonly #results: ResultWaiters
   readonly #outputs: RunOutputs
+  readonly #journals: JournalCleaner
   /** The outstanding tasks, by run id. */
   readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -96,13 +97,14 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#dispatcher = dispatcher
     this.#results = new ResultWaiters(shard)
     this.#outputs = new RunOutputs(shard)
+    this.#journals = new JournalCleaner(shard)
   }
 
   start(): void {
     const hasRuns = this.#shard.fence.summary.lastCommitAt > 0
     const workers = this.#dispatcher.findWorkers()
     this.#dispatcher.sources.add(this)
-    this.#stopRetention = startRetention(this.#shard)
+    this.#stopRetention = startRetention(this.#shard, (id) => this.#journals.isPending(id))
     if (!hasRuns) return
     this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
     this.#loadBusyRuns()
@@ -309,7 +311,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     }
     if (!commit.events?.some(([name]) => name === 'continued')) return
     const journal = { run: activation.key, startedAt: run.startedAt, round }
-    eraseOldRounds(this.#shard, journal, run.hasOutput === true).catch(this.#shard.end)
+    this.#journals.onNewRound({ ...journal, hasOutput: run.hasOutput === true })
   }
 
   #functionTaskOf(id: string): QueuedTask | undefined {

@@ -14,7 +14,7 @@ const ERASED_ROWS_MAX = 900
 /**
  * Periodically deletes a shard's finished runs whose retention period has passed. Returns a function that stops this.
  */
-export function startRetention(shard: Shard): () => void {
+export function startRetention(shard: Shard, isInUse: (id: string) => boolean): () => void {
   const { clock, limits } = shard.host.ports
   const { retentionMs } = workflowOf(shard.definition)
   /**
@@ -27,7 +27,7 @@ export function startRetention(shard: Shard): () => void {
     const { counts = {} } = shard.fence.summary.stored
     for (const status of Object.keys(fromMs) as (keyof typeof fromMs)[]) {
       if (status in counts && beforeMs > fromMs[status])
-        fromMs[status] = await eraseAll(shard, status, { fromMs: fromMs[status], beforeMs })
+        fromMs[status] = await eraseAll(shard, status, { fromMs: fromMs[status], beforeMs, isInUse })
     }
   })
   return every(clock, limits.timerIndexPeriodMs, () => void pass().catch(shard.end))
@@ -37,7 +37,7 @@ export function startRetention(shard: Shard): () => void {
  * Deletes the runs that reached a status in [`fromMs`, `beforeMs`). Returns the time from which the next pass must
  * scan.
  */
-async function eraseAll(shard: Shard, status: string, { fromMs, beforeMs }: { fromMs: number; beforeMs: number }) {
+async function eraseAll(shard: Shard, status: string, { fromMs, beforeMs, isInUse }: { fromMs: number; beforeMs: number; isInUse(id: string): boolean }) {
   const end = keys.index(shard.key, 'status', status, beforeMs)
   let nextMs = beforeMs
   for (let start = keys.index(shard.key, 'status', status, fromMs); ; ) {
@@ -45,7 +45,8 @@ async function eraseAll(shard: Shard, status: string, { fromMs, beforeMs }: { fr
     await shard.commits.flushed()
     const page = await readKeys(shard, { start, end, limit: PAGE_RUNS })
     const eraseOne = async ([, , , ms, id]: RowKey) => {
-      if (!(await maybeErase(shard, id as string, beforeMs))) nextMs = Math.min(nextMs, ms as number)
+      const isErased = !isInUse(id as string) && (await maybeErase(shard, id as string, beforeMs))
+      if (!isErased) nextMs = Math.min(nextMs, ms as number)
     }
     await Promise.all(page.map(eraseOne))
     if (page.length < PAGE_RUNS) return nextMs

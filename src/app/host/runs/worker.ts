@@ -55,7 +55,7 @@ export class Worker implements FunctionHost {
   readonly #slots = new Map<string, TaskSlots>()
   readonly #jobs = new Map<string, WorkerJob>()
   /** Executions whose handler is still running although their job has been dropped. */
-  readonly #orphans = new Set<WorkerJob>()
+  readonly orphans = new Set<WorkerJob>()
   readonly #suspects = new Suspects({
     startAlone: (execution) => this.#announceSuspect(execution),
     start: (execution) => this.#startSoon(execution),
@@ -161,7 +161,7 @@ export class Worker implements FunctionHost {
     await this.#waitUntilIdle(LAST_REPORTS_MS)
     this.#phase = 'closed'
     for (const execution of this.#jobs.values()) this.#abort(execution, 'the host is shutting down')
-    for (const execution of this.#orphans) execution.stop()
+    for (const execution of this.orphans) execution.stop()
   }
 
   /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
@@ -208,7 +208,7 @@ export class Worker implements FunctionHost {
   }
 
   onStopped(execution: WorkerJob): void {
-    this.#orphans.delete(execution)
+    this.orphans.delete(execution)
     this.#slots.get(execution.job.task)!.release()
   }
 
@@ -283,7 +283,7 @@ export class Worker implements FunctionHost {
   drop(execution: WorkerJob): void {
     if (this.#jobs.get(execution.job.name) !== execution) return
     this.#jobs.delete(execution.job.name)
-    if (!execution.isStopped) this.#orphans.add(execution)
+    if (!execution.isStopped) this.orphans.add(execution)
     this.#suspects.remove(execution)
     for (const respond of execution.waitingOwners.values()) respond(DONE)
     if (this.#jobs.size === 0) this.#onIdle()

@@ -13,6 +13,8 @@ export interface EnvironmentDeps {
   readonly secretsKey?: SecretsKey | undefined
   /** The `NODE_ENV` of apps that have no variable of that name. The default is `production`. */
   readonly nodeEnv?: string | undefined
+  /** See `AppPorts.checksReplay`. */
+  readonly checksReplay?: boolean | undefined
 }
 
 /**
@@ -24,6 +26,7 @@ export async function environmentOf(deps: EnvironmentDeps, source: ReleaseSource
   const { db, appCerts, secretsKey, nodeEnv = 'production' } = deps
   const { app } = source
   const env: Record<string, string> = { NODE_ENV: nodeEnv }
+  if (deps.checksReplay) env.HOLDFAST_CHECK_REPLAY = '1'
   const secrets: string[] = []
   for (const [name, stored] of Object.entries(source.env)) {
     if ('value' in stored) env[name] = stored.value

@@ -239,10 +239,7 @@ function readyOutcomeOf({ signals }: FunctionState, node: NodeState): StoredOutc
 }
 
 function failureOf(node: NodeState): StepFailure {
-  const mayHaveBeenApplied = outcomeOf(node).status !== 'failed'
-  if (node.status !== 'skipped' && node.error !== null) return { ...stepErrorOf(node), mayHaveBeenApplied }
-  const message = `${node.name} was skipped, which only a graph can do; return a value instead of throwing SkipBranch`
-  return { step: node.name, name: 'SkipBranch', message, mayHaveBeenApplied }
+  return { ...stepErrorOf(node), mayHaveBeenApplied: outcomeOf(node).status !== 'failed' }
 }
 
 function attemptOf(run: RunState, node: NodeState): InlineAttempt {

@@ -6,17 +6,7 @@
  */
 import { isAction } from '../graph.js'
 import { setMayHaveStarted } from '../permit-state.js'
-import {
-  FUNCTION_NODE,
-  type FunctionState,
-  hasCompensation,
-  hasFailed,
-  isSettled,
-  type NodeState,
-  nodesOf,
-  type RunState,
-  setStatus,
-} from '../run.js'
+import { FUNCTION_NODE, type FunctionState, hasCompensation, hasFailed, isSettled, type NodeState, nodesOf, type RunState, setStatus, recordError } from '../run.js'
 
 /** Returns the steps that the function has asked for and that are still in the state, without their compensations. */
 export function functionSteps(run: RunState): NodeState[] {
@@ -45,11 +35,18 @@ export function collectOutcome(run: RunState, state: FunctionState, node: NodeSt
   if (node.delivery === 'uncaught' && (node.status !== 'sidelined' || state.ending)) delete node.delivery
   if (node.delivery !== undefined) return
   if (node.status === 'sidelined') setStatus(node, 'failed', at)
+  if (node.status === 'skipped' && isAction(node.spec)) failSkipped(run, node, at)
   if (!isSettled(node)) return
   if (state.ending !== undefined) return markDelivered(run, node)
   node.delivery = 'ready'
   state.ready.push(node.number!)
   state.wakeups++
+}
+
+function failSkipped(run: RunState, node: NodeState, at: number): void {
+  const error = `${node.name} was skipped, which only a step of a graph can be; return a value instead of SkipBranch`
+  setStatus(node, 'failed', at)
+  recordError(run, node, { error, failure: { name: 'SkipBranch', message: error }, isDefinite: true })
 }
 
 /** Drops the value of a step, unless its compensation may need it. */
