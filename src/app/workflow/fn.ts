@@ -14,7 +14,7 @@ export interface FnOptions<Input = unknown> extends TaskOptions, Omit<WorkflowOp
 export interface Fn<Input = never, Result = unknown> extends Task<[Input], Result>, Workflow<Input, Result> {}
 
 /**
- * Defines a durable function: a task, and a workflow of the same name whose only step is that task. Call it with
+ * Defines a function: a task, and a workflow of the same name whose only step is that task. Call it with
  * `app.invoke`, or asynchronously with `app.start`. Like any task, it runs again if its host crashes.
  *
  * @example

@@ -1,6 +1,6 @@
 /** Explains to an operator why a step has failed or cannot go on. */
 import { hostLabel } from '../entity/host-name.js'
-import { isRefused, type NodeState, FUNCTION_NODE } from './run.js'
+import { FUNCTION_NODE, isRefused, type NodeState } from './run.js'
 
 export function problemOf(node: NodeState): string | undefined {
   if (node.hasNoWorker) return noWorkerMessage(node)

@@ -30,7 +30,10 @@ async function deployInMidRun({ app, cluster, hosts }: Scenario, modules: readon
 describe('an open run continues after a deploy that', () => {
   const harmless: [string, Part][] = [
     ['reorders parallel steps', (ctx) => Promise.all([ctx.step('charge', () => 1), ctx.run(echo, { a: 1, b: 2 })])],
-    ['reorders the keys of an argument', (ctx) => Promise.all([ctx.run(echo, { b: 2, a: 1 }), ctx.step('charge', () => 1)])],
+    [
+      'reorders the keys of an argument',
+      (ctx) => Promise.all([ctx.run(echo, { b: 2, a: 1 }), ctx.step('charge', () => 1)]),
+    ],
     [
       'changes the body and options of a step',
       (ctx) => Promise.all([ctx.run(echo, { a: 1, b: 2 }), ctx.step('charge', { timeout: '1s' }, () => 2)]),
@@ -105,7 +108,11 @@ describe('an open run is stuck and shows the difference, until a rollback, after
       (ctx) => Promise.all(both(ctx).map((step) => step.compensate((undo) => undo.run(echo)))),
       /the task echo#2 to undo echo/,
     ],
-    ['throws where it did not', (ctx) => original(ctx).then(() => Promise.reject(new Error('new'))), /now throws Error: new/],
+    [
+      'throws where it did not',
+      (ctx) => original(ctx).then(() => Promise.reject(new Error('new'))),
+      /now throws Error: new/,
+    ],
   ]
 
   it.each(breaking)('%s', (_, changed, difference) =>
@@ -137,7 +144,14 @@ describe('a rollback in production', () => {
 })
 
 describe('raising the version of a function', () => {
-  const [first, second] = [orderOf(original), orderOf(async () => {}, async () => 'second', 2)]
+  const [first, second] = [
+    orderOf(original),
+    orderOf(
+      async () => {},
+      async () => 'second',
+      2,
+    ),
+  ]
 
   it('keeps open runs on the old code, and gives new ones the new code, whatever their caller has', () =>
     withHost([first, echo], async (scenario) => {
@@ -185,7 +199,10 @@ describe('the tasks that open runs require', () => {
 describe('a name that changes from a function to a graph', () => {
   it('leaves open runs with their code', () =>
     withHost([orderOf(original), echo], async (scenario) => {
-      const run = await deployInMidRun(scenario, [orderOf(original), fn('order', { version: 2, shards: 16 }, () => 'graph')])
+      const run = await deployInMidRun(scenario, [
+        orderOf(original),
+        fn('order', { version: 2, shards: 16 }, () => 'graph'),
+      ])
       expect([await run.result(), await scenario.app.invoke('order')]).toEqual(['done', 'graph'])
     }))
 })

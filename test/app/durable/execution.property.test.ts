@@ -155,6 +155,8 @@ describe('an execution', () => {
     for (let turn = await execution.takeTurn(0); execution.fault === null; )
       turn = await execution.takeTurn(0, { step: turn.steps[0]!.name, bytes: 0 })
     expect([steps, advisedAfter]).toEqual([10_000, 5_000])
-    expect(execution.fault.error).toMatchObject({ message: expect.stringMatching(/limit of 10000 steps.*continueAsNew/) })
+    expect(execution.fault.error).toMatchObject({
+      message: expect.stringMatching(/limit of 10000 steps.*continueAsNew/),
+    })
   })
 })

@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, NonRetryableError, type StepOutcome, task, workflow } from '../../../src/app/index.js'
+import {
+  type DurableContext,
+  durable,
+  NonRetryableError,
+  type StepOutcome,
+  task,
+  workflow,
+} from '../../../src/app/index.js'
 import { errorOf, upTo } from '../host/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
 
@@ -108,7 +115,10 @@ describe('an uncaught failure of a step', () => {
       await errorOf(run.result())
       heal()
       await run.retry()
-      expect([await run.result(), calls]).toEqual([['fine', 'up'], [1, 2, 2]])
+      expect([await run.result(), calls]).toEqual([
+        ['fine', 'up'],
+        [1, 2, 2],
+      ])
     })
   })
 
@@ -127,7 +137,10 @@ describe('an error in the code of a function', () => {
   it('is retried ten times without undoing anything, and a deploy and a retry then continue the run', () => {
     const version = (isBroken: boolean) =>
       durable('order', { onFailure: 'fail' }, async (ctx) => {
-        const cents = await ctx.call(Wallet, 'ann').add(5).compensate((undo) => undo.call(Wallet, 'ann').add(-5))
+        const cents = await ctx
+          .call(Wallet, 'ann')
+          .add(5)
+          .compensate((undo) => undo.call(Wallet, 'ann').add(-5))
         if (isBroken) throw new TypeError('a bug')
         return cents
       })
@@ -192,7 +205,10 @@ describe('compensations', () => {
     const { undone, note } = saga()
     const order = durable('order', async (ctx) => {
       await ctx.step('first', () => 1).compensate((undo) => undo.run(note, 'first'))
-      await ctx.call(Wallet, 'ann').add(5).compensate((undo) => undo.call(Wallet, 'ann').add(-5))
+      await ctx
+        .call(Wallet, 'ann')
+        .add(5)
+        .compensate((undo) => undo.call(Wallet, 'ann').add(-5))
       await ctx.step('second', () => 2).compensate((undo) => undo.run(note, 'second'))
       throw new NonRetryableError('sold out', { code: 'SOLD_OUT' })
     })
@@ -263,7 +279,10 @@ describe('compensations', () => {
 
   it('run when the code of the function is gone', () => {
     const order = durable('order', async (ctx) => {
-      await ctx.call(Wallet, 'ann').add(5).compensate((undo) => undo.call(Wallet, 'ann').add(-5))
+      await ctx
+        .call(Wallet, 'ann')
+        .add(5)
+        .compensate((undo) => undo.call(Wallet, 'ann').add(-5))
       await ctx.waitForSignal('never')
     })
     return withHost([order, Wallet], async ({ app, cluster, hosts }) => {

@@ -51,7 +51,11 @@ const mistakes: [string, Mistake, RegExp][] = [
   ['gives a timer a long name', (ctx) => ctx.sleep('a'.repeat(201), 1), /ctx.sleep.*1 to 200 characters/],
   ['sleeps without a name', (ctx) => (ctx.sleep as Function)('1s'), /ctx.sleep\('1s'\).*follows the name/],
   ['gives an invalid duration', (ctx) => ctx.sleep('nap', 'soon' as never), /ctx.sleep\('nap'\).*soon/],
-  ['gives an unknown option', (ctx) => ctx.step('a', { isolated: true } as never, nothing), /ctx.step\('a'\).*isolated/],
+  [
+    'gives an unknown option',
+    (ctx) => ctx.step('a', { isolated: true } as never, nothing),
+    /ctx.step\('a'\).*isolated/,
+  ],
   ['passes a promise as an argument', (ctx) => ctx.run(echo, ctx.run(echo, 1)), /ctx.run\(echo\).*can't be stored/],
   ['runs a function as a task', (ctx) => ctx.run(other as never), /start it with ctx.child/],
   ['calls an entity without an id', (ctx) => ctx.call(Wallet, '').add(1), /ctx.call.*the id of the wallet/],

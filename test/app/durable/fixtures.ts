@@ -1,7 +1,7 @@
-import { type RowKey } from '../../../src/app/entity/rows.js'
-import { onlyTasks, type TaskDefinition } from '../../../src/app/workflow/task.js'
 import { TASK_BRAND } from '../../../src/app/entity/definition.js'
+import type { RowKey } from '../../../src/app/entity/rows.js'
 import { entity, RejectedError, type Run, type RunGraph } from '../../../src/app/index.js'
+import { onlyTasks, type TaskDefinition } from '../../../src/app/workflow/task.js'
 import { type SimulatedAppOptions, type SimulatedHost, simulate } from '../../../src/testing/index.js'
 import type { Fixture } from '../host/fixtures.js'
 

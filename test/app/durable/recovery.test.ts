@@ -14,7 +14,10 @@ interface Recovery extends Scenario {
 }
 
 /** `work` is an inline step that takes the given time, and returns the name of its worker. */
-type Handler = (ctx: DurableContext<void>, work: (step: string, ms: number) => ReturnType<DurableContext['step']>) => Promise<unknown>
+type Handler = (
+  ctx: DurableContext<void>,
+  work: (step: string, ms: number) => ReturnType<DurableContext['step']>,
+) => Promise<unknown>
 
 /** Runs a function called `job`, whose runs are owned by other hosts than those that execute it. */
 function withRoles(
@@ -73,7 +76,10 @@ describe('a function whose worker', () => {
         const run = await app.start('job')
         await addWorker('second')
         await first.close()
-        expect([await run.result(), started]).toEqual([['first', 'second'], ['a@first', 'b@second']])
+        expect([await run.result(), started]).toEqual([
+          ['first', 'second'],
+          ['a@first', 'b@second'],
+        ])
         expect((await run.history()).map(({ type }) => type)).not.toContain('reassigned')
       },
     ))
@@ -171,15 +177,18 @@ describe('a function whose owner', () => {
       async (ctx, work) => work(await ctx.waitForSignal<string>('go'), 1),
       async ({ app, cluster, addOwner, addWorker, started }) => {
         const owner = await addOwner()
-        await addWorker('only')
+        const worker = await addWorker('only')
         const run = await app.start('job')
         await graphWhen(cluster, run, hasStep('go'))
         owner.partition('nodes')
         void errorOf(owner.getRun('job', run.id).signal('go', 'lost'))
         await cluster.clock.sleep(500)
+        worker.pause()
         owner.crash()
         await addOwner()
         await run.signal('go', 'kept')
+        // The new owner now has a job of the same name, and adopts the old one before that reports again.
+        worker.resume()
         await run.result({ timeout: '1m' })
         expect(started).toEqual(['kept@only'])
       },

@@ -6,7 +6,7 @@ import { expectName, type Handler } from '../../entity/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../workflow/builder.js'
 import type { CompensationOptions } from '../../workflow/builder-types.js'
 import type { DurableContext, StepOptions } from '../../workflow/functions/types.js'
-import { invalid, type NodeSpec, CHILDREN_MAX } from '../../workflow/graph.js'
+import { CHILDREN_MAX, invalid, type NodeSpec } from '../../workflow/graph.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, type TaskDefinition, taskDefinitionOf } from '../../workflow/task.js'
 
 const NAME_LENGTH_MAX = 200

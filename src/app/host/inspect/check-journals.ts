@@ -34,7 +34,8 @@ export class JournalCheck {
     if (kind !== 'entries') return
     const entries = value as JournalEntry[]
     stored.rows.set(index, entries.length)
-    for (const entry of entries) if ('outcome' in entry && entry.outcome?.isSpilled) stored.spilled.push(entry.outcome.node)
+    for (const entry of entries)
+      if ('outcome' in entry && entry.outcome?.isSpilled) stored.spilled.push(entry.outcome.node)
   }
 
   /** Yields the problems of one entity's journal. */
@@ -42,7 +43,9 @@ export class JournalCheck {
     const rounds = this.#rounds.get(id) ?? []
     this.#rounds.delete(id)
     const state = run?.function
-    if (rounds.some(({ startedAt, round }) => state === undefined || startedAt !== run!.startedAt || round > state.round))
+    if (
+      rounds.some(({ startedAt, round }) => state === undefined || startedAt !== run!.startedAt || round > state.round)
+    )
       yield 'it has the journal of another run or round'
     // Retention erases a long journal before its run.
     if (state === undefined || isFinished(run!.status)) return

@@ -37,7 +37,11 @@ export function startRetention(shard: Shard, isInUse: (id: string) => boolean): 
  * Deletes the runs that reached a status in [`fromMs`, `beforeMs`). Returns the time from which the next pass must
  * scan.
  */
-async function eraseAll(shard: Shard, status: string, { fromMs, beforeMs, isInUse }: { fromMs: number; beforeMs: number; isInUse(id: string): boolean }) {
+async function eraseAll(
+  shard: Shard,
+  status: string,
+  { fromMs, beforeMs, isInUse }: { fromMs: number; beforeMs: number; isInUse(id: string): boolean },
+) {
   const end = keys.index(shard.key, 'status', status, beforeMs)
   let nextMs = beforeMs
   for (let start = keys.index(shard.key, 'status', status, fromMs); ; ) {

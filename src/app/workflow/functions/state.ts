@@ -6,7 +6,18 @@
  */
 import { isAction } from '../graph.js'
 import { setMayHaveStarted } from '../permit-state.js'
-import { FUNCTION_NODE, type FunctionState, hasCompensation, hasFailed, isSettled, type NodeState, nodesOf, type RunState, setStatus, recordError } from '../run.js'
+import {
+  FUNCTION_NODE,
+  type FunctionState,
+  hasCompensation,
+  hasFailed,
+  isSettled,
+  type NodeState,
+  nodesOf,
+  type RunState,
+  recordError,
+  setStatus,
+} from '../run.js'
 
 /** Returns the steps that the function has asked for and that are still in the state, without their compensations. */
 export function functionSteps(run: RunState): NodeState[] {
