@@ -49,7 +49,11 @@ const mistakes: [string, Mistake, RegExp][] = [
   ['gives a step an empty name', (ctx) => ctx.step('', nothing), /ctx.step\(''\).*1 to 200 characters/],
   ['gives a step a name with #', (ctx) => ctx.step('a#2', nothing), /ctx.step\('a#2'\).*other than "#"/],
   ['gives a timer a long name', (ctx) => ctx.sleep('a'.repeat(201), 1), /ctx.sleep.*1 to 200 characters/],
-  ['sleeps without a name', (ctx) => (ctx.sleep as Function)('1s'), /ctx.sleep\('1s'\).*follows the name/],
+  [
+    'sleeps without a name',
+    (ctx) => (ctx.sleep as (duration: string) => Promise<void>)('1s'),
+    /ctx.sleep\('1s'\).*follows the name/,
+  ],
   ['gives an invalid duration', (ctx) => ctx.sleep('nap', 'soon' as never), /ctx.sleep\('nap'\).*soon/],
   [
     'gives an unknown option',

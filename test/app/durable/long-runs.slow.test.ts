@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { keys } from '../../../src/app/entity/rows.js'
+import { keys, type RowKey } from '../../../src/app/entity/rows.js'
 import { durable } from '../../../src/app/index.js'
 import { errorOf, upTo } from '../host/fixtures.js'
 import { keysUnder, PRODUCTION, withHost } from './fixtures.js'
@@ -8,7 +8,7 @@ const journalOf = (type: string) => keys.index(['test', type, 0], 'journal')
 
 describe('continueAsNew', () => {
   it('keeps the number of rows constant', () => {
-    const ticker = durable('ticker', { shards: 1 }, async (ctx, _: void): Promise<void> => {
+    const ticker = durable('ticker', { shards: 1 }, async (ctx): Promise<void> => {
       await ctx.step('tick', () => 'x'.repeat(2_000))
       await ctx.sleep('nap', '2m')
       return ctx.continueAsNew()
@@ -56,7 +56,7 @@ describe('a round', () => {
         const snapshots: number[] = []
         const prefix = keys.entity({ shard: ['test', 'long', 0], id: run.id })
         for await (const { key, value } of cluster.db.scan<Uint8Array>({ prefix, raw: true }))
-          if (key.at(-1) === 'state') snapshots.push(value.length)
+          if ((key as RowKey).at(-1) === 'state') snapshots.push(value.length)
         expect(Math.max(...snapshots)).toBeLessThan(1.1 * snapshots.at(-1)!)
         const { nodes } = await run.graph()
         expect([nodes.length, nodes[1]!.name, nodes[1]!.inputs, nodes.at(-1)!.value]).toEqual([

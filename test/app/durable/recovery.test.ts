@@ -187,7 +187,6 @@ describe('a function whose owner', () => {
         owner.crash()
         await addOwner()
         await run.signal('go', 'kept')
-        // The new owner now has a job of the same name, and adopts the old one before that reports again.
         worker.resume()
         await run.result({ timeout: '1m' })
         expect(started).toEqual(['kept@only'])
