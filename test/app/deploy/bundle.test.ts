@@ -107,6 +107,19 @@ describe('a release', () => {
     expect((await bundle(project)).paths).toEqual(['a.txt', 'app.ts', 'app.ts.mjs'])
   })
 
+  it('does not have the target of an excluded link', async () => {
+    const project = projectWith({ 'package.json': '{}', 'app.ts': "export const a = '.env'" })
+    project.link('.env', projectWith({}).write('settings', 'A=1'))
+    expect((await bundle(project)).paths).toEqual(BASE)
+  })
+
+  it("follows only the project's own .gitignore in a repository that ignores everything", async () => {
+    const own = { 'shop/package.json': '{}', 'shop/.gitignore': 'private', 'shop/private': '', 'shop/public': '' }
+    const project = projectWith({ '.git/HEAD': '', '.gitignore': '*', ...own })
+    const { files } = decodeIndex((await bundleApp(project.write('shop/app.ts', ''))).code)
+    expect(files.map(({ path }) => path)).toEqual([...BASE, 'public'])
+  })
+
   it('does not follow a link out of the project', async () => {
     const project = projectWith({ 'package.json': '{}' })
     project.link('elsewhere', projectWith({}).path)

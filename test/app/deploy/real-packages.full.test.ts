@@ -1,4 +1,4 @@
-// Deploys real packages with `holdfast deploy` and no flags, and calls them in a host. It needs the npm registry.
+// Deploys real packages with `holdfast deploy`, and calls them in a host. It needs the npm registry.
 import { once } from 'node:events'
 import { renameSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
@@ -67,16 +67,8 @@ it.each(Object.entries(REAL_PACKAGES))(
   { timeout: 200_000 },
   async (name, { expected }) => {
     const file = join(project.path, 'apps', name, 'app.ts')
-    const deployed = await new CliHarness(connect).run([
-      'deploy',
-      file,
-      '--app',
-      name,
-      '-e',
-      endpoints,
-      '--timeout',
-      '1m',
-    ])
+    const flags = `--app ${name} --min-healthy-time 0 -e ${endpoints} --timeout 1m`.split(' ')
+    const deployed = await new CliHarness(connect).run(['deploy', file, ...flags])
     expect(deployed).toMatchObject({ exit: 0, err: expect.not.stringContaining('warning') })
     // The host must not depend on the project, which happens to be on the same machine.
     renameSync(project.path, `${project.path}-away`)

@@ -101,3 +101,15 @@ it('a lost chunk is reported as such, and a deploy that uploads everything repla
     await deploy(context, bundleWith(platform, 'logo'))
     expect(await readChunk(context, 3, 'logo')).toBe('logo')
   }))
+
+it('an addon that one runner cannot load is refused before anything is stored', () =>
+  withRunner(
+    async (platform) => {
+      await platform.addMachine({ platform: { os: 'linux', cpu: 'arm64' } })
+      const native = [{ name: 'sharp', builds: [{ os: 'linux', cpu: 'x64' }] }]
+      const deploying = deploy(platform.context(), { ...bundleWith(platform, 'addon'), native })
+      await expect(deploying).rejects.toThrow('a runner is linux-arm64, but sharp is built for linux-x64')
+      expect(await platform.db.get(deployKeys.spec(APP))).toBeUndefined()
+    },
+    { platform: { os: 'linux', cpu: 'x64' } },
+  ))

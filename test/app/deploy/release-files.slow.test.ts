@@ -1,6 +1,7 @@
 // Runs small projects from a runner's copy of their release, after the project itself has been deleted.
 import { execFile } from 'node:child_process'
-import { chmodSync } from 'node:fs'
+import { chmodSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, expect, it } from 'vitest'
@@ -26,6 +27,13 @@ const PRINT_A = "import a from 'a'\nconsole.log(a)"
 const OK = "module.exports = 'ok'"
 /** A module that exports a function `ok`, which returns the code of `o`. */
 const WASM = Buffer.from('0061736d010000000105016000017f03020100070601026f6b00000a0701050041ef000b', 'hex')
+
+/** Borrows a real addon for this platform. */
+function readLevelAddon(): Uint8Array {
+  const require = createRequire(import.meta.url)
+  require('classic-level')
+  return readFileSync(Object.keys(require.cache).find((path) => /classic-level\/.*\.node$/.test(path))!)
+}
 
 const CASES: Record<string, Case> = {
   'a binary file beside the module': {
@@ -138,6 +146,13 @@ const CASES: Record<string, Case> = {
         module.exports = String.fromCharCode(ok()) + read('.data/k')`,
       'node_modules/a/a.wasm': WASM,
       'node_modules/a/.data/k': 'k',
+    },
+  },
+  "a package's native addon": {
+    files: {
+      'app.ts': PRINT_A,
+      'node_modules/a/index.js': "module.exports = require(`./${process.platform}.node`).db_init && 'ok'",
+      [`node_modules/a/${process.platform}.node`]: readLevelAddon(),
     },
   },
   "a package's executable": {

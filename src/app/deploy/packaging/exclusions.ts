@@ -44,6 +44,8 @@ export class Exclusions {
     this.#root = root
     this.#codeFolders = codeFolders
     this.#top = ancestorsOf(root).find((folder) => existsSync(join(folder, '.git'))) ?? root
+    // A repository that ignores the whole project has no say about its files.
+    if (this.#isListed('.gitignore', root, true)) this.#top = root
   }
 
   /** Returns the exclusion of a path or of a folder above it, or null if it may be deployed. */
@@ -59,13 +61,9 @@ export class Exclusions {
   }
 
   #judge(path: string): Verdict {
-    if (path === '/') return 'included'
+    if (isWithin(this.#root, path)) return 'included'
     const inherited = this.#verdictOf(dirname(path))
     const isFolder = locate(path)?.stats.isDirectory() ?? false
-    if (isWithin(this.#root, path)) {
-      // A project that Git ignores as a whole must not lose all its files.
-      return inherited === 'forced' || this.#isListed('.gitignore', path, isFolder) ? 'forced' : 'included'
-    }
     if (typeof inherited !== 'string') return inherited
     const isListed = this.#isListed(IGNORE_FILE, path, isFolder)
     if (isListed !== undefined) return isListed ? { path, reason: `is in ${IGNORE_FILE}`, isExplicit: true } : 'forced'

@@ -163,16 +163,20 @@ class Selector {
       this.#cwd = cwd
       paths.push(...find(cwd))
     }
-    for (const path of paths) {
-      const found = locate(path)!
-      const installed = installedPackageOf(found.path)
-      if (found.path !== path) this.#links.add(path)
-      if (installed !== null) this.#addPackage(installed)
-      else if (basename(path) !== 'node_modules') this.#named.set(found.path, module)
-      // A worker, for example, has imports of its own.
-      const isScript = installed === null && found.stats.isFile() && SCRIPT.test(path)
-      if (isScript && this.#exclusions.of(found.path) === null) this.#modules.add(found.path)
-    }
+    for (const path of paths) this.#notePath(path, module)
+  }
+
+  #notePath(path: string, module: string): void {
+    const found = locate(path)!
+    const installed = installedPackageOf(found.path)
+    if (found.path !== path) this.#links.add(path)
+    if (installed !== null) return this.#addPackage(installed)
+    if (basename(path) === 'node_modules') return
+    // An excluded link, such as .env, must not bring in its target.
+    const named = this.#exclusions.of(path) === null ? found.path : path
+    this.#named.set(named, module)
+    // A worker, for example, has imports of its own.
+    if (found.stats.isFile() && SCRIPT.test(named) && this.#exclusions.of(named) === null) this.#modules.add(named)
   }
 
   #addProjectFolder(folder: string): void {
