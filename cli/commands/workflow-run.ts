@@ -18,6 +18,7 @@ import {
   type SchedulingOptions,
 } from '../../src/app/index.js'
 import { failureLines } from '../../src/app/workflow/failure.js'
+import { describeLargeValue, isLargeValue } from '../../src/app/workflow/large-values.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {
   type AppCommandOptions,
@@ -205,7 +206,7 @@ function formatRun({
 }: RunGraph): string {
   const rows = nodes.map((node) => {
     const details = [
-      'value' in node && jsonOf(node.value),
+      'value' in node && formatValue(node.value),
       node.waitingFor && `waiting for the limit ${node.waitingFor}`,
       node.error,
       node.compensates && `compensates ${node.compensates}`,
@@ -223,7 +224,7 @@ function formatRun({
     ]
   })
   const values = Object.entries({ input, result, error }).flatMap(([name, value]) =>
-    value === undefined ? [] : `${name}: ${jsonOf(value)}`,
+    value === undefined ? [] : `${name}: ${formatValue(value)}`,
   )
   if (parent) values.push(`parent: ${parent.type}/${parent.id}`)
   if (waitingFor) values.push(`waiting for the limit ${waitingFor}`)
@@ -255,11 +256,15 @@ function formatEvent(event: HistoryEvent): string {
     event.limit ?? '',
     describeAttempt(event),
     error,
-    'value' in event ? jsonOf(event.value) : '',
+    'value' in event ? formatValue(event.value) : '',
     changesOf(event),
   ]
   return [`${revision} ${timeOf(timestamp)} ${type} ${node}`.trim(), ...details.filter(Boolean)]
     .map(oneLine)
     .concat(failure ? failureLines(failure).map(printable) : [])
     .join('\n    ')
+}
+
+function formatValue(value: unknown): string {
+  return isLargeValue(value) ? describeLargeValue(value) : jsonOf(value)
 }

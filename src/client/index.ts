@@ -32,6 +32,7 @@ export type {
   BucketPutOptions,
   BucketScanOptions,
   BucketStream,
+  BucketSweepOptions,
   BucketWriteOptions,
 } from './buckets/types.js'
 export { connect } from './connect.js'

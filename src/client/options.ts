@@ -2,7 +2,13 @@ import { expectArgument, formatArgument } from '../common/base/arguments.js'
 import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
-import type { BucketChangeOptions, BucketPutOptions, BucketScanOptions, BucketWriteOptions } from './buckets/types.js'
+import type {
+  BucketChangeOptions,
+  BucketPutOptions,
+  BucketScanOptions,
+  BucketSweepOptions,
+  BucketWriteOptions,
+} from './buckets/types.js'
 import type { RawOptions } from './data/entries.js'
 import type { LockOptions } from './locks/types.js'
 import type { SpanOptions } from './scans/spans.js'
@@ -89,6 +95,7 @@ const known = {
   'bucket.putStream': bucketWrites,
   'bucket.delete': bucketChanges,
   'bucket.setTtl': bucketChanges,
+  'bucket.sweep': { ...calls, dryRun: 'any' } satisfies Names<BucketSweepOptions>,
   'bucket.scan': {
     ...calls,
     prefix: 'strict',

@@ -17,6 +17,7 @@ const STATE_PER_COPY = {
     'pendingLookups',
     'processRegistry',
     'subscriptions',
+    'sweepers',
   ],
   "only the host's copy runs reducers": ['UNCHANGED'],
   "only the host's copy runs batches of consumers": ['probed'],

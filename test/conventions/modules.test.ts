@@ -37,7 +37,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app/entity': { imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts'] },
   'src/app/limit': { imports: ['src/app/entity'] },
   'src/app/workflow': {
-    imports: ['src/app/entity', 'src/app/limit'],
+    imports: ['src/client/data/values.ts', 'src/app/entity', 'src/app/limit'],
     types: ['src/client/types.ts', 'src/app/host/types.ts'],
   },
   'src/app/consumer': { imports: ['src/app/entity'] },

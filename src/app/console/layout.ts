@@ -1,5 +1,7 @@
 /** The page frame and HTML components shared by all console pages. */
+
 import { valueToJson } from '../../client/data/value-json.js'
+import { describeLargeValue, isLargeValue } from '../workflow/large-values.js'
 import { type Content, Html, html } from './html.js'
 
 export type Params = Readonly<Record<string, string | number | undefined>>
@@ -231,6 +233,7 @@ export function count(number: number): string {
 /** Renders a value as JSON. Long values are collapsed unless `isOpen` is set. */
 export function value(data: unknown, { isOpen = false } = {}): Content {
   if (data === undefined) return null
+  if (isLargeValue(data)) return dim(describeLargeValue(data))
   const json = valueToJson(data)
   const line = JSON.stringify(json)
   if (line.length <= INLINE_LENGTH_MAX) return html`<code>${line}</code>`

@@ -37,6 +37,7 @@
  * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedTypes` or `hosts` |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
  * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
+ * | `[['$app', app, null, 'values', workflow, …]]` | the bucket for the large values of the workflow's runs |
  * | `[['$app'], app]` | null: index of apps |
  *
  * The three tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
@@ -345,6 +346,7 @@ export const keys = {
   snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
   index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
   ...appKeys,
+  largeValues: (app: string, workflow: string): RowKey => [[APP_KEY_TAG, app, null, 'values', workflow]],
   blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
   deletedConsumer: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'deletedConsumers', name],
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],

@@ -1,4 +1,5 @@
 /** The protocol between callers and hosts. Each frame is a MessagePack array of {@link Envelope}s. */
+
 import { assertNever } from '../../common/base/assert.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
@@ -7,6 +8,7 @@ import type { MessagePosition } from '../entity/message.js'
 import { messageOf } from '../entity/outcome.js'
 import type { KeyOrigin } from '../workflow/child-protocol.js'
 import type { JobId } from '../workflow/jobs.js'
+import type { LargeValue, ValueKey } from '../workflow/large-values.js'
 import type { Position } from '../workflow/output-rows.js'
 import type { RunStatus } from '../workflow/types.js'
 
@@ -107,9 +109,15 @@ export interface OutputPage {
 export type RunRequest =
   | OutputRequest
   /** Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. */
-  | (EntityAddress & { readonly op: 'result' })
+  | (EntityAddress & { readonly op: 'result'; readonly offset?: number })
   /** Delivers a `JobReport` or `FunctionReport`, encoded in `args`. It is idempotent. */
   | (EntityAddress & { readonly op: 'report'; readonly args: Uint8Array })
+
+/** The reply to a `result` request with an `offset`, if the result is large. `size` is that of the whole encoded result. */
+export interface ResultChunk extends LargeValue {
+  readonly size: number
+  readonly chunk: Uint8Array
+}
 
 /** One attempt at a task of the run `id`. */
 export interface Job extends EntityAddress {
@@ -131,6 +139,9 @@ export interface Job extends EntityAddress {
   readonly hashesKeys?: true
   /** See `RunState.keyOrigin`. */
   readonly keyOrigin?: KeyOrigin
+  /** See `ValueOwner`. */
+  readonly parentScope?: ValueKey
+  readonly round?: number
   /** See `RunState.traceparent`. */
   readonly traceparent?: string
   /** The encoded progress of an earlier attempt. */

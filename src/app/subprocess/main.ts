@@ -9,14 +9,13 @@ import type { Logger } from '../../common/base/ports.js'
 import { createApp } from '../create-app.js'
 import { setMaskedTexts } from '../entity/masking.js'
 import { messageOf } from '../entity/outcome.js'
-import { encode } from '../entity/values.js'
 import { logUnhandledRejection } from '../host/call-handler.js'
 import { UnstorableResultError } from '../host/isolation.js'
 import { callTask } from '../host/runs/call-task.js'
 import { ChunkEncoder } from '../host/runs/chunk-encoder.js'
 import { encodeProgress } from '../host/runs/heartbeats.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
-import { sizeOfResult } from '../workflow/commands.js'
+import { encodeRunValue } from '../workflow/large-values.js'
 import { isTask } from '../workflow/task.js'
 import type { TaskContext } from '../workflow/task-types.js'
 import {
@@ -133,8 +132,7 @@ function noticeSender() {
 
 function encodeResult(value: unknown): Uint8Array {
   try {
-    sizeOfResult(value)
-    return encode([value])
+    return encodeRunValue('the result', value)
   } catch (error) {
     throw new UnstorableResultError(messageOf(error))
   }

@@ -58,9 +58,7 @@ export class SubprocessPool implements TaskIsolation {
       if (reused === undefined) await this.#load(subprocess)
       signal.throwIfAborted()
       onStart(() => subprocess.kill('timed out'))
-      return decode<[unknown]>(
-        (await subprocess.request({ kind: 'run', task: task.id, args, traceparent, fields }))!,
-      )[0]
+      return decode((await subprocess.request({ kind: 'run', task: task.id, args, traceparent, fields }))!)
     } finally {
       stopForwarding()
       this.#release(subprocess, task.id)

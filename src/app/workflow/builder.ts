@@ -5,8 +5,7 @@ import { type Duration, durationMs } from '../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
 import { protectBuiltIns } from '../entity/isolation/built-ins.js'
 import { expectUnshared, type Owner } from '../entity/isolation/shared-objects.js'
-import { appLimits } from '../entity/limits.js'
-import { decode, encodeChecked } from '../entity/values.js'
+import { decode } from '../entity/values.js'
 import type { CompensationOptions, LoopOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
 import {
   CHILDREN_MAX,
@@ -20,6 +19,7 @@ import {
   type RunSettings,
   tooMany,
 } from './graph.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue, exceedsLimit } from './large-values.js'
 import { isTask } from './task.js'
 
 const MAP_CONCURRENCY = { default: 100, max: 1_000 }
@@ -64,8 +64,15 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     )
   }
   const owner = Symbol()
+  let copiedBytes = 0
+  const onCopied = (bytes: number) => {
+    copiedBytes += bytes
+    if (copiedBytes > COLLECTED_BYTES_MAX) throw exceedsLimit('the graph', copiedBytes, COLLECTED_BYTES_MAX)
+  }
   const inputOf = (value: unknown): NodeInput =>
-    value instanceof Ref ? edgeOf(value) : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner) }
+    value instanceof Ref
+      ? edgeOf(value)
+      : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner, onCopied) }
   let hasReturned = false
   const add: AddNode = (spec, ...inputs) => {
     if (hasReturned) throw invalid('the builder was used after the workflow function returned; add all steps at once')
@@ -108,9 +115,10 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
  *
  * @throws HoldfastError if the value cannot be stored, or holds the changes of another run.
  */
-export function copyIntoRun(what: string, value: unknown, owner?: Owner): unknown {
+export function copyIntoRun(what: string, value: unknown, owner?: Owner, onCopied?: (bytes: number) => void): unknown {
   if (typeof value !== 'object') return value
-  const bytes = encodeChecked(what, value, appLimits)
+  const bytes = encodeRunValue(what, value, COLLECTED_BYTES_MAX)
+  onCopied?.(bytes.length)
   expectUnshared(what, value, owner)
   return decode(bytes)
 }

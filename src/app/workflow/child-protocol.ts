@@ -15,9 +15,11 @@
  * A child is not deleted until its parent has received `childEnded`. So if `startChild` is answered with
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
  */
+
 import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
 import type { Priority } from '../limit/types.js'
+import type { ValueKey } from './large-values.js'
 import type { StepError, StuckCause } from './types.js'
 import type { VersionPins, Versions } from './versions.js'
 
@@ -87,6 +89,8 @@ export interface ChildOptions {
   readonly priority?: Priority
   /** The ids of the limits that the child's ancestors hold while they wait for it. The child must not wait for those. */
   readonly ancestorLimits?: readonly string[]
+  /** See `ValueOwner`. A child without it is the root of its own large values. */
+  readonly parentScope?: ValueKey | undefined
 }
 
 export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'tag'> {

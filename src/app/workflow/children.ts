@@ -1,8 +1,11 @@
 /** The bookkeeping of the steps that start child runs: child, map and loop. No operation here visits all items. */
+import { encode } from '../entity/values.js'
 import { childIdFrom } from './child-protocol.js'
 import { CHILDREN_MAX } from './graph.js'
+import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from './large-values.js'
 import {
   awaitDecision,
+  awaitsLastPage,
   type Child,
   type Children,
   inputValue,
@@ -18,6 +21,8 @@ import {
 export interface ChildResult extends SizedValue {
   /** Set if the result ends the step: it is that of a single child, or of the last round of a loop. */
   readonly ends?: 'completed' | 'skipped'
+  /** Set if the results of a map no longer fit into a message with this one. */
+  readonly needsPages?: true
 }
 
 /** `parent` is the run's `workflow/id`. Its start time distinguishes it from deleted runs with the same id. */
@@ -35,12 +40,13 @@ export function prepareChildren(run: RunState, node: NodeState): void {
     children.total = children.completed + maxRounds!
   if (type !== 'map') return
   const items = itemsOf(run, node)
-  if (Array.isArray(items) && items.length <= CHILDREN_MAX) {
-    children.total = compensates === undefined ? items.length : run.nodes[compensates]!.children!.next
+  const length = lengthOf(items)
+  if (length !== undefined && length <= CHILDREN_MAX) {
+    children.total = compensates === undefined ? length : run.nodes[compensates]!.children!.next
     if (compensates !== undefined) children.deferred ??= [...uncertainItemsToUndo(run, node)]
     return skipUncompletedItems(run, node)
   }
-  const problem = Array.isArray(items) ? `${items.length} items` : `a value of type ${typeof items}`
+  const problem = length === undefined ? `a value of type ${typeof items}` : `${length} items`
   const error = `w.map was given ${problem}; expected an array of at most ${CHILDREN_MAX} items (nest maps for more)`
   recordError(run, node, { error, isDefinite: true })
 }
@@ -62,7 +68,7 @@ export function nextItem(run: RunState, node: NodeState): number | null {
 }
 
 export function childInput(run: RunState, node: NodeState, item: number): unknown {
-  if (node.spec.type === 'map') return (itemsOf(run, node) as unknown[])[item]
+  if (node.spec.type === 'map') return itemAt(itemsOf(run, node), item)
   return item === 0 ? inputValue(run, node.spec.inputs[0]!) : node.children!.results[0]
 }
 
@@ -105,6 +111,7 @@ export function storeResult(node: NodeState, item: number, result: ChildResult, 
   else if (collectsResults(node)) {
     children.results[item] = result.value
     children.bytes += result.bytes
+    if (result.needsPages) children.largeBytes = (children.largeBytes ?? 0) + largeBytesOf(result.value)
   } else if (node.spec.type === 'loop') {
     children.results = [result.value]
     children.bytes = result.bytes
@@ -112,9 +119,25 @@ export function storeResult(node: NodeState, item: number, result: ChildResult, 
   }
 }
 
+/** The size of a value that is stored apart, or 0 for any other. */
+export function largeBytesOf(value: unknown): number {
+  return isLargeValue(value) ? value.$largeValue.bytes : 0
+}
+
+/** Forgets the results that were stored in a page. `bytes` is their size. */
+export function addPage(
+  children: Children,
+  { page, items, bytes }: { page: ValueKey; items: readonly number[]; bytes: number },
+): void {
+  for (const item of items) children.results[item] = undefined
+  children.bytes -= bytes
+  children.largeBytes = (children.largeBytes ?? 0) + bytes
+  children.lastPage = page
+}
+
 /** Ends a running node once it has no open child, and will start no more. */
 export function advanceChildren(run: RunState, node: NodeState, at: number): void {
-  const { open, failed, next, total, results, bytes, deferred } = node.children!
+  const { open, failed, next, total, deferred } = node.children!
   if (open.length > 0) return
   const isExhausted = next >= total && failed.length === 0
   if (isExhausted && node.spec.type === 'loop' && node.error === null)
@@ -125,9 +148,9 @@ export function advanceChildren(run: RunState, node: NodeState, at: number): voi
   } else if (isExhausted && deferred?.length) {
     if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
     for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])
-  } else if (isExhausted)
-    finishChildren(node, { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }, at)
-  else if (isStopping(run, node)) setStatus(node, 'cancelled', at)
+  } else if (isExhausted) {
+    if (!awaitsLastPage(node)) finishChildren(node, collectedResults(node), at)
+  } else if (isStopping(run, node)) setStatus(node, 'cancelled', at)
 }
 
 /** Lists the completed items of a node that has no open child. */
@@ -146,6 +169,15 @@ export function finishChildren(node: NodeState, result: ChildResult, at: number)
   setStatus(node, result.ends ?? 'completed', at, result)
   node.children!.results = []
   node.children!.bytes = 0
+  delete node.children!.largeBytes
+  delete node.children!.lastPage
+}
+
+function collectedResults(node: NodeState): SizedValue {
+  const { results, bytes, lastPage, largeBytes, total } = node.children!
+  if (lastPage === undefined) return { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }
+  const value: LargeValue = { $largeValue: { key: [...lastPage], bytes: largeBytes!, length: total, isPaged: true } }
+  return { value, bytes: encode(value).length }
 }
 
 function noChildren(): Children {

@@ -50,6 +50,7 @@ export interface BuiltGraph {
   readonly keyOrigin?: RunState['keyOrigin']
   readonly priority?: RunState['priority']
   readonly ancestorLimits?: RunState['ancestorLimits']
+  readonly parentScope?: RunState['parentScope']
 }
 
 const RERUNS_MAX = 5
@@ -81,7 +82,7 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const { graph, versions, keyOrigin, priority, ancestorLimits } = build()
+  const { graph, versions, keyOrigin, parentScope, priority, ancestorLimits } = build()
   expectPriority(priority)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
   if (blocked !== undefined) throw rejection('LIMIT_DEADLOCK', selfDeadlock('the child run', blocked.id).message)
@@ -101,6 +102,7 @@ export function start(
     ...(keyOrigin && { keyOrigin }),
     ...(priority && { priority }),
     ...(ancestorLimits && { ancestorLimits }),
+    ...(parentScope && { parentScope }),
     ...(parent && { parent }),
     ...(traceparent && { traceparent }),
   })
@@ -318,12 +320,6 @@ export function sizeOf(what: string, value: unknown): number {
   const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
   if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
   return length
-}
-
-/** Like `sizeOf`, but first checks that the value, which a task handler returned, can be stored. */
-export function sizeOfResult(value: unknown): number {
-  if (typeof value === 'object') encodeChecked('the result', value, UNBOUNDED)
-  return sizeOf('the result', value)
 }
 
 const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }

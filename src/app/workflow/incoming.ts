@@ -1,4 +1,5 @@
 /** Turns the replies to a run's messages, and the outcomes of its children, into events. */
+
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext } from '../entity/context.js'
 import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
@@ -6,13 +7,22 @@ import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
 import type { PendingMessage } from '../entity/rows.js'
 import { LIMITER } from '../limit/protocol.js'
 import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
-import { type ChildResult, childId } from './children.js'
+import { type ChildResult, childId, largeBytesOf } from './children.js'
 import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } from './commands.js'
 import { describeFailure } from './failure.js'
+import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from './large-values.js'
 import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
 import { linkChildOutput } from './output.js'
 import { onLimiterResponse } from './permits.js'
-import { errorKindOf, isRefused, isStopping, type NodeState, type RunEntityState, type RunState } from './run.js'
+import {
+  errorKindOf,
+  feedsCommand,
+  isRefused,
+  isStopping,
+  type NodeState,
+  type RunEntityState,
+  type RunState,
+} from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
@@ -146,12 +156,32 @@ function childResultOf(
   { value, isSkipped }: { value: unknown; isSkipped?: true },
 ): ChildResult | null {
   const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
-  if (node.spec.type === 'map') return sized(value)
+  if (node.spec.type === 'map') return mapResultOf(run, node, sized(value))
   if (node.spec.type === 'child')
     return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
+  if (isLargeValue(value))
+    throw new HoldfastError(
+      'TOO_LARGE',
+      `a round of ${node.name} returned ${largeBytesOf(value)} bytes, but a loop passes on at most ${INLINE_BYTES_MAX}; use a durable function`,
+    )
   const round = Object(value) as { next?: unknown; done?: unknown }
   if (Object.hasOwn(round, 'next') === Object.hasOwn(round, 'done')) return null
   return Object.hasOwn(round, 'next') ? sized(round.next) : { ...sized(round.done), ends: 'completed' }
+}
+
+/** @throws HoldfastError if the results of the map would be too large together. */
+function mapResultOf(run: RunState, node: NodeState, result: ChildResult): ChildResult {
+  const { bytes: heldBytes, largeBytes = 0 } = node.children!
+  const bytes = largeBytes + heldBytes + result.bytes + largeBytesOf(result.value)
+  if (bytes > COLLECTED_BYTES_MAX) {
+    const advice = 'return less from each child, or pass collect: false'
+    throw new HoldfastError(
+      'TOO_LARGE',
+      `the results of ${node.name} take over ${COLLECTED_BYTES_MAX} bytes; ${advice}`,
+    )
+  }
+  const needsPages = isLargeValue(result.value) || (bytes > INLINE_BYTES_MAX && !feedsCommand(run, node))
+  return needsPages ? { ...result, needsPages } : result
 }
 
 /** @throws HoldfastError if the run has no room for the value. */

@@ -3,6 +3,7 @@
  * outcome to its parent. Whatever does not fit into the outbox is sent by a later commit, such as the one that settles
  * an earlier message.
  */
+
 import { HoldfastError } from '../../common/base/errors.js'
 import { HandlerContext } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
@@ -18,6 +19,7 @@ import {
 import { childId, childInput, nextItem } from './children.js'
 import { type RunContext, sizeOf, tooLarge } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
+import { isLargeValue, scopeOf } from './large-values.js'
 import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 import { heldLimitsOf } from './permit-state.js'
 import {
@@ -129,6 +131,8 @@ function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, inde
   const event = { at: ctx.nowMs, node: index }
   const bytes = checked(() => {
     expectId(`the id of the ${node.spec.target}`, to)
+    const large = args.find(isLargeValue)
+    if (large !== undefined) throw tooLarge(`an argument of ${node.name}`, large.$largeValue.bytes, MESSAGE_BYTES_MAX)
     return payloadBytes(`the arguments of ${node.name}`, args)
   })
   if (bytes instanceof HoldfastError) ctx.emit('failed', { ...event, ...definiteFailure(bytes), dueAt: null })
@@ -164,6 +168,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, index
       pins: pinsOf(run, node),
       keyOrigin: keyOriginOf(sender.name, run, index, item),
       ...inheritedFrom(run),
+      parentScope: scopeOf(sender.name, run),
     }
     const start = { workflow: node.spec.target, id, input, fairnessKey: run.fairnessKey, depth, tag: index, ...options }
     sender.send({ node: index, ...startChildMessage(start) })

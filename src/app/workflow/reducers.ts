@@ -3,6 +3,7 @@
 import { advance, NO_VALUE, startAction, stop } from './advance.js'
 import type { StuckReport } from './child-protocol.js'
 import {
+  addPage,
   type ChildResult,
   closeChild,
   finishChildren,
@@ -15,6 +16,7 @@ import { noteLateResult } from './compensation.js'
 import { functionReducers, newFunctionRun } from './functions/reducers.js'
 import { loseJob } from './functions/state.js'
 import { type Graph, nodeNames } from './graph.js'
+import type { ValueKey } from './large-values.js'
 import { outputReducers } from './output-events.js'
 import { permitReducers } from './permit-reducers.js'
 import { setMayHaveStarted } from './permit-state.js'
@@ -79,7 +81,7 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 interface StartEvent
   extends SizedValue,
     Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'hashesKeys' | 'versions' | 'keyOrigin'>,
-    Pick<RunState, 'priority' | 'ancestorLimits'> {
+    Pick<RunState, 'priority' | 'ancestorLimits' | 'parentScope'> {
   readonly at: number
   readonly graph: Graph
 }
@@ -108,6 +110,7 @@ export const reducers = {
       ...(e.traceparent && { traceparent: e.traceparent }),
       ...(e.hashesKeys && { hashesKeys: true }),
       ...(e.versions && { versions: e.versions }),
+      ...(e.parentScope && { parentScope: e.parentScope }),
       ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
       ...(e.priority && { priority: e.priority }),
       ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
@@ -183,6 +186,14 @@ export const reducers = {
     recordError(run, node, e)
     node.isResultLost = true
   }),
+  /** The result of a step was moved to the bucket, to make room in the run. */
+  offloaded({ run }: RunEntityState, { node, value, bytes }: NodeEvent & SizedValue): void {
+    run!.nodes[node]!.value = value
+    run!.nodes[node]!.bytes = bytes
+  },
+  resultsOffloaded: reducer((node, e: NodeEvent & { page: ValueKey; items: readonly number[]; bytes: number }) =>
+    addPage(node.children!, e),
+  ),
   childStarted({ run }: RunEntityState, { node, item }: ChildEvent): void {
     openChild(run!, run!.nodes[node]!, item)
   },

@@ -16,6 +16,7 @@ import type { Priority } from '../limit/types.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
 import { messageWithMembers } from './failure.js'
 import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
+import type { ValueKey } from './large-values.js'
 import type { RunStatus, SignalStatus, StepError, StuckCause, TaskFailure, TaskStatus } from './types.js'
 import type { Versions } from './versions.js'
 
@@ -161,6 +162,10 @@ export interface Children {
   /** The results of a map by item, or the input of a loop's next round. `bytes` is their encoded size. */
   results: unknown[]
   bytes: number
+  /** Set once the results of a map are too large for the run: the size of those that are stored apart. */
+  largeBytes?: number
+  /** The newest `ResultPage`. The results in it and in earlier pages are undefined in `results`. */
+  lastPage?: ValueKey
 }
 
 /** A permit that a run has requested, and has not released yet. */
@@ -255,6 +260,8 @@ export interface RunState {
   readonly function?: FunctionState
   /** The run may have rows of output. */
   hasOutput?: true
+  /** See `ValueOwner`. */
+  readonly parentScope?: ValueKey
   stop?: Stop
   readonly priority?: Priority
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
@@ -451,6 +458,17 @@ export function dependentsOf(run: RunState, node: number): NodeState[] {
   return nodesOf(run).filter(({ spec }) => isAction(spec) && spec.inputs.some((it) => isEdge(it) && it.node === node))
 }
 
+/** Whether the value of a node goes into the message of a command, which cannot carry a `LargeValue`. */
+export function feedsCommand(run: RunState, node: NodeState): boolean {
+  return dependentsOf(run, numberOf(run, node)).some(({ spec }) => spec.type === 'command')
+}
+
+/** Whether a map has all its results, and completes once those that the run still holds are stored with the others. */
+export function awaitsLastPage({ status, children }: NodeState): boolean {
+  if (status !== 'running' || children?.largeBytes === undefined) return false
+  return children.completed === children.total && children.bytes > 0
+}
+
 /** The nodes that depend on this one, directly or indirectly. */
 export function downstreamOf(run: RunState, origin: number): NodeState[] {
   const nodes = nodesOf(run)
@@ -481,7 +499,7 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   const { status, updatedAt, fairnessKey } = run
   const nodes = nodesOf(run)
   const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
-  const busyKey = nodes.some(isRunningTask) ? fairnessKey : null
+  const busyKey = nodes.some((node) => isRunningTask(node) || awaitsLastPage(node)) ? fairnessKey : null
   if (isFinished(status)) return { status, updatedAt, busyKey, tags: () => [] }
   if (run.function === undefined) return { status, updatedAt, busyKey, tags: requiredTasks }
   const openTasks = nodes.filter((node) => node.spec.type === 'task' && !isSettled(node))

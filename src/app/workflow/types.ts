@@ -289,7 +289,10 @@ export interface GraphNode {
   readonly dueAt?: number
 }
 
-/** A snapshot of a run. Times are cluster time, in milliseconds since the Unix epoch. */
+/**
+ * A snapshot of a run. Times are cluster time, in milliseconds since the Unix epoch. Here and in the history, a value that
+ * is stored apart from the run appears as `{ $largeValue: { bytes, … } }`. `run.result()` returns the value itself.
+ */
 export interface RunGraph {
   /** The name of the workflow. */
   readonly workflow: string
@@ -353,6 +356,7 @@ export interface HistoryEvent {
    * has not caught a step's failure, and `continued` that it has continued as new.
    * `overdue` means that the run is waiting for a handler that has timed out.
    * `resultLost` means that one of those has succeeded with a result that is too large.
+   * `offloaded` and `resultsOffloaded` mean that a result, or some results of a map, are now stored apart from the run.
    */
   readonly type:
     | 'started'
@@ -377,6 +381,8 @@ export interface HistoryEvent {
     | 'sent'
     | 'delivered'
     | 'resultLost'
+    | 'offloaded'
+    | 'resultsOffloaded'
     | 'childStarted'
     | 'childCompleted'
     | 'childFailed'

@@ -10,10 +10,9 @@ import {
   workflowsIn,
 } from '../entity/definition.js'
 import { protectBuiltIns } from '../entity/isolation/built-ins.js'
-import { appLimits } from '../entity/limits.js'
 import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
 import { validate } from '../entity/schema.js'
-import { decode, encodeChecked } from '../entity/values.js'
+import { decode } from '../entity/values.js'
 import { limitSpecsOf } from '../limit/limit.js'
 import type { LimitSpec } from '../limit/protocol.js'
 import { buildGraph, copyIntoRun } from './builder.js'
@@ -24,6 +23,8 @@ import { fireDueTimers, withEffects } from './effects.js'
 import { queueSignal } from './functions/signals.js'
 import { checkGraph, type Graph, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
+import { LargeStarts } from './large-start.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
@@ -65,6 +66,7 @@ interface HostedCode {
 export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {
   /** The limits of every run, unless a function chooses them. */
   readonly runLimits: readonly LimitSpec[] | undefined
+  readonly largeStarts: LargeStarts
 }
 
 /**
@@ -130,8 +132,10 @@ export function defineWorkflow(
     return graphFrom(limits ? { ...settings, limits } : settings, input)
   }
   const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
+  const { handlers, largeStarts } = commandsOf(name, code, { codes: [code], versions: () => ({}) })
   const definition: WorkflowDefinition = {
-    ...runEntity(name, shards, commandsOf(name, code, { codes: [code], versions: () => ({}) })),
+    ...runEntity(name, shards, handlers),
+    largeStarts,
     onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
       withEffects(ctx, () => onSettled(ctx, message, outcome)),
     warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
@@ -164,11 +168,13 @@ export function withHostedVersions(
   const result = new Map(definitions)
   for (const definition of newest) {
     const codes = workflows.filter(({ type }) => type === definition.type)
-    const handlers = commandsOf(definition.type, definition, { codes, versions })
-    result.set(definition.type, {
+    const { handlers, largeStarts } = commandsOf(definition.type, definition, { codes, versions })
+    const hosted: WorkflowDefinition = {
       ...definition,
       commands: runEntity(definition.type, definition.shards, handlers).commands,
-    })
+      largeStarts,
+    }
+    result.set(definition.type, hosted)
   }
   return result
 }
@@ -188,7 +194,7 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
   )
 }
 
-function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Record<string, Handler> {
+function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
   const buildRoot = (input: unknown, sent: Graph | undefined): BuiltGraph => {
     // A function runs on the hosts, so its version is not the caller's to choose.
@@ -208,6 +214,9 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
     expectPinnedVersions(graph.nodes, pins, hosted.versions)
     return { graph, versions: versionsToPin(graph.nodes, hosted.versions, pins.atStart) }
   }
+  const largeStarts = new LargeStarts((input, child) =>
+    child ? buildChild(input, child.pins ?? {}) : buildRoot(input, undefined),
+  )
   const parseSignal = (ctx: RunContext, signal: string, data: unknown) => {
     const schema = (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
     return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
@@ -219,18 +228,22 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
   }
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
-    start(ctx, input: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
+    start(ctx, given: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
       const { fairnessKey = '', priority } = schedulingOf(scheduling)
-      start(ctx, input, fairnessKey, () => ({ ...buildRoot(input, graph), priority }))
+      const { input, built } = largeStarts.resolve(ctx, given, 'root')
+      start(ctx, input, fairnessKey, () => ({ ...(built ?? buildRoot(input, graph)), priority }))
     },
-    startChild: (
-      ctx,
-      input: unknown,
-      key: string,
-      depth: number,
-      tag: unknown,
-      { pins = {}, ...inherited }: ChildOptions = {},
-    ) => start(ctx, input, key, () => ({ ...inherited, ...buildChild(input, pins) }), parentLink(ctx, depth, tag)),
+    startChild(ctx, given: unknown, key: string, depth: number, tag: unknown, options: ChildOptions = {}) {
+      const { pins = {}, ...inherited } = options
+      const { input, built } = largeStarts.resolve(ctx, given, 'child')
+      start(
+        ctx,
+        input,
+        key,
+        () => ({ ...inherited, ...(built ?? buildChild(input, pins)) }),
+        parentLink(ctx, depth, tag),
+      )
+    },
     permitGranted,
     childEnded,
     childStuck,
@@ -248,7 +261,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode): Rec
   const withTimer = Object.entries(all).map(([command, handler]) => {
     return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
   })
-  return Object.fromEntries(withTimer)
+  return { handlers: Object.fromEntries(withTimer) as Record<string, Handler>, largeStarts }
 }
 
 /** Interprets the second argument of `start`, which is a plain fairness key unless the run has a priority. */
@@ -260,7 +273,7 @@ export function schedulingOf(argument: string | SchedulingOptions | undefined): 
 
 /** Deep-copies a run's input. A workflow function might mutate it, and repeated starts are compared with it. */
 function copyOf<T>(what: string, value: T): T {
-  return typeof value === 'object' ? decode(encodeChecked(what, value, appLimits)) : value
+  return typeof value === 'object' ? decode(encodeRunValue(what, value, COLLECTED_BYTES_MAX)) : value
 }
 
 /**

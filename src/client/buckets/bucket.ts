@@ -27,6 +27,7 @@ import type {
   BucketPutOptions,
   BucketScanOptions,
   BucketStream,
+  BucketSweepOptions,
   BucketWriteOptions,
 } from './types.js'
 import { putHead, Upload } from './upload.js'
@@ -133,9 +134,10 @@ export class BucketClient implements Bucket {
     } while (cursor !== null && remaining > 0)
   }
 
-  async sweep(options: BucketCallOptions = {}): Promise<{ deleted: number }> {
-    checkOptions('call', options)
-    const { deleted } = await sweep(this.#context, options)
+  async sweep(options: BucketSweepOptions = {}): Promise<{ deleted: number }> {
+    checkOptions('bucket.sweep', options)
+    expectArgument('dryRun', options.dryRun, 'true or false or undefined')
+    const { deleted } = await sweep(this.#context, callOf(options), options.dryRun)
     return { deleted }
   }
 

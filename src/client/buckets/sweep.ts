@@ -18,7 +18,7 @@ const PAUSE_FACTOR = 20
 type UploadState = 'permanent' | 'temporary' | 'garbage'
 
 /** Examines every upload once. Any number of sweeps may run at the same time. */
-export async function sweep(context: BucketContext, call: CallOptions) {
+export async function sweep(context: BucketContext, call: CallOptions, isDryRun = false) {
   const { db, layout } = context
   const result = { deleted: 0, hasTemporary: false }
   const examine = async ({ key: row, value: key }: Entry<BucketKey>): Promise<void> => {
@@ -26,10 +26,11 @@ export async function sweep(context: BucketContext, call: CallOptions) {
     const state = await stateOf(context, id, key, call)
     if (state === 'temporary') result.hasTemporary = true
     if (state !== 'garbage') return
+    result.deleted++
+    if (isDryRun) return
     await db.deleteRange({ ...layout.parts(id), ...call })
     // The record goes last, so that the next sweep completes an interrupted one.
-    const { deleted } = await db.delete(row, call)
-    if (deleted) result.deleted++
+    await db.delete(row, call)
   }
   let cursor: string | null = null
   do {

@@ -66,6 +66,16 @@ export interface BucketScanOptions extends BucketCallOptions {
   readonly keysOnly?: boolean | undefined
 }
 
+/** Options of {@link Bucket.sweep}. */
+export interface BucketSweepOptions extends BucketCallOptions {
+  /**
+   * Only counts what would be deleted, which needs no permission to write.
+   *
+   * @defaultValue false
+   */
+  readonly dryRun?: boolean | undefined
+}
+
 /** Describes a value in a {@link Bucket}. */
 export interface BucketInfo {
   /** The key within the bucket. */
@@ -121,7 +131,8 @@ export interface Bucket {
    * @throws HoldfastError `DEADLINE_EXCEEDED` if the upload stood still for several minutes, and was given up.
    * @example
    * ```ts
-   * await db.bucket(['files']).putStream('intro.mp4', createReadStream('intro.mp4'), { ttl: '7d' })
+   * const response = await fetch('https://example.com/intro.mp4')
+   * await db.bucket(['files']).putStream('intro.mp4', response.body!, { ttl: '7d' })
    * ```
    */
   putStream(
@@ -143,7 +154,7 @@ export interface Bucket {
    * @example
    * ```ts
    * const stream = await db.bucket(['files']).getStream('intro.mp4')
-   * if (stream !== undefined) await pipeline(stream, createWriteStream('copy.mp4'))
+   * for await (const chunk of stream ?? []) console.log(chunk.length)
    * ```
    */
   getStream(key: BucketKey, options?: BucketCallOptions): Promise<BucketStream | undefined>
@@ -170,5 +181,5 @@ export interface Bucket {
    *
    * @returns The number of values whose parts were deleted.
    */
-  sweep(options?: BucketCallOptions): Promise<{ deleted: number }>
+  sweep(options?: BucketSweepOptions): Promise<{ deleted: number }>
 }

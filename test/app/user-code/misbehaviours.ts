@@ -74,7 +74,7 @@ const MISBEHAVIOURS = {
     return isAsync ? sleep(1).then(pollute) : pollute()
   },
   'returns something unstorable': () => ({ tags: new WeakMap() }),
-  'returns something huge': () => ({ tags: ['x'.repeat(1_500_000)] }),
+  'returns something huge': () => ({ tags: ['x'.repeat(34_000_000)] }),
   // The harness changes the code: see `createCode`.
   'is changed by a deploy': ({ output }) => output,
   // This one comes last, because it kills its host.

@@ -86,7 +86,7 @@ export const SEES = {
   pollution: /it tried to change Object\.prototype/,
   readOnlyState: /only reducers may change it/,
   unstorable: /cannot hold an object of class WeakMap/,
-  tooLarge: /would take \d+ bytes/,
+  tooLarge: /(would take|takes) \d+ bytes/,
   quarantined: /is quarantined/,
   killed: /blocked the event loop for \d+ ms, so its host was killed/,
 }

@@ -319,14 +319,14 @@ describe('bad input', () => {
     expect(check(needing('a', 7))).toThrow(/a has an input that is not in the graph/)
   })
 
-  it('sidelines a task whose result exceeds the size limit of the run, and lets it be completed manually', () =>
+  it('sidelines a task whose result exceeds the size limit, and lets it be completed manually', () =>
     scenario({ modules: runs }, async ({ app, cluster }) => {
-      const run = await app.start(texts, [2_000_000, 300_000, 300_000])
+      const run = await app.start(texts, [34_000_000, 150_000])
       await cluster.clock.sleep(2_000)
-      expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE: the result takes 20000\d\d bytes/)
-      expect(await statuses(run)).toBe('text sidelined, text#2 completed, text#3 sidelined')
-      expect(await errorOf(run.complete('text', 'x'.repeat(300_000)))).toMatch(/^TOO_LARGE/)
-      await Promise.all([run.complete('text', ''), run.complete('text#3', '')])
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE: the result takes 340000\d\d bytes/)
+      expect(await statuses(run)).toBe('text sidelined, text#2 completed')
+      expect(await errorOf(run.complete('text', 'x'.repeat(400_000)))).toMatch(/^TOO_LARGE/)
+      await run.complete('text', '')
       expect(await run.result()).toBeUndefined()
     }))
 })

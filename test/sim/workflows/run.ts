@@ -17,6 +17,7 @@ await runSuite({
     'entities deleted',
     'parent outages',
     'limited attempts',
+    ...['large values compared', 'large values swept'],
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'erased', 'consumed', 'dead-lettered'],
     ...['task: crash', 'task: block', 'task: restart'],
     ...['saga completed', 'saga failed', 'saga cancelled', 'compensated: completed', 'compensated: unknown'],

@@ -10,6 +10,7 @@ import { CarelessWorkload } from './careless.js'
 import { ConsumerWorkload } from './consumers.js'
 import { DeployWorkload } from './deploys.js'
 import { GraphWorkload, ignoreExpectedError } from './graphs.js'
+import { LargeValueWorkload } from './large-values.js'
 import { LifecycleWorkload } from './lifecycle.js'
 import { LimitWorkload } from './limits.js'
 import { OutputWorkload } from './output.js'
@@ -35,6 +36,7 @@ const EXPECTED_LINES = [
   /^warn: task .*(when it had timed out|ignores ctx.signal|after its host had closed)/,
   /^warn: a task of .* succeeded, but the result/,
   DeployWorkload.expectedLine,
+  LargeValueWorkload.expectedLine,
   EXPECTED_DEAD_LETTER,
   CarelessWorkload.expectedLine,
 ]
@@ -52,12 +54,15 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
   )
   // More frequent scans by the limiters' shards can saturate a slow store, and their queues then drain too late.
   if (runsLimits(seed)) own.push(['timerIndexPeriodMs', 2_000], ['inlineWaitersMax', random.pick([1, 2, 128])])
+  if (runsLargeValues(seed)) own.push(['timerIndexPeriodMs', 700])
   const deploys = plan.deploys || (runsSagas(seed) && random.chance(0.6))
   return { ...plan, deploys, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
 }
 
-/** Every third seed runs sagas, deploys and slow charges, and every sixth runs limits. That keeps each seed short. */
+/** Every third seed runs sagas, deploys and slow charges, every sixth limits, and every twelfth large values.
+ * That keeps each seed short. */
 export function simulateWorkflows(job: EntityJob): Promise<EntityOutcome> {
+  if (runsLargeValues(job.seed)) return simulateLargeValues(job)
   if (runsLimits(job.seed)) return simulateLimits(job)
   return runsSagas(job.seed) ? simulateSagas(job) : simulateGraphs(job)
 }
@@ -68,6 +73,29 @@ function runsSagas(seed: number): boolean {
 
 function runsLimits(seed: number): boolean {
   return seed % 6 === 5
+}
+
+function runsLargeValues(seed: number): boolean {
+  return seed % 12 === 10
+}
+
+function simulateLargeValues(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, randomWorkflowPlan(job.seed), (world) => {
+    const large = new LargeValueWorkload(world)
+    return {
+      definitions: () => large.definitions,
+      randomEntity: (random) => ({ type: random.pick(['archive', 'chapter']), id: 'a' }),
+      async run(fleet) {
+        const db = world.cluster.client()
+        const app = await fleet.start()
+        await Promise.all([fleet.run(db), large.drive(app)])
+        await fleet.stopSomeHosts()
+        if (!(await settles(world, app, [large]))) return
+        await large.verifyNothingIsLeft(db)
+        await fleet.finish(db, EXPECTED_LINES)
+      },
+    }
+  })
 }
 
 function simulateLimits(job: EntityJob): Promise<EntityOutcome> {

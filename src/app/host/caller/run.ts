@@ -6,19 +6,21 @@ import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { expectPriority } from '../../limit/priority.js'
 import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
+import { isLargeValue } from '../../workflow/large-values.js'
 import type { HistoryEvent, Journal, RunGraph } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readGraph, readHistory, readJournal } from '../inspect/runs.js'
 import type { InvokeOptions, OutputEvent, OutputOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
+import { downloadResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
 
 /**
- * Implements `app.start`. Given a definition, it builds the graph in this process; given a name, it leaves that to the
- * host.
+ * Implements `app.start`. Given a definition, it builds the graph in this process; given a name or a large input, it
+ * leaves that to the host.
  */
 export async function startRun(
   context: AppContext,
@@ -35,10 +37,12 @@ export async function startRun(
   expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
-  const graph = typeof workflow === 'string' ? undefined : workflowOf(workflow).graphOf(input)
+  const large = largeInputOf({ type: run.workflow, id }, input)
+  const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
+  const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
   const scheduling = priority === undefined ? fairnessKey : { fairnessKey, priority }
-  const args = encodeChecked('the graph and input', [input, scheduling, graph], context.limits)
+  const args = encodeChecked('the graph and input', [sentInput, scheduling, graph], context.limits)
   await callBuiltIn(
     context,
     { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id },
@@ -87,7 +91,8 @@ export class RunHandle implements Run {
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
     const waitMs = resultTimeoutMs(this.#context, options)
-    return onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
+    const result = await onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
+    return isLargeValue(result) ? downloadResult(this.#context, { type: this.workflow, id: this.id }, result) : result
   }
 
   async *output(options: OutputOptions = {}): AsyncGenerator<OutputEvent> {

@@ -2,7 +2,6 @@ import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger
 import type { Logger } from '../../../common/base/ports.js'
 import type { Handler } from '../../entity/definition.js'
 import { messageOf } from '../../entity/outcome.js'
-import { cloneValue } from '../../entity/values.js'
 import { copyIntoRun } from '../../workflow/builder.js'
 import { sizeOf } from '../../workflow/commands.js'
 import { describeFailure, messageWithMembers } from '../../workflow/failure.js'
@@ -12,12 +11,14 @@ import { FUNCTION_NAME } from '../../workflow/functions/reducers.js'
 import { journalTurnOf } from '../../workflow/functions/reports.js'
 import { StepFailedError } from '../../workflow/functions/step-failed-error.js'
 import { invalid, type NodeSpec, nodeNames } from '../../workflow/graph.js'
+import { cloneRunValue, type ValueKey } from '../../workflow/large-values.js'
 import { type Ending, errorKindOf } from '../../workflow/run.js'
 import { NonRetryableError, type TaskDefinition } from '../../workflow/task.js'
 import type { JournalOutcome, JournalTurn, StepError } from '../../workflow/types.js'
 import { type AskedStep, type ContextTarget, createContext } from './context.js'
 import { divergence, divergenceOf } from './divergence.js'
 import { afterMicrotasks } from './microtasks.js'
+import { OutgoingValues } from './outgoing-values.js'
 import { hashOf } from './value-hash.js'
 
 /** What a node takes in the run's state, apart from its name and spec. */
@@ -36,6 +37,10 @@ export interface FunctionCall {
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly logger: Logger
+  /** Where the function's large arguments and results are stored. A mere replay does not need it. */
+  readonly valueScope?: ValueKey
+  /** Replaces a `LargeValue` in an outcome with its content. Without it, a journal must hold the values themselves. */
+  readonly loadOutcome?: (outcome: JournalOutcome) => Promise<JournalOutcome>
 }
 
 /** Why an execution cannot continue. The turn in which a fault occurs is never committed. */
@@ -75,6 +80,8 @@ export class Execution implements ContextTarget {
   fault: Fault | null = null
   /** Called for a fault that occurs between two turns. */
   onFault: (fault: Fault) => void = () => {}
+  readonly outgoing: OutgoingValues
+  readonly loadOutcome: FunctionCall['loadOutcome']
   readonly #call: FunctionCall
   /** The steps whose outcomes the function has not received, by name. */
   readonly #open = new Map<string, OpenStep>()
@@ -93,6 +100,8 @@ export class Execution implements ContextTarget {
   constructor(call: FunctionCall) {
     this.#call = call
     this.runId = call.runId
+    this.outgoing = new OutgoingValues(call.valueScope ?? [])
+    this.loadOutcome = call.loadOutcome
   }
 
   get log(): LeveledLogger {
@@ -143,8 +152,11 @@ export class Execution implements ContextTarget {
 
   addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
-    const spec = { ...partial, inputs: values.map((value) => ({ value })) }
-    const name = this.#uniqueName(nodeNames([spec])[0]!)
+    const name = this.#uniqueName(nodeNames([{ ...partial, inputs: [] }])[0]!)
+    const compensated = partial.compensates === undefined ? undefined : this.#turn!.steps[partial.compensates]!.name
+    // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
+    const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
+    const spec = { ...partial, inputs: held.map((value) => ({ value })) }
     const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
     if (spec.compensates === undefined) this.#countStep()
     if (spec.type === 'signal') this.#awaitSignal(spec.target)
@@ -180,6 +192,7 @@ export class Execution implements ContextTarget {
 
   #runTurn(at: number, outcome: JournalOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {
     const turn: TurnActions = { steps: [], patches: [] }
+    this.outgoing.beginTurn()
     this.#turn = turn
     this.#recorded = recorded
     this.nowMs = at
@@ -201,7 +214,7 @@ export class Execution implements ContextTarget {
 
   #start(): void {
     const { handler, input } = this.#call
-    const call = async () => handler(createContext(this), cloneValue(input))
+    const call = async () => handler(createContext(this), cloneRunValue(input))
     call().then(
       (value) => this.#onReturn(value),
       (error) => this.#onThrow(error),
@@ -212,9 +225,10 @@ export class Execution implements ContextTarget {
   #deliver({ step, value, bytes, error }: JournalOutcome): void {
     const open = this.#open.get(step)
     this.#open.delete(step)
+    this.outgoing.closeStep(step)
     this.bytes += bytes
     if (open?.signal !== undefined) this.#awaitedSignals.delete(open.signal)
-    if (error === undefined) return open?.resolve(typeof value === 'object' ? cloneValue(value) : value)
+    if (error === undefined) return open?.resolve(cloneRunValue(value))
     const rejection = new StepFailedError(error)
     this.#stepErrors.add(rejection)
     open?.reject(rejection)
@@ -253,7 +267,7 @@ export class Execution implements ContextTarget {
 
   #endingWith(type: 'returned' | 'continued', what: string, value: unknown): Ending {
     const [copy] = this.#copy(what, [value]) as unknown[]
-    return { type, value: copy, bytes: sizeOf(what, copy) }
+    return { type, ...this.outgoing.addEnding(type, what, copy) }
   }
 
   #expectProgress(): void {

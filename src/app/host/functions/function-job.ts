@@ -13,6 +13,8 @@ import type { JobReport } from '../../workflow/jobs.js'
 import { retryDelayMs, type TaskDefinition } from '../../workflow/task.js'
 import type { HostReply, Job, Respond } from '../messages.js'
 import type { WorkerJob } from '../runs/execution.js'
+import { valueScopeOf } from '../values/run-values.js'
+import type { PendingValue } from '../values/storage.js'
 import { type Fault, faultError } from './execution.js'
 import type { ExecutionCache } from './execution-cache.js'
 import { type InlineResult, InlineSteps, type InlineStepsHost, RESULTS_BYTES_TARGET } from './inline-steps.js'
@@ -135,6 +137,8 @@ export class FunctionJob implements WorkerJob {
       watchdogJob: { name: this.job.name, host: this.#host.name, maxAttempts: this.#task.maxAttempts },
       isWanted: () => !this.isStopped,
       onFault: () => this.wake(),
+      load: (reference) => this.#host.values.loadDecoded(reference, valueScopeOf(this.job), () => !this.isStopped),
+      store: (values) => this.#store(values),
     })
     if (this.#isCancelled || this.isStopped) return
     try {
@@ -158,9 +162,17 @@ export class FunctionJob implements WorkerJob {
       input,
       failsOnUncaught,
       logger: ports.logger,
+      valueScope: valueScopeOf(this.job),
     }
     const journal = { run: { shard: [app, type, shard] as const, id }, startedAt: jobId.startedAt, round }
     return new JournaledExecution(ports, call, journal, task)
+  }
+
+  async #store(values: readonly PendingValue[]): Promise<void> {
+    // The job may have overtaken the commit that starts its run, and a sweep would delete the values of a missing run.
+    if (this.#sequence === 0)
+      await this.#exchange({ entries: this.#start.entries, results: [], turns: [], state: 'busy' })
+    await Promise.all(values.map((value) => this.#host.values.store(value, () => !this.isStopped)))
   }
 
   #updateSteps(): void {

@@ -39,6 +39,7 @@ export class InlineSteps implements ExecutionHost {
   readonly client: ExecutionHost['client']
   readonly name: string
   readonly outputChannel: ExecutionHost['outputChannel']
+  readonly values: ExecutionHost['values']
   readonly #worker: InlineStepsHost
   readonly #job: Job
   readonly #onResult: () => void
@@ -52,6 +53,7 @@ export class InlineSteps implements ExecutionHost {
     this.client = worker.client
     this.name = worker.name
     this.outputChannel = worker.outputChannel
+    this.values = worker.values
     this.#worker = worker
     this.#job = job
     this.#onResult = onResult

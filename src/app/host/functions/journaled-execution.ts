@@ -1,3 +1,4 @@
+import { HoldfastError } from '../../../common/base/errors.js'
 import { messageOf } from '../../entity/outcome.js'
 import {
   isWithdrawal,
@@ -8,11 +9,13 @@ import {
 } from '../../workflow/functions/journal.js'
 import type { TurnReport } from '../../workflow/functions/protocol.js'
 import { journalTurnOf } from '../../workflow/functions/reports.js'
-import type { JournalTurn } from '../../workflow/types.js'
+import { isLargeValue, type LargeValue, type ValueKey } from '../../workflow/large-values.js'
+import type { JournalOutcome, JournalTurn } from '../../workflow/types.js'
 import { callHandler, logUnhandledRejection } from '../call-handler.js'
 import { rethrowExpiredScan } from '../log.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
 import { retryTransient } from '../timing.js'
+import type { PendingValue } from '../values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
 import { readEntries, withValue } from './journal-reader.js'
 import { repairOf, replayTurns, verifyEnding } from './replay.js'
@@ -22,6 +25,13 @@ const TURNS_BYTES_TARGET = 64 * 1024
 const TURNS_PER_REPORT_MAX = 200
 /** The assumed size of a turn in the journal, apart from its steps and its outcome's value. */
 const TURN_BYTES = 256
+/** A large value counts this much less toward the limit of a round, because a replay reads only one at a time. */
+const LARGE_VALUE_DISCOUNT = 16
+/**
+ * A function rarely keeps all the large values that it has received, and one that the cache rejects must load them again
+ * after every wait. They therefore count for at most this share of the cache.
+ */
+const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
 /** An outcome that the function can receive now. Undefined stands for the start of the function. */
 export type Delivery = (StoredOutcome & { readonly isEarly?: true }) | undefined
@@ -31,6 +41,8 @@ export interface JobLink {
   readonly watchdogJob: NonNullable<HandlerScope['job']>
   isWanted(): boolean
   onFault(): void
+  load(reference: LargeValue): Promise<unknown>
+  store(values: readonly PendingValue[]): Promise<void>
 }
 
 /**
@@ -41,17 +53,20 @@ export class JournaledExecution {
   /** The length that the journal has once all turns of the execution are committed. */
   entries = 0
   readonly #ports: AppPorts
-  readonly #call: FunctionCall
+  readonly #call: { -readonly [Name in keyof FunctionCall]: FunctionCall[Name] }
   readonly #journal: JournalId
   readonly #scope: { -readonly [Name in keyof HandlerScope]: HandlerScope[Name] }
   #execution: Execution
   #link: JobLink | null = null
+  #isInputLoaded = false
+  /** The size of each large value that the function has received, by its key. */
+  readonly #loaded = new Map<string, number>()
 
   constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, task: string) {
     const run = `${call.workflow}/${call.runId}`
     const description = `the function of ${run}`
     this.#ports = ports
-    this.#call = call
+    this.#call = { ...call, loadOutcome: (outcome) => this.#loadOutcome(outcome) }
     this.#journal = journal
     this.#execution = this.#newExecution()
     this.#scope = {
@@ -69,7 +84,8 @@ export class JournaledExecution {
   }
 
   get bytes(): number {
-    return this.#execution.bytes
+    const largeBytes = [...this.#loaded.values()].reduce((sum, bytes) => sum + bytes, 0)
+    return this.#execution.bytes + Math.min(largeBytes, LARGE_VALUES_CACHE_SHARE * this.#ports.limits.executionBytesMax)
   }
 
   /** Pass null when the job ends. */
@@ -79,11 +95,13 @@ export class JournaledExecution {
   }
 
   /**
-   * Replays the journal up to the given length.
+   * Loads a large input, and replays the journal up to the given length.
    *
    * @throws HoldfastError if the journal cannot be read.
    */
   async catchUp(entries: number): Promise<void> {
+    if (!this.#isInputLoaded && isLargeValue(this.#call.input)) this.#call.input = await this.#load(this.#call.input)
+    this.#isInputLoaded = true
     if (this.entries === entries) return
     let missed = await this.#read(this.entries, entries)
     if (this.entries > 0 && missed.some(isWithdrawal)) {
@@ -111,13 +129,15 @@ export class JournaledExecution {
       const outcome = delivery?.isSpilled
         ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
         : delivery
-      const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), outcome))
+      const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
+      const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), loaded))
       if (actions === undefined || execution.fault !== null) break
       const at = execution.nowMs
       if (this.#ports.checksReplay) {
         taken.push({ ...journalTurnOf(at, actions), ...(outcome && { outcome }) })
         if (actions.ending !== undefined && !(await this.#verify(taken))) break
       }
+      if (execution.outgoing.pending.length > 0) await this.#storePending()
       reports.push({
         ...actions,
         at,
@@ -147,6 +167,31 @@ export class JournaledExecution {
     const fault = await this.#runUserCode(() => verifyEnding(this.#call, round, this.#pause))
     execution.fault ??= fault ?? null
     return execution.fault === null
+  }
+
+  async #loadOutcome(outcome: JournalOutcome): Promise<JournalOutcome> {
+    const reference = outcome.value as LargeValue
+    const bytes = Math.ceil(reference.$largeValue.bytes / LARGE_VALUE_DISCOUNT)
+    return { ...outcome, value: await this.#load(reference), bytes }
+  }
+
+  async #load(reference: LargeValue): Promise<unknown> {
+    const value = await this.#requireLink().load(reference)
+    this.#loaded.set(nameOf(reference.$largeValue.key), reference.$largeValue.bytes)
+    return value
+  }
+
+  /** A result of this round that the function passes on unchanged has the same key, and is stored already. */
+  #storePending(): Promise<void> {
+    const values = this.#execution.outgoing.pending.splice(0)
+    return this.#requireLink().store(
+      values.filter(({ reference }) => !this.#loaded.has(nameOf(reference.$largeValue.key))),
+    )
+  }
+
+  #requireLink(): JobLink {
+    if (this.#link === null) throw new HoldfastError('CANCELLED', 'the job of the function has ended')
+    return this.#link
   }
 
   #newExecution(): Execution {
@@ -183,4 +228,8 @@ export class JournaledExecution {
   }
 
   readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+}
+
+function nameOf(key: ValueKey): string {
+  return JSON.stringify(key)
 }

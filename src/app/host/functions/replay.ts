@@ -1,6 +1,8 @@
 /** Replays the journal of a durable function. A replay has no effects, because it never calls the body of a step. */
+
 import { isEqualValue } from '../../entity/equality.js'
 import { type JournalEntry, validTurns } from '../../workflow/functions/journal.js'
+import { isLargeValue } from '../../workflow/large-values.js'
 import type { Ending } from '../../workflow/run.js'
 import type { JournalTurn } from '../../workflow/types.js'
 import { divergence } from './divergence.js'
@@ -18,7 +20,9 @@ export type Pause = () => Promise<void>
 export async function replayTurns(execution: Execution, turns: readonly JournalTurn[], pause: Pause): Promise<void> {
   for (const [index, turn] of turns.entries()) {
     if (execution.fault !== null) return
-    await execution.replayTurn(turn)
+    // Large values are loaded one at a time, so that a replay holds only what the function keeps.
+    const loaded = isLargeValue(turn.outcome?.value) ? await execution.loadOutcome?.(turn.outcome) : undefined
+    await execution.replayTurn(loaded === undefined ? turn : { ...turn, outcome: loaded })
     if ((index + 1) % TURNS_PER_SLICE === 0) await pause()
   }
 }

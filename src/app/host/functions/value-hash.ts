@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { encode } from '../../entity/values.js'
+import { encodeRunValue } from '../../workflow/large-values.js'
 
 /** 66 bits. A hash is compared only with one other, so collisions need no more. */
 const HASH_LENGTH = 11
@@ -7,7 +7,7 @@ const HASH_LENGTH = 11
 /** Hashes a storable value, whatever the order of its objects' keys. The hashes are stored in journals. */
 export function hashOf(value: unknown): string {
   return createHash('sha256')
-    .update(encode([withSortedKeys(value)]))
+    .update(encodeRunValue('an argument', [withSortedKeys(value)], Number.POSITIVE_INFINITY))
     .digest('base64url')
     .slice(0, HASH_LENGTH)
 }

@@ -32,6 +32,7 @@ import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
 import type { AppDefinitions } from '../types.js'
 import { JournalCheck } from './check-journals.js'
+import { LargeValueCheck } from './check-large-values.js'
 import { LogCheck } from './check-log.js'
 import { OutputCheck } from './check-output.js'
 import { RunIndexCheck } from './check-run-index.js'
@@ -93,6 +94,7 @@ const STUCK_MS = 20_000
  * - the timer index covers all pending timers and messages;
  * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
  * - the journals of durable functions are complete, and none outlives its run;
+ * - the large values of runs exist, and none is left over from a run that is gone;
  * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
  *
  * @throws HoldfastError `NOT_FOUND` if there is no such app.
@@ -111,6 +113,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   if (entityTypes.size === 0) throw notFound('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
   const links = new RunLinkCheck(db, app, entityTypes)
+  const largeValues = new LargeValueCheck({ db, app, entityTypes })
   let shard = null as ShardCheck | null
   // The end key has a number in the position of the type name, because numbers sort after all strings.
   const span = { start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]] }
@@ -130,6 +133,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
           result,
           nowMs,
           links,
+          largeValues,
         })
       }
       shard.addRow(row)
@@ -138,11 +142,17 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   shard?.finish()
   // The links are checked by loading runs, which needs intact logs.
   if (result.problems.length > 0) return result
-  for await (const problem of links.finish()) {
-    result.problems.push(problem)
-    if (result.problems.length === LINES_MAX) break
-  }
+  await appendLines(result.problems, links.finish())
+  await appendLines(result.problems, largeValues.problems())
+  await appendLines(result.warnings, largeValues.warnings(nowMs))
   return result
+}
+
+async function appendLines(lines: string[], more: AsyncIterable<string>): Promise<void> {
+  for await (const line of more) {
+    if (lines.length >= LINES_MAX) return
+    lines.push(line)
+  }
 }
 
 interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
@@ -152,6 +162,7 @@ interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
   readonly definition: EntityDefinition | undefined
   readonly result: CheckResult
   readonly links: RunLinkCheck
+  readonly largeValues: LargeValueCheck
 }
 
 /**
@@ -278,6 +289,7 @@ class ShardCheck {
     this.#checkTimers(id, pending?.timers ?? [])
     const messages = [...(pending?.messages.values() ?? [])]
     const run = listing && (state as RunEntityState).run
+    if (run) this.#context.largeValues.add(entityName(log.key), run)
     if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
     this.#outputs.addLog(id, revision, run ?? undefined)
     for (const problem of this.#journals.finish(id, run ?? undefined)) report(problem)

@@ -1,6 +1,9 @@
 /** Reads the journal and the steps of a durable function directly from the store. */
+
 import type { Holdfast } from '../../../client/types.js'
 import type { EntityKey } from '../../entity/rows.js'
+import { entityName } from '../../entity/rows.js'
+import { decode } from '../../entity/values.js'
 import {
   isWithdrawal,
   type JournalEntry,
@@ -10,18 +13,38 @@ import {
   validTurns,
 } from '../../workflow/functions/journal.js'
 import { roundInputOf } from '../../workflow/functions/reports.js'
+import { isLargeValue, scopeOf } from '../../workflow/large-values.js'
 import { nodesOf, type RunState } from '../../workflow/run.js'
 import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../workflow/types.js'
 import { readEntries, withSpilledValues } from '../functions/journal-reader.js'
+import { ValueStorage } from '../values/storage.js'
 
 /** A graph shows this many delivered steps, or fewer if their values are large. */
 const SHOWN_MAX = { steps: 1_000, bytes: 2 * 1024 * 1024 }
 
+/** The journal holds large values themselves, because a replay needs them. */
 export async function journalOfRun(db: Holdfast, key: EntityKey, run: RunState): Promise<Journal> {
   const { round, entries } = run.function!
   const stored = await readEntries(db, journalIdOf(key, run), { from: 0, to: entries })
-  const turns = validTurns(stored).map(([, turn]) => publicTurnOf(turn))
-  return { workflow: key.shard[1], id: key.id, version: run.version, round, input: roundInputOf(run), turns }
+  const storage = new ValueStorage(db, key.shard[0])
+  const load = async (value: unknown) =>
+    isLargeValue(value) ? decode(await storage.load(value, scopeOf(entityName(key), run))) : value
+  const turns: JournalTurn[] = []
+  for (const [, entry] of validTurns(stored)) {
+    const turn = publicTurnOf(entry)
+    const { outcome } = turn
+    turns.push(
+      isLargeValue(outcome?.value) ? { ...turn, outcome: { ...outcome, value: await load(outcome.value) } } : turn,
+    )
+  }
+  return {
+    workflow: key.shard[1],
+    id: key.id,
+    version: run.version,
+    round,
+    input: await load(roundInputOf(run)),
+    turns,
+  }
 }
 
 /** Adds the steps that have left a run's state to the graph of that state. */

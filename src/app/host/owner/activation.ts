@@ -87,6 +87,8 @@ export interface ShardDriver {
   serve?(activation: Activation, request: RunRequest, respond: Respond): void
   /** Returns a retryable failure if the call has arrived too early. */
   deferralOf?(machine: EntityMachine, call: Call): Failure | null
+  /** Returns true if the calls must wait for the store. The driver then calls `resume`, or fails them through `respond`. */
+  maybeHold?(activation: Activation, calls: CallBatch, resume: () => void): boolean
   onUndelivered?(activation: Activation, message: PendingMessage, reason: Failure): void
   isOverloadedBy?(request: HostRequest): boolean
   /** Called every few seconds. */
@@ -371,6 +373,12 @@ export class Activation implements ActiveEntity {
     return this.shard.host.ports.userCode.runEntity(this.key, action, invocation)
   }
 
+  runUnlessQuarantined<T>(action: () => T, invocation: Invocation): T {
+    const refusal = this.#refusalOf(invocation)
+    if (refusal !== null) throw refusal
+    return this.shard.host.ports.userCode.runEntity(this.key, action, invocation)
+  }
+
   evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array {
     const invocation = { handler: `the view ${view}`, input: args }
     const refusal = this.#refusalOf(invocation)
@@ -631,6 +639,7 @@ export class Activation implements ActiveEntity {
     }
     const deferral = calls[0] && this.shard.driver?.deferralOf?.(machine, calls[0])
     if (deferral) return this.shard.confirmOwnership(() => respond(deferral))
+    if (this.shard.driver?.maybeHold?.(this, request, () => this.#resume(request))) return
     // Messages are retried without end, so each retry of a refused one must not cost a search of the log.
     const mayHaveRun = ({ id }: Call) => this.#backpressure?.refusedCalls.has(id) !== true
     const needsReceipt =
@@ -665,6 +674,11 @@ export class Activation implements ActiveEntity {
     }
     if (outcomes.length === 0) return respond(overloaded(machine.definition.type))
     this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
+  }
+
+  #resume(request: CallBatch): void {
+    if (this.shard.activations.get(this.key.id) === this) this.whenLoaded(() => this.#call(request))
+    else request.respond(unavailable('the entity was evicted while the call was waiting'))
   }
 
   /** Returns whether the call may have run on an earlier entity with the same id, which has since been erased. */

@@ -2,6 +2,8 @@ import type { HeartbeatRow } from '../../entity/rows.js'
 import type { AppPorts } from '../ports.js'
 import type { HostLink } from '../routing/link.js'
 import type { Router } from '../routing/router.js'
+import type { RunValues } from '../values/run-values.js'
+import { ValueSweeper } from '../values/sweep.js'
 import { LostTasks } from './lost-tasks.js'
 import type { QueuedTask, TaskSource, WorkerLink } from './queued-task.js'
 import { TaskQueue } from './task-queue.js'
@@ -19,6 +21,8 @@ const KEY_SHARE = 1 / 1_000
  */
 export class Dispatcher {
   readonly sources = new Set<TaskSource>()
+  readonly values: RunValues
+  readonly valueSweeper: ValueSweeper
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #workers = new Map<string, WorkerLink & { readonly isDisconnected: () => boolean }>()
@@ -31,6 +35,8 @@ export class Dispatcher {
 
   constructor(ports: AppPorts, router: Router, local: Worker) {
     this.#ports = ports
+    this.values = local.values
+    this.valueSweeper = new ValueSweeper(ports, router, local.values.storage)
     this.#router = router
     this.#lost = new LostTasks(ports, {
       app: router.directory.app,
@@ -98,6 +104,7 @@ export class Dispatcher {
   tick(): void {
     this.findWorkers()
     this.#lost.tick()
+    this.valueSweeper.tick()
     for (const queue of this.#queues.values()) queue.tick()
   }
 

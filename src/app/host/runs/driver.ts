@@ -47,7 +47,10 @@ import {
   unavailable,
 } from '../messages.js'
 import type { Activation, ShardDriver } from '../owner/activation.js'
+import type { CallBatch } from '../owner/search.js'
 import type { Shard } from '../owner/shard.js'
+import { encodeJobArguments } from '../values/run-values.js'
+import { ShardValues } from '../values/shard-values.js'
 import type { Dispatcher } from './dispatcher.js'
 import { earlyCallFailure } from './early-calls.js'
 import { FairQueue } from './fair-queue.js'
@@ -85,6 +88,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   readonly #results: ResultWaiters
   readonly #outputs: RunOutputs
   readonly #journals: JournalCleaner
+  readonly #values: ShardValues
   /** The outstanding tasks, by run id. */
   readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -98,13 +102,17 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#results = new ResultWaiters(shard)
     this.#outputs = new RunOutputs(shard)
     this.#journals = new JournalCleaner(shard)
+    this.#values = new ShardValues(shard, dispatcher.values)
   }
 
   start(): void {
     const hasRuns = this.#shard.fence.summary.lastCommitAt > 0
     const workers = this.#dispatcher.findWorkers()
     this.#dispatcher.sources.add(this)
-    this.#stopRetention = startRetention(this.#shard, (id) => this.#journals.isPending(id))
+    this.#stopRetention = startRetention(this.#shard, {
+      isInUse: (id) => this.#journals.isPending(id),
+      onErased: () => this.#dispatcher.valueSweeper.onRunsErased(),
+    })
     if (!hasRuns) return
     this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
     this.#loadBusyRuns()
@@ -134,6 +142,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     else this.#tasksByRun.set(id, [...existing, ...created])
     this.#outputs.onChange(activation)
     this.#results.onChange(activation)
+    if (run !== undefined) this.#values.onChange(activation, run)
     if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
     if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)
     if (created.length === 0) return
@@ -165,10 +174,12 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   /** Handles a caller's wait for a result or for output, or a worker's report. */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
-    if (request.op === 'result') return this.#results.serve(activation, respond)
+    if (request.op === 'result')
+      return this.#results.serve(activation, this.#values.withChunk(activation, request.offset, respond))
     if (request.op === 'output') return this.#outputs.read(activation, request, respond)
     const report = decode<JobReport | FunctionReport>(request.args)
     if ('turns' in report) return this.#serveFunction(activation, report, respond)
+    if (this.#values.maybeStoreResult(activation, report, respond)) return
     const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
     if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
     const isCurrent =
@@ -193,6 +204,10 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   deferralOf(machine: EntityMachine, call: Call): Failure | null {
     return earlyCallFailure(machine, call, this.#shard.nowMs())
+  }
+
+  maybeHold(activation: Activation, calls: CallBatch, resume: () => void): boolean {
+    return this.#values.maybeHold(activation, calls, resume)
   }
 
   /** Makes a run stuck if the message of one of its steps has found no host for too long. */
@@ -427,7 +442,9 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const [, type, shard] = this.#shard.key
     const node = run.nodes[jobId.node]!
     const isFunction = node.number === FUNCTION_NODE
-    const args = encode(isFunction ? functionStartOf(run, this.#shard.fence.claimId) : argumentsOf(run, node))
+    const args = isFunction
+      ? encode(functionStartOf(run, this.#shard.fence.claimId))
+      : encodeJobArguments(argumentsOf(run, node))
     const { compensates } = node.spec
     return {
       type,
@@ -443,6 +460,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
       ...(mayJoinSuspects(node) && { mayJoinSuspects: true }),
       args,
       ...(run.hashesKeys && { hashesKeys: true }),
+      ...(run.parentScope && { parentScope: [...run.parentScope] }),
+      ...(run.function && { round: run.function.round }),
       ...(run.keyOrigin && { keyOrigin: run.keyOrigin }),
       ...(run.traceparent && { traceparent: run.traceparent }),
       ...(node.progress && { progress: encode([node.progress.value]) }),

@@ -5,7 +5,6 @@ import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger
 import type { Logger } from '../../../common/base/ports.js'
 import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
-import { sizeOfResult } from '../../workflow/commands.js'
 import { describeFailure } from '../../workflow/failure.js'
 import type { JobOutcome, JobReport, LateResult } from '../../workflow/jobs.js'
 import type { Progress } from '../../workflow/run.js'
@@ -24,6 +23,8 @@ import type { Job, Respond } from '../messages.js'
 import type { AppPorts, HandlerScope } from '../ports.js'
 import type { Span } from '../tracing.js'
 import type { App } from '../types.js'
+import { hasReferences, type RunValues, toRunValue, valueScopeOf } from '../values/run-values.js'
+import type { PendingValue } from '../values/storage.js'
 import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
 import { type OutputChannel, OutputSender } from './output-sender.js'
@@ -66,6 +67,7 @@ export interface ExecutionHost {
   /** What tasks get as `ctx.app`. */
   readonly client: App
   readonly name: string
+  readonly values: RunValues
   readonly outputChannel: OutputChannel
   report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
@@ -99,7 +101,11 @@ export class JobExecution implements WorkerJob {
   #isCancelled = false
   #isSignalUsed = false
 
+  /** The large result that must be stored before the outcome is reported. */
+  #unstoredResult: PendingValue | undefined
+
   #cancelTimer = () => {}
+  #releaseArguments = () => {}
 
   constructor(host: ExecutionHost, task: TaskDefinition, job: Job, serial: number) {
     this.serial = serial
@@ -148,6 +154,13 @@ export class JobExecution implements WorkerJob {
   async run(): Promise<void> {
     if (this.#phase !== 'waiting') return
     this.#phase = 'running'
+    let { args } = this.job
+    try {
+      // The wait for large arguments does not count toward the timeouts.
+      if (hasReferences(args)) args = await this.#loadArguments()
+    } catch (error) {
+      return this.#end({ error })
+    }
     const isolation = this.#isolation()
     if (isolation === undefined) this.#startTimers()
     const span = this.#startSpan()
@@ -155,7 +168,7 @@ export class JobExecution implements WorkerJob {
     try {
       const context = new Context(this.#host, this)
       // Resolve inside the span, because a lazy thenable such as a query builder starts its work in `then`.
-      const call = () => Promise.resolve(this.#callHandler(context, isolation))
+      const call = () => Promise.resolve(this.#callHandler(context, args, isolation))
       value = await callHandler(this.#host.ports, this.#scope, span ? () => span.run(call) : call)
     } catch (error) {
       return this.#end({ error })
@@ -200,7 +213,18 @@ export class JobExecution implements WorkerJob {
     this.#heartbeats?.stop()
     if (this.isStopped) return
     this.isStopped = true
+    this.#releaseArguments()
     this.#host.onStopped(this)
+  }
+
+  async #loadArguments(): Promise<Uint8Array> {
+    const { args, release } = await this.#host.values.loadArguments(
+      this.job.args,
+      valueScopeOf(this.job),
+      this.controller.signal,
+    )
+    this.#releaseArguments = release
+    return args
   }
 
   #isolation(): TaskIsolation | undefined {
@@ -208,9 +232,8 @@ export class JobExecution implements WorkerJob {
     return this.#task.isolation !== null || (this.job.isSuspect && isolation?.isolatesSuspects) ? isolation : undefined
   }
 
-  #callHandler(context: TaskContext, isolation: TaskIsolation | undefined): unknown {
+  #callHandler(context: TaskContext, args: Uint8Array, isolation: TaskIsolation | undefined): unknown {
     const { handler } = this.#task
-    const { args } = this.job
     if (isolation === undefined) {
       const result = callTask(handler, context, args)
       return this.#task.isolation === null ? result : Promise.race([result, this.#simulatedKill()])
@@ -275,6 +298,7 @@ export class JobExecution implements WorkerJob {
     if (this.#phase === 'running') {
       const outcome = 'error' in ending ? this.#outcomeOfThrow(ending.error) : this.#outcomeOfReturn(ending.value)
       this.#endSpan(outcome.type, outcome.type === 'failed' ? outcome.error : undefined)
+      if (this.#unstoredResult !== undefined) return void this.#storeAndReport(this.#unstoredResult, outcome)
       this.#reportAfterOutput(outcome, this.#elapsedMs())
     } else if ('value' in ending) {
       const late = lateResultOf(ending.value, 'the task was aborted')
@@ -288,6 +312,28 @@ export class JobExecution implements WorkerJob {
   #reportAfterOutput(outcome: JobOutcome, durationMs: number): void {
     if (this.#output === null || this.#output.isEmpty) this.#host.report(this, outcome, durationMs)
     else this.#output.flush((output) => this.#host.report(this, { ...outcome, output }, durationMs))
+  }
+
+  /** The job keeps its slot meanwhile, which bounds the number of results in memory. */
+  async #storeAndReport(result: PendingValue, outcome: JobOutcome): Promise<void> {
+    const durationMs = this.#elapsedMs()
+    this.#phase = 'ended'
+    this.#unstoredResult = undefined
+    this.#cancelTimer()
+    this.#heartbeats?.stop()
+    const reported = await this.#host.values.store(result, () => !this.isStopped).then(() => outcome, unstorable)
+    this.#reportAfterOutput(reported, durationMs)
+    this.stop()
+  }
+
+  #outcomeOfResult(value: unknown): JobOutcome {
+    try {
+      const { pending, ...result } = toRunValue('the result', value, () => valueScopeOf(this.job))
+      this.#unstoredResult = pending
+      return { type: 'completed', ...result }
+    } catch (error) {
+      return unstorable(error)
+    }
   }
 
   /** A handler that reacts to its signal throws some kind of abort error, which says less than the reason. */
@@ -306,7 +352,7 @@ export class JobExecution implements WorkerJob {
       const { timeoutMs } = this.#task
       if (fault !== null || this.#elapsedMs() > timeoutMs)
         this.#warn(`returned after ${this.#elapsedMs()} ms, when it had timed out; its result counts`)
-      return resultOf(value)
+      return this.#outcomeOfResult(value)
     }
     if (this.#isCancelled) return { type: 'aborted', late: lateResultOf(value, 'the task was aborted') }
     // The result may be partial, so it cannot be used. But it may also be complete, so a retry could repeat the effect.
@@ -397,19 +443,20 @@ export function jobReportOf(host: string, execution: WorkerJob, outcome: JobOutc
 /**
  * A result that cannot be stored is not retried: another attempt would repeat the task's effects and fail the same way.
  */
-function resultOf(value: unknown): JobOutcome {
-  try {
-    return { type: 'completed', value, bytes: sizeOfResult(value) }
-  } catch (error) {
-    const code = error instanceof HoldfastError ? `${error.code}: ` : ''
-    return { type: 'failed', error: code + messageOf(error), maxAttempts: 1 }
-  }
+function unstorable(error: unknown): JobOutcome {
+  const code = error instanceof HoldfastError ? `${error.code}: ` : ''
+  return { type: 'failed', error: code + messageOf(error), maxAttempts: 1 }
 }
 
-/** A result that cannot be stored is left out. What matters most is that the handler has succeeded. */
+/** A result that is large or cannot be stored is left out. What matters most is that the handler has succeeded. */
 function lateResultOf(value: unknown, cause: string): LateResult {
-  const outcome = resultOf(value)
-  return { value: outcome.type === 'completed' ? value : undefined, error: `the result came after ${cause}` }
+  const error = `the result came after ${cause}`
+  try {
+    const { pending } = toRunValue('the result', value, () => [])
+    return { value: pending === undefined ? value : undefined, error }
+  } catch {
+    return { value: undefined, error }
+  }
 }
 
 class Context implements TaskContext {

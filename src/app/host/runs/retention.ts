@@ -11,10 +11,16 @@ const PAGE_RUNS = 32
 /** This many deletes fit into one store batch, together with the run's index entries and the shard record. */
 const ERASED_ROWS_MAX = 900
 
+interface RetentionHooks {
+  readonly isInUse: (id: string) => boolean
+  /** Called once the erasure of a run is committed. */
+  readonly onErased: () => void
+}
+
 /**
  * Periodically deletes a shard's finished runs whose retention period has passed. Returns a function that stops this.
  */
-export function startRetention(shard: Shard, isInUse: (id: string) => boolean): () => void {
+export function startRetention(shard: Shard, hooks: RetentionHooks): () => void {
   const { clock, limits } = shard.host.ports
   const { retentionMs } = workflowOf(shard.definition)
   /**
@@ -27,7 +33,7 @@ export function startRetention(shard: Shard, isInUse: (id: string) => boolean): 
     const { counts = {} } = shard.fence.summary.stored
     for (const status of Object.keys(fromMs) as (keyof typeof fromMs)[]) {
       if (status in counts && beforeMs > fromMs[status])
-        fromMs[status] = await eraseAll(shard, status, { fromMs: fromMs[status], beforeMs, isInUse })
+        fromMs[status] = await eraseAll(shard, status, { fromMs: fromMs[status], beforeMs, ...hooks })
     }
   })
   return every(clock, limits.timerIndexPeriodMs, () => void pass().catch(shard.end))
@@ -40,7 +46,7 @@ export function startRetention(shard: Shard, isInUse: (id: string) => boolean): 
 async function eraseAll(
   shard: Shard,
   status: string,
-  { fromMs, beforeMs, isInUse }: { fromMs: number; beforeMs: number; isInUse(id: string): boolean },
+  { fromMs, beforeMs, isInUse, onErased }: { fromMs: number; beforeMs: number } & RetentionHooks,
 ) {
   const end = keys.index(shard.key, 'status', status, beforeMs)
   let nextMs = beforeMs
@@ -50,7 +56,8 @@ async function eraseAll(
     const page = await readKeys(shard, { start, end, limit: PAGE_RUNS })
     const eraseOne = async ([, , , ms, id]: RowKey) => {
       const isErased = !isInUse(id as string) && (await maybeErase(shard, id as string, beforeMs))
-      if (!isErased) nextMs = Math.min(nextMs, ms as number)
+      if (isErased) shard.commits.afterCommit(onErased)
+      else nextMs = Math.min(nextMs, ms as number)
     }
     await Promise.all(page.map(eraseOne))
     if (page.length < PAGE_RUNS) return nextMs

@@ -18,6 +18,7 @@ import { TimeSlice } from '../owner/time-slice.js'
 import type { AppPorts } from '../ports.js'
 import { backoffMs } from '../timing.js'
 import type { App } from '../types.js'
+import { RunValues } from '../values/run-values.js'
 import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import type { OutputChannel } from './output-sender.js'
 import { Suspects } from './suspects.js'
@@ -49,6 +50,7 @@ export class Worker implements FunctionHost {
   readonly ports: AppPorts
   readonly executions: FunctionHost['executions']
   readonly outputChannel: OutputChannel
+  readonly values: RunValues
   jobsAccepted = 0
   readonly #router: ReportRouter
   readonly #tasks: ReadonlyMap<string, TaskDefinition>
@@ -79,6 +81,7 @@ export class Worker implements FunctionHost {
     this.app = router.directory.app
     this.ports = ports
     this.executions = new ExecutionCache(ports.limits)
+    this.values = new RunValues(ports, this.app)
     this.#router = router
     this.outputChannel = {
       unsentBytes: 0,

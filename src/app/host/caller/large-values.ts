@@ -1,0 +1,77 @@
+/** The caller's side of large values: it uploads a run's input, and downloads its result. */
+import { HoldfastError } from '../../../common/base/errors.js'
+import { isEqualValue } from '../../entity/equality.js'
+import { decode } from '../../entity/values.js'
+import {
+  encodeRunValue,
+  INLINE_INPUT_BYTES_MAX,
+  INPUT_SCOPE,
+  isLargeValue,
+  type LargeValue,
+} from '../../workflow/large-values.js'
+import { VALUES_BYTES_MAX } from '../../workflow/run.js'
+import type { EntityAddress, ResultChunk } from '../messages.js'
+import { retryTransient } from '../timing.js'
+import { hashOf, type PendingValue, pendingValue, ValueStorage } from '../values/storage.js'
+import { type AppContext, requireEntityType } from './built-in.js'
+
+/** Returns the input in the form in which it must be stored before the start, or null if the call can carry it. */
+export function largeInputOf({ type, id }: EntityAddress, input: unknown): PendingValue | null {
+  if (typeof input !== 'object' && typeof input !== 'string') return null
+  const bytes = encodeRunValue('the input', input)
+  if (bytes.length <= INLINE_INPUT_BYTES_MAX && !isLargeValue(input)) return null
+  const hash = hashOf(bytes)
+  return pendingValue([type, id, INPUT_SCOPE, hash], input, bytes, hash)
+}
+
+/** Returns what the start must carry: the reference, or a copy of the input if that fits and this caller may not store it. */
+export async function uploadInput(context: AppContext, workflow: string, pending: PendingValue): Promise<unknown> {
+  // Nothing would ever delete the input of a workflow that does not exist.
+  const { app } = await requireEntityType(context, 'workflow', workflow)
+  const untilMs = context.clock.monotonicMs() + context.timeoutMs
+  const storage = new ValueStorage(context.db, app)
+  try {
+    await retryTransient(
+      context,
+      () => context.clock.monotonicMs() < untilMs,
+      () => storage.store(pending),
+    )
+    return pending.reference
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error
+    const { length } = pending.bytes
+    const options = { cause: error, mayHaveBeenApplied: false } as const
+    if (error.code !== 'PERMISSION_DENIED') {
+      const code = error.code === 'OUTCOME_UNKNOWN' ? 'UNAVAILABLE' : error.code
+      throw new HoldfastError(
+        code,
+        `the run was not started, because its input could not be stored: ${error.message}`,
+        options,
+      )
+    }
+    if (length <= VALUES_BYTES_MAX) return decode(pending.bytes)
+    const permission = `write:[["$app",${JSON.stringify(app)},null,"values",${JSON.stringify(workflow)},*]]`
+    const advice = `start the run from a host, or grant ${permission} and the same read permission`
+    throw new HoldfastError(
+      'PERMISSION_DENIED',
+      `an input of ${length} bytes is written to the store directly; ${advice}`,
+      options,
+    )
+  }
+}
+
+/** Fetches a large result from the run's owner, because a caller may lack the permission to read the store. */
+export async function downloadResult(context: AppContext, run: EntityAddress, result: LargeValue): Promise<unknown> {
+  let bytes: Uint8Array | undefined
+  for (let offset = 0; bytes === undefined || offset < bytes.length; ) {
+    const reply = await context.requests.query({ op: 'result', ...run, offset }, context.timeoutMs).promise
+    // A rerun may have changed the result meanwhile.
+    if (!isLargeValue(reply)) return reply
+    if (!isEqualValue(reply.$largeValue.key, result.$largeValue.key)) return downloadResult(context, run, reply)
+    const { size, chunk } = reply as ResultChunk
+    bytes ??= new Uint8Array(size)
+    bytes.set(chunk, offset)
+    offset += chunk.length
+  }
+  return decode(bytes)
+}
