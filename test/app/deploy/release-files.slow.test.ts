@@ -151,7 +151,7 @@ const CASES: Record<string, Case> = {
   "a package's native addon": {
     files: {
       'app.ts': PRINT_A,
-      'node_modules/a/index.js': "module.exports = require(`./${process.platform}.node`).db_init && 'ok'",
+      'node_modules/a/index.js': "module.exports = require('./' + process.platform + '.node').db_init && 'ok'",
       [`node_modules/a/${process.platform}.node`]: readLevelAddon(),
     },
   },
