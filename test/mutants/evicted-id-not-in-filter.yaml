@@ -1,5 +1,6 @@
 breaks: an id that has rows is in its owner's memory, in the filter of stored ids, or not scanned yet
 standsFor: an evicted entity that starts again from its initial state
+quickSeed: 1
 edits:
   - file: src/app/host/owner/shard.ts
     text: |-

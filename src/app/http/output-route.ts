@@ -1,9 +1,11 @@
 /** Serves a run's output as server-sent events. */
 import { valueToJson } from '../../client/data/value-json.js'
 import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
 import type { OutputBatch } from '../host/caller/output.js'
 import { RunHandle } from '../host/caller/run.js'
 import type { OutputEvent, Run } from '../host/run-types.js'
+import { HttpError } from './errors.js'
 import { sendEvents } from './event-stream.js'
 import type { RouteContext } from './route.js'
 
@@ -12,7 +14,17 @@ const END_ID = 'end'
 /** Child runs are nested at most this deep. */
 const LINKS_MAX = 16
 
-export async function serveOutput({ app, exchange, access, id, query }: RouteContext, workflow: string): Promise<void> {
+export async function serveOutput(context: RouteContext, workflow: string): Promise<void> {
+  try {
+    await streamOutput(context, workflow)
+  } catch (error) {
+    // After a server error, an EventSource would ask for the deleted events again forever.
+    const isGone = error instanceof HoldfastError && error.code === 'COMPACTED'
+    throw isGone ? new HttpError(410, error.code, error.message) : error
+  }
+}
+
+async function streamOutput({ app, exchange, access, id, query }: RouteContext, workflow: string): Promise<void> {
   const action = { operation: 'output', id } as const
   await access.admit()
   await access.authorize(action)

@@ -1,5 +1,7 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { RunHandle } from '../../../src/app/host/caller/run.js'
 import { expose, type HttpHandlerOptions, type RunningApp, task, workflow } from '../../../src/app/index.js'
+import { HoldfastError } from '../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { eventsOf, openApp, STREAM } from './fixtures.js'
 
@@ -72,6 +74,13 @@ describe('GET /-/runs/NAME/ID/output', () => {
   it('stops an EventSource that reconnects after the end', async () => {
     const { id } = (await parse(await get('chat/done/output'))).at(-1)!
     expect((await get('chat/done/output', { 'last-event-id': id })).status).toBe(204)
+  })
+
+  it('stops an EventSource whose next events have been deleted', async () => {
+    vi.spyOn(RunHandle, 'outputBatches').mockImplementationOnce(() => {
+      throw new HoldfastError('COMPACTED', 'no longer kept')
+    })
+    expect((await get('chat/done/output')).status).toBe(410)
   })
 
   it('keeps the position of the client when it reports a failure', async () => {

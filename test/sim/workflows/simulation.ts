@@ -25,7 +25,7 @@ export const smallLimits: Readonly<Record<WorkLimitName, readonly number[]>> = {
   noWorkerMs: [300],
   deadLetterEntitiesMax: [1],
   outputBatchBytesMax: [1, 200],
-  unsentOutputBytesMax: [100],
+  unsentOutputBytesMax: [12],
   looseOutputRowsMax: [1, 3],
 }
 
