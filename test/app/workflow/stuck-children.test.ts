@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { type Commit, keys } from '../../../src/app/entity/rows.js'
-import { NonRetryableError, type Run, type RunStatus, task, type Workflow, workflow } from '../../../src/app/index.js'
+import { durable, NonRetryableError, type Run, type RunStatus, task, type Workflow, workflow } from '../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../src/testing/index.js'
 import { errorOf, scenario, take } from '../host/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
@@ -47,7 +47,7 @@ function fixture() {
     if (shape === 'compensation') next.waitForSignal('never', { timeout: '1s', onTimeout: 'fail' })
   })
   const workflows = [top, middle, leaf, badUndo, unsure, Account]
-  return { world, top, fragile, workflows, modules: [...workflows, fragile, doomed, flaky] }
+  return { world, top, badUndo, fragile, workflows, modules: [...workflows, fragile, doomed, flaky] }
 }
 
 async function expectStatus(cluster: SimulatedCluster, run: Run, status: RunStatus, afterMs = 3_000): Promise<void> {
@@ -122,6 +122,24 @@ describe('a run with a stuck descendant', () => {
       await cluster.db.put(key, { ...value, sends: [], events: value.events!.slice(0, -1) }, { codec: 'msgpack' })
       await childHost.restart({ modules })
       await expectStatus(cluster, run, 'stuck')
+    })
+  })
+
+  it('behaves the same if it is a durable function', () => {
+    const { world, badUndo, modules } = fixture()
+    const order = durable('order', ONE_SHARD, async (ctx) => {
+      await ctx.call(Account, 'paid').add(5).compensate((undo) => undo.call(Account, 'paid').add(-5))
+      await ctx.child(badUndo, 0)
+    })
+    return scenario({ modules: [...modules, order] }, async ({ app, cluster }) => {
+      const run = await app.start(order)
+      expect(await errorOf(run.result())).toMatch(/^STUCK.*bad-undo/)
+      await run.cancel()
+      await expectStatus(cluster, run, 'stuck')
+      expect(await balanceOf(app, 'paid')).toBe(0)
+      world.isBroken = false
+      expect(await run.retry()).toBe(1)
+      expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
     })
   })
 
