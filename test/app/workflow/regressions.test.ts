@@ -21,7 +21,7 @@ describe('starting a run', () => {
     const Sender = entity(
       'sender',
       { shards: 1, initialState: () => ({}), events: {} },
-      { commands: { send: (ctx): void => Reflect.apply(ctx.send(one, 'a').start, null, [1, { fairnessKey: 'x' }]) } },
+      { commands: { send: (ctx): void => Reflect.apply(ctx.send(one, 'a').start, null, [1, { fairnessKey: 7 }]) } },
     )
     return scenario({ modules: [one, Sender], limits: { bufferedIndexEntriesMax: 1 } }, async ({ app, cluster }) => {
       await app.entity(Sender, 's').send()

@@ -1,6 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { type Commit, keys } from '../../../src/app/entity/rows.js'
-import { durable, NonRetryableError, type Run, type RunStatus, task, type Workflow, workflow } from '../../../src/app/index.js'
+import {
+  durable,
+  NonRetryableError,
+  type Run,
+  type RunStatus,
+  task,
+  type Workflow,
+  workflow,
+} from '../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../src/testing/index.js'
 import { errorOf, scenario, take } from '../host/fixtures.js'
 import { Account, balanceOf } from './fixtures.js'
@@ -128,7 +136,10 @@ describe('a run with a stuck descendant', () => {
   it('behaves the same if it is a durable function', () => {
     const { world, badUndo, modules } = fixture()
     const order = durable('order', ONE_SHARD, async (ctx) => {
-      await ctx.call(Account, 'paid').add(5).compensate((undo) => undo.call(Account, 'paid').add(-5))
+      await ctx
+        .call(Account, 'paid')
+        .add(5)
+        .compensate((undo) => undo.call(Account, 'paid').add(-5))
       await ctx.child(badUndo, 0)
     })
     return scenario({ modules: [...modules, order] }, async ({ app, cluster }) => {
