@@ -21,7 +21,7 @@ import type { ChildOptions } from './child-protocol.js'
 import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
 import { queueSignal } from './functions/signals.js'
-import { checkGraph, type Graph, type RunSettings } from './graph.js'
+import { checkGraph, type Graph, invalid, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
 import { LargeStarts } from './large-start.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
@@ -128,7 +128,7 @@ export function defineWorkflow(
   const runLimits = typeof limit === 'function' ? undefined : limitSpecsOf(limit)
   const graphOf = (given: unknown): Graph => {
     const input = validate('the input', inputSchema, copyOf('the input', given))
-    const limits = typeof limit === 'function' ? limitSpecsOf(protectBuiltIns(() => limit(input)) ?? null) : runLimits
+    const limits = typeof limit === 'function' ? chosenLimits(limit, input) : runLimits
     return graphFrom(limits ? { ...settings, limits } : settings, input)
   }
   const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
@@ -262,6 +262,14 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
   })
   return { handlers: Object.fromEntries(withTimer) as Record<string, Handler>, largeStarts }
+}
+
+/** Calls the function that a workflow has as its `limit` option. */
+function chosenLimits(choose: (input: unknown) => unknown, input: unknown): readonly LimitSpec[] | undefined {
+  const chosen = protectBuiltIns(() => choose(copyOf('the input', input)))
+  if (typeof (chosen as PromiseLike<unknown> | null)?.then !== 'function') return limitSpecsOf(chosen ?? null)
+  void (chosen as PromiseLike<unknown>).then(undefined, () => {})
+  throw invalid('the limit function returned a promise; it must choose the limits from the input alone')
 }
 
 /** Interprets the second argument of `start`, which is a plain fairness key unless the run has a priority. */

@@ -10,7 +10,7 @@ import { type RunningConsole, startConsole } from '../../../src/app/console/cons
 import { bundleApp } from '../../../src/app/deploy/bundle.js'
 import { deploy, updateEnv } from '../../../src/app/deploy/operations.js'
 import { type DeadLetterMessage, keys, shardNumber } from '../../../src/app/entity/rows.js'
-import { type App, consumer, createApp } from '../../../src/app/index.js'
+import { type App, consumer, createApp, fn, limit } from '../../../src/app/index.js'
 import { startRunnerService } from '../../../src/app/runner/node/service.js'
 import { connect, type Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { realClock } from '../../../src/client/real-ports.js'
@@ -32,6 +32,7 @@ const executablePath = process.env.PATH?.split(delimiter)
 const picky = consumer('picky', { source: Counter, partitions: 1, maxAttempts: 1 }, (batch) => {
   if (batch.some(({ id }) => id.startsWith('odd'))) throw new Error('not this one')
 })
+const daily = fn('daily', { shards: 1, limit: limit('once-a-day', { rate: { count: 1, per: '1d' } }) }, () => {})
 
 let cluster: LocalCluster
 let hostDb: Holdfast
@@ -49,7 +50,7 @@ beforeAll(async () => {
   hostDb = await connect({ endpoints: cluster.endpoints })
   shop = await createApp(hostDb, {
     name: 'shop',
-    modules: [sellers, orders, trips, Counter, totals, picky, List],
+    modules: [sellers, orders, trips, Counter, totals, picky, List, daily],
     ...settings,
   })
   chatHost = await createApp(hostDb, { name: 'chat', modules: chat.modules, ...settings })
@@ -506,6 +507,13 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
 describe('the console', () => {
   const missingRun = '/workflows/shop/verify-seller/run?id=nobody'
+
+  it('shows the limit that a step waits for', async () => {
+    const page = async (id: string) => (await fetch(new URL(`/workflows/shop/daily/run?id=${id}`, running.url))).text()
+    await shop.invoke(daily)
+    const { id } = await shop.start(daily)
+    expect(await page(id)).toContain('Waiting for the limit once-a-day')
+  })
 
   it('listens only on loopback', async () => {
     expect(await errorOf(startConsole(ports(), '0.0.0.0:0'))).toMatch(/^INVALID_ARGUMENT/)

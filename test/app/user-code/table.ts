@@ -10,7 +10,7 @@ import { initialState, migration } from './places/entity-loading.js'
 import { authenticate, authorize, route } from './places/http.js'
 import { schema, schemaOverHttp } from './places/schema.js'
 import { tableMigration, tableUpdate, transactionCallback } from './places/store.js'
-import { builder, compensation, durableFunction, isolatedTask, taskHandler } from './places/workflow.js'
+import { builder, compensation, durableFunction, isolatedTask, limitFunction, taskHandler } from './places/workflow.js'
 
 export const TABLE: readonly Place[] = [
   command,
@@ -25,6 +25,7 @@ export const TABLE: readonly Place[] = [
   schema,
   schemaOverHttp,
   builder,
+  limitFunction,
   taskHandler,
   isolatedTask,
   compensation,

@@ -1,8 +1,8 @@
 /** The code of workflows: the function that builds a graph, and the tasks in it. */
 import assert from 'node:assert/strict'
-import { fn, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
+import { fn, limit, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
 import { andThen, type Code, type Input, inputOf, type Output } from '../misbehaviours.js'
-import { type Client, outcome, type Place, type Program, SEES } from '../place.js'
+import { type Client, cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'
 import { ENTITY_CELLS } from './entity-handlers.js'
 
 const ONCE = { timeout: '2s', maxAttempts: 1 } as const
@@ -66,6 +66,24 @@ export const builder: Place = {
     ...ENTITY_CELLS,
     'acts after its timeout': outcome('its builder throws', /could not act late: .*builder was used after/, 'own data'),
     'is changed by a deploy': outcome('each run keeps the graph that it started with', SEES.ok, 'own data'),
+  },
+}
+
+export const limitFunction: Place = {
+  name: "a workflow's limit function",
+  isAsync: false,
+  define(code) {
+    const perUser = limit('per-user', { concurrency: 1, perKey: true })
+    const choose = (input: Input) => andThen(code(input), ({ tags }) => perUser.key(tags[0]!))
+    return returningTags(workflow('job', { ...ONE_SHARD, limit: choose }, (_, { tags }: Input) => ({ tags })))
+  },
+  cells: {
+    ...ENTITY_CELLS,
+    'acts after its timeout': cannotOccur('it gets only a copy of the input'),
+    'mutates a module constant': cannotOccur('it returns only limits, whose keys are strings'),
+    'returns something unstorable': outcome('the start fails', /the key of the limit per-user is undefined/, 'nothing'),
+    'returns something huge': outcome('the start fails', /expected a string of 1 to 256 characters/, 'nothing'),
+    'is changed by a deploy': outcome('each run keeps the limits that it started with', SEES.ok, 'own data'),
   },
 }
 
