@@ -60,6 +60,10 @@ it('gives a subprocess the task context, tags its logs, and reuses it', async ()
   expect(lines).toContainEqual({ text: `${pid}`, workflow: 'probe', runId: 'useContext', task: 'probe@1', attempt: 2 })
 })
 
+it('passes a large argument to a subprocess, and a large result back', async () => {
+  expect(await app.invoke(tasks.double, 'x'.repeat(1_500_000))).toHaveLength(3_000_000)
+})
+
 it('passes on the output of a subprocess, and rejects a bad chunk there', async () => {
   await expect(probe('stream')).rejects.toThrow('the chunk takes')
   const events = []

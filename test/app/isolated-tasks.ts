@@ -57,3 +57,5 @@ export const spin = fn('spin', { shards: 1, isolated: true, timeout: 3_000, hear
 
 export const poison = task('poison', ({ db }) => db.put('poison', process.pid).then(() => block(600_000)))
 export const poisoned = workflow('poisoned', { shards: 1 }, (w) => w.run(poison))
+
+export const double = fn('double', { shards: 1, isolated: true }, (_, text: string) => text + text)

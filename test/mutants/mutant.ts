@@ -11,7 +11,10 @@ const SIMULATIONS = [
   ['buckets', /^src\/client\/buckets\b/],
   ['tables', /^src\/client\/tables\b/],
   ['serverless', /^src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/],
-  ['workflows', /^src\/app\/(workflow|consumer|limit|host\/limits|host\/runs|host\/consumers|entity\/shard-summary)\b/],
+  [
+    'workflows',
+    /^src\/app\/(workflow|consumer|limit|host\/limits|host\/runs|host\/values|host\/consumers|entity\/shard-summary)\b/,
+  ],
   ['entities', /^src\/app\//],
 ] as const
 

@@ -53,6 +53,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/client/transactions.slow.test.ts' },
   ],
   workflows: [
+    { file: 'test/app/workflow/large-values.test.ts' },
     { file: 'test/app/limit/limiter.test.ts' },
     { file: 'test/app/limit/limits.test.ts' },
     { file: 'test/app/limit/functions.test.ts' },

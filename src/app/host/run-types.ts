@@ -260,7 +260,8 @@ export interface WorkflowClient {
    * console.log(await run.result())
    * ```
    * @throws RejectedError `ALREADY_STARTED` if the id is in use with a different input.
-   * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if input and graph exceed 512 KiB.
+   * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if the input exceeds 32 MiB, or the
+   * graph 512 KiB apart from a large input.
    */
   start<Input, Result, Signals = AnySignals>(
     workflow: Workflow<Input, Result, Signals>,

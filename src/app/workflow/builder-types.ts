@@ -114,7 +114,7 @@ export interface StepBuilder<Signals = AnySignals> {
   ): { readonly [Name in keyof C]: (...inputs: TaskInputs<Arguments<C[Name]>>) => Ref<Reply<C[Name]>> }
   /**
    * Adds a child run, whose workflow function gets the actual value of `input` and so can branch on it. The step fails
-   * if the child fails, or if someone else cancels or terminates it. Input and result are limited to 256 KiB each.
+   * if the child fails, or if someone else cancels or terminates it.
    */
   child<Input, Result>(workflow: Workflow<Input, Result>, input: NoInfer<Input | Ref<Input>>): Ref<Result>
   /**
@@ -126,7 +126,7 @@ export interface StepBuilder<Signals = AnySignals> {
     items: NoInfer<readonly Input[] | Ref<readonly Input[]>>,
     options?: MapOptions & { readonly collect?: true },
   ): MapRef<Input, Result[]>
-  /** With `collect: false` the results are dropped, and so do not count toward the run's 512 KiB. */
+  /** With `collect: false` the results are dropped, and so do not count toward the limit of 128 MiB. */
   map<Input>(
     workflow: Workflow<Input>,
     items: NoInfer<readonly Input[] | Ref<readonly Input[]>>,

@@ -84,7 +84,7 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
     items: NoInfer<readonly Item[]>,
     options?: MapOptions & { readonly collect?: true },
   ): Step<Result[], Item>
-  /** With `collect: false` the results are dropped, and so do not count toward the run's 512 KiB. */
+  /** With `collect: false` the results are dropped, and so do not count toward the limit of 128 MiB. */
   map<Item>(
     workflow: Workflow<Item>,
     items: NoInfer<readonly Item[]>,

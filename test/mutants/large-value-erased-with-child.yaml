@@ -1,0 +1,9 @@
+breaks: a large value is kept as long as its root run
+standsFor: a parent that is stuck because its child was erased
+simulation: workflows
+edits:
+  - file: src/app/host/values/liveness.ts
+    text: |-
+      child !== undefined && hasDropped(
+    replacement: |-
+      child === undefined || hasDropped(
