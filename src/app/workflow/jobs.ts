@@ -189,7 +189,7 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
       const resultId = resultIdOf(report)
       const sizeError = sizeLimitError(requireRun(ctx), node, bytes)
       if (sizeError === null)
-        return ctx.emit('completed', { ...baseEvent, value, bytes, ...(node.isUncertain && { resultId }) })
+        return ctx.emit('completed', { value, bytes, ...baseEvent, ...(node.isUncertain && { resultId }) })
       const error = `${sizeError.code}: ${sizeError.message}`
       return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId })
     }

@@ -152,11 +152,11 @@ export class Execution implements ContextTarget {
 
   addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
-    const name = this.#uniqueName(nodeNames([{ ...partial, inputs: [] }])[0]!)
+    const name = this.#uniqueName(nodeNames([{ inputs: [], ...partial }])[0]!)
     const compensated = partial.compensates === undefined ? undefined : this.#turn!.steps[partial.compensates]!.name
     // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
     const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
-    const spec = { ...partial, inputs: held.map((value) => ({ value })) }
+    const spec = { inputs: held.map((value) => ({ value })), ...partial }
     const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
     if (spec.compensates === undefined) this.#countStep()
     if (spec.type === 'signal') this.#awaitSignal(spec.target)

@@ -9,7 +9,6 @@ import type {
   FunctionWork,
   TurnReport,
 } from '../../workflow/functions/protocol.js'
-import type { JobReport } from '../../workflow/jobs.js'
 import { retryDelayMs, type TaskDefinition } from '../../workflow/task.js'
 import type { HostReply, Job, Respond } from '../messages.js'
 import type { WorkerJob } from '../runs/execution.js'
@@ -19,7 +18,7 @@ import { type Fault, faultError } from './execution.js'
 import type { ExecutionCache } from './execution-cache.js'
 import { type InlineResult, InlineSteps, type InlineStepsHost, RESULTS_BYTES_TARGET } from './inline-steps.js'
 import { isMissingRow } from './journal-reader.js'
-import { type Delivery, JournaledExecution } from './journaled-execution.js'
+import { JournaledExecution } from './journaled-execution.js'
 import { microtasksDrained } from './microtasks.js'
 
 /** After this time, a job starts no more steps if other jobs wait for its slot. A busy loop would keep it forever. */
@@ -220,11 +219,7 @@ export class FunctionJob implements WorkerJob {
     if (this.#isCancelled || this.#isStale || this.#fault !== null) return []
     // A turn may be as large as a result, and both must fit into one message.
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
-    const early = results.flatMap(({ report, success }): Delivery[] => {
-      if (success === null) return []
-      const { value } = decode<JobReport>(report).outcome as { value: unknown }
-      return [{ ...success, value, isEarly: true }]
-    })
+    const early = results.flatMap(({ success }) => success ?? [])
     const deliveries = [...(this.#function.entries === 0 ? [undefined] : []), ...this.#work.ready, ...early]
     return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())
   }
@@ -266,8 +261,14 @@ export class FunctionJob implements WorkerJob {
     if (this.isStopped) return this.#steps.resend(content.results)
     this.#sequence++
     const { job, serial } = this
-    const sender = { jobId: job.jobId, host: this.#host.name, serial, claimId: this.#start.claimId }
-    const args = encode({ ...sender, sequence: this.#sequence, ...content } satisfies FunctionReport)
+    const args = encode({
+      jobId: job.jobId,
+      host: this.#host.name,
+      serial,
+      claimId: this.#start.claimId,
+      sequence: this.#sequence,
+      ...content,
+    } satisfies FunctionReport)
     const response = await new Promise<HostReply>((resolve) => this.#host.sendReport(job, args, resolve))
     const [encoded] = response.type === 'outcomes' ? response.outcomes : []
     const reply = encoded && decode<FunctionReply>(encoded)

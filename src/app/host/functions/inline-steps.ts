@@ -1,4 +1,4 @@
-import { encode } from '../../entity/values.js'
+import { decode, encode } from '../../entity/values.js'
 import type { StoredOutcome } from '../../workflow/functions/journal.js'
 import type { InlineAttempt } from '../../workflow/functions/protocol.js'
 import { isNotice, type JobOutcome } from '../../workflow/jobs.js'
@@ -16,8 +16,8 @@ const NO_ARGUMENTS = encode([]).slice()
 export interface InlineResult {
   /** An encoded `JobReport`. Encoding it at once keeps later changes to the value out of it. */
   readonly report: Uint8Array
-  /** Set if the attempt has succeeded. It lacks the value. */
-  readonly success: StoredOutcome | null
+  /** Set if the attempt has succeeded. */
+  readonly success: (StoredOutcome & { readonly isEarly: true }) | null
   readonly key: string
 }
 
@@ -80,15 +80,16 @@ export class InlineSteps implements ExecutionHost {
 
   /** Starts the attempts that have not been started, as far as there is room. All earlier reports must be committed. */
   start(attempts: readonly InlineAttempt[], bodyOf: (step: string) => TaskDefinition): void {
+    if (attempts.length === 0) return
     const ended = new Set(this.#results.map(({ key }) => key))
     // The attempt keeps the name of the function's job, by which the owner finds it if the watchdog kills this host.
-    const { deferrals: _deferrals, progress: _progress, ...common } = this.#job
+    const { task: _task, isSuspect: _isSuspect, args: _args, deferrals: _deferrals, progress: _progress, ...common } = this.#job
     for (const attempt of attempts) {
       const key = keyOf(attempt)
       if (this.#running.size >= RUNNING_MAX) return
       if (this.#running.has(key) || ended.has(key)) continue
       const { name: task, ...own } = attempt
-      const job = { ...common, ...own, task, isSuspect: false, args: NO_ARGUMENTS }
+      const job = { task, isSuspect: false, args: NO_ARGUMENTS, ...common, ...own }
       const execution = new JobExecution(this, bodyOf(task), job, this.#worker.nextSerial())
       this.#running.set(key, execution)
       void execution.run()
@@ -126,7 +127,10 @@ export class InlineSteps implements ExecutionHost {
     const { jobId, task: step } = execution.job
     const key = keyOf(execution.job)
     const report = encode(jobReportOf(this.name, execution, outcome, durationMs))
-    const success = outcome.type === 'completed' ? { step, node: jobId.node, bytes: outcome.bytes } : null
+    const success =
+      outcome.type === 'completed'
+        ? { step, node: jobId.node, value: copyOf(outcome.value), bytes: outcome.bytes, isEarly: true as const }
+        : null
     // The names of steps may contain ids, and so are no labels for a metric.
     this.ports.metrics?.onTaskAttempt(this.#job.task, outcome.type, durationMs)
     this.#running.delete(key)
@@ -142,6 +146,10 @@ export class InlineSteps implements ExecutionHost {
     if (!execution.isStopped) this.#worker.orphans.add(execution)
     execution.abort(reason)
   }
+}
+
+function copyOf(value: unknown): unknown {
+  return typeof value === 'object' ? decode(encode(value)) : value
 }
 
 function keyOf({ jobId }: Pick<InlineAttempt, 'jobId'>): string {

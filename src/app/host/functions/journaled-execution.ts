@@ -34,7 +34,7 @@ const LARGE_VALUE_DISCOUNT = 16
 const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
 /** An outcome that the function can receive now. Undefined stands for the start of the function. */
-export type Delivery = (StoredOutcome & { readonly isEarly?: true }) | undefined
+type Delivery = (StoredOutcome & { readonly isEarly?: true }) | undefined
 
 /** What a function's current job lends to its `JournaledExecution`. */
 export interface JobLink {
@@ -139,8 +139,8 @@ export class JournaledExecution {
       }
       if (execution.outgoing.pending.length > 0) await this.#storePending()
       reports.push({
-        ...actions,
         at,
+        ...actions,
         ...(delivery && { node: delivery.node }),
         ...(delivery?.isEarly && { isEarly: true }),
       })

@@ -4,14 +4,7 @@ import type { Holdfast } from '../../../client/types.js'
 import type { EntityKey } from '../../entity/rows.js'
 import { entityName } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
-import {
-  isWithdrawal,
-  type JournalEntry,
-  type JournalId,
-  journalKeys,
-  type StoredTurn,
-  validTurns,
-} from '../../workflow/functions/journal.js'
+import { isWithdrawal, type JournalEntry, type JournalId, journalKeys, type StoredTurn, validTurns, type PlainStep } from '../../workflow/functions/journal.js'
 import { roundInputOf } from '../../workflow/functions/reports.js'
 import { isLargeValue, scopeOf } from '../../workflow/large-values.js'
 import { nodesOf, type RunState } from '../../workflow/run.js'
@@ -58,7 +51,7 @@ export async function withDeliveredSteps(
   for (const { outcome, shown } of await readLastTurns(db, key, run)) {
     if (outcome === undefined || (run.nodes[outcome.node] && run.nodes[outcome.node]!.delivery !== 'delivered'))
       continue
-    const node = run.nodes[outcome.node] === undefined ? shown! : steps.get(outcome.node)!
+    const node = run.nodes[outcome.node] === undefined ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
     steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
   }
   const nodes = [...steps].sort(([a], [b]) => a - b).map(([, node]) => node)
@@ -67,6 +60,13 @@ export async function withDeliveredSteps(
     ...graph,
     nodes: nodes.map((node) => ({ ...node, inputs: node.inputs.filter(({ from }) => names.has(from)) })),
   }
+}
+
+function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNode {
+  if ('name' in shown) return shown
+  const [startedAt, updatedAt, askedAfter] = shown
+  const inputs = askedAfter === null ? [] : [{ from: askedAfter, isOptional: false }]
+  return { name, type: 'step', status: 'completed', updatedAt, inputs, execution: 0, failures: 0, startedAt }
 }
 
 /** Returns the last turns, oldest first. */

@@ -25,10 +25,13 @@ export interface StoredOutcome extends JournalOutcome {
   readonly isSpilled?: true
 }
 
+/** The short form of the commonest step: an inline step whose first attempt has succeeded. */
+export type PlainStep = readonly [startedAt: number, updatedAt: number, askedAfter: string | null]
+
 export interface StoredTurn extends JournalTurn {
   readonly outcome?: StoredOutcome
   /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */
-  readonly shown?: GraphNode
+  readonly shown?: GraphNode | PlainStep
 }
 
 /** Takes back the turn at this index, which delivered a failure that the function did not catch. */

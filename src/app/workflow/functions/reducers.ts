@@ -97,7 +97,7 @@ export const functionReducers = {
     const { jobNumber } = run.nodes[FUNCTION_NODE]!
     for (const node of functionSteps(run)) noteEffect(state, node)
     const node = functionNode({ type: 'task', target, inputs: [{ value }] }, at)
-    run.nodes = { [FUNCTION_NODE]: { ...node, jobNumber, specBytes: bytes } }
+    run.nodes = { [FUNCTION_NODE]: Object.assign(node, { jobNumber, specBytes: bytes }) }
     run.version = version
     state.round++
     state.entries = 0
@@ -115,7 +115,7 @@ export function newFunctionRun(spec: NodeSpec, at: number): Pick<RunState, 'node
 }
 
 function functionNode(spec: NodeSpec, at: number): NodeState {
-  return { ...newNode(spec, FUNCTION_NAME, at), number: FUNCTION_NODE }
+  return Object.assign(newNode(spec, FUNCTION_NAME, at), { number: FUNCTION_NODE })
 }
 
 function reducer<E>(change: (run: RunState, state: FunctionState, event: E) => void) {
@@ -132,13 +132,13 @@ function addSteps(
   for (const { name, spec, bytes } of steps) {
     const number = state.nextNumber++
     const stored = spec.compensates === undefined ? spec : { ...spec, compensates: first + spec.compensates }
-    run.nodes[number] = {
-      ...newNode(stored, name, at),
+    // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all code that uses it.
+    run.nodes[number] = Object.assign(newNode(stored, name, at), {
       number,
       specBytes: bytes,
       ...(askedAfter && { askedAfter }),
       ...(spec.limits && { askedAt: at }),
-    }
+    })
   }
 }
 

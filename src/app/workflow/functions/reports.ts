@@ -152,7 +152,7 @@ function recordTurns(ctx: RunContext, report: FunctionReport, completed: Readonl
     if (!isOpen || !isReady || (turn.isEarly && !completed.has(turn.node!))) break
     refusal = limitExceededBy(run, turn, delivered)
     if (refusal !== undefined) break
-    entries.push({ ...journalTurnOf(turn.at, turn), ...(delivered && deliveryOf(ctx, run, delivered)) })
+    entries.push(Object.assign(journalTurnOf(turn.at, turn), delivered && deliveryOf(ctx, run, delivered)))
     const { node, ending } = turn
     const steps = turn.steps.map(({ name, spec, bytes }) => ({
       name,
@@ -171,8 +171,12 @@ function recordTurns(ctx: RunContext, report: FunctionReport, completed: Readonl
 }
 
 function deliveryOf(ctx: RunContext, run: RunState, node: NodeState): Pick<StoredTurn, 'outcome' | 'shown'> {
+  const outcome = readyOutcomeOf(run.function!, node)
+  const { spec, status, count, isUncertain, hasLateResult, startedAt, updatedAt } = node
+  const isPlain = spec.type === 'step' && status === 'completed' && count === 0 && !isUncertain && !hasLateResult
+  if (isPlain) return { outcome, shown: [startedAt!, updatedAt, node.askedAfter ?? null] }
   const { value: _, ...shown } = nodeOf(HandlerContext.senderOf(ctx).name, run, node.number!)
-  return { outcome: readyOutcomeOf(run.function!, node), shown }
+  return { outcome, shown }
 }
 
 /** Writes the row for entries that the state already counts. */
@@ -226,16 +230,14 @@ function readyOutcomes(run: RunState, state: FunctionState): StoredOutcome[] {
   return state.ready.map((number) => readyOutcomeOf(state, run.nodes[number]!))
 }
 
-function readyOutcomeOf({ signals }: FunctionState, node: NodeState): StoredOutcome {
-  const { name: step, spec, status, spilledBytes } = node
-  const base = { step, node: node.number! }
-  if (spec.type === 'signal' && status === 'triggered') {
-    const { value, bytes } = signals.find(({ name }) => name === spec.target)!
-    return { ...base, value, bytes }
-  }
-  if (isAction(spec) && status !== 'completed') return { ...base, bytes: 0, error: failureOf(node) }
-  if (spilledBytes !== undefined) return { ...base, bytes: spilledBytes, isSpilled: true }
-  return { ...base, bytes: node.bytes, ...(node.value !== undefined && { value: node.value }) }
+function readyOutcomeOf({ signals }: FunctionState, state: NodeState): StoredOutcome {
+  const { name: step, spec, status, spilledBytes } = state
+  const node = state.number!
+  if (isAction(spec) && status !== 'completed') return { step, node, bytes: 0, error: failureOf(state) }
+  if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
+  const isSignal = spec.type === 'signal' && status === 'triggered'
+  const { value, bytes } = isSignal ? signals.find(({ name }) => name === spec.target)! : state
+  return value === undefined ? { step, node, bytes } : { step, node, bytes, value }
 }
 
 function failureOf(node: NodeState): StepFailure {
