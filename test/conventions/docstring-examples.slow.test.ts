@@ -12,6 +12,7 @@ import { connect, initCluster, outsideTransaction } from 'holdfast'
 import { check, cloneValue, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
 import { expose, fn, type Occurrence, schedule, defineApp, RetryAfter } from 'holdfast/app'
 import { limit } from 'holdfast/app'
+import { durable, StepFailedError } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast-server'
 import { table } from 'holdfast/tables'
 import { SeededRandom } from 'holdfast-server/testing'
@@ -28,6 +29,7 @@ const total = task('total', (_, ...prices: number[]) => prices.length)
 const quote = workflow('quote', (w, items: string[]) => w.run(total, items.length))
 declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
 declare const w: import('holdfast/app').WorkflowBuilder
+declare const mail: { send(user: string, text: string): void }
 declare const amount: number, seed: number, password: string
 declare const catalog: { priceOf(item: string): number }, bank: { charge(cents: number, key: string): void }
 `

@@ -84,7 +84,8 @@ function isFreeName(node: ts.Identifier): boolean {
   // Testing for a Date, or naming its type, does not read the clock.
   const isTested = ts.isBinaryExpression(parent) && parent.operatorToken.kind === ts.SyntaxKind.InstanceOfKeyword
   if (node.text === 'Date' && (isTested || ts.isTypeReferenceNode(parent))) return false
-  if (node.text === 'Promise' && ts.isTypeReferenceNode(parent)) return false
+  const isType = ts.isTypeReferenceNode(parent) || ts.isExpressionWithTypeArguments(parent)
+  if (node.text === 'Promise' && isType) return false
   if (ts.isPropertyAccessExpression(parent)) return parent.expression === node
   if (ts.isPropertyAssignment(parent) || ts.isPropertySignature(parent))
     return 'initializer' in parent && parent.initializer === node

@@ -95,9 +95,9 @@ const mistakes: [string, Mistake, RegExp][] = [
     /nap#1001.*1001 open steps.*ctx.map/,
   ],
   [
-    'opens steps with over 512 KiB of arguments',
-    (ctx) => Promise.all(upTo(20).map((at) => ctx.run(echo, String(at % 10).repeat(60_000)))),
-    /with the step echo#\d+, .*bytes/,
+    'opens commands with over 512 KiB of arguments',
+    (ctx) => Promise.all(upTo(20).map(() => ctx.call(Wallet, 'ann').add('x'.repeat(60_000) as never))),
+    /with the step wallet.add#\d+, .*bytes/,
   ],
 ]
 

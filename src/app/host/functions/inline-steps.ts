@@ -83,7 +83,14 @@ export class InlineSteps implements ExecutionHost {
     if (attempts.length === 0) return
     const ended = new Set(this.#results.map(({ key }) => key))
     // The attempt keeps the name of the function's job, by which the owner finds it if the watchdog kills this host.
-    const { task: _task, isSuspect: _isSuspect, args: _args, deferrals: _deferrals, progress: _progress, ...common } = this.#job
+    const {
+      task: _task,
+      isSuspect: _isSuspect,
+      args: _args,
+      deferrals: _deferrals,
+      progress: _progress,
+      ...common
+    } = this.#job
     for (const attempt of attempts) {
       const key = keyOf(attempt)
       if (this.#running.size >= RUNNING_MAX) return

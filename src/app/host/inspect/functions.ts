@@ -4,7 +4,15 @@ import type { Holdfast } from '../../../client/types.js'
 import type { EntityKey } from '../../entity/rows.js'
 import { entityName } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
-import { isWithdrawal, type JournalEntry, type JournalId, journalKeys, type StoredTurn, validTurns, type PlainStep } from '../../workflow/functions/journal.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type PlainStep,
+  type StoredTurn,
+  validTurns,
+} from '../../workflow/functions/journal.js'
 import { roundInputOf } from '../../workflow/functions/reports.js'
 import { isLargeValue, scopeOf } from '../../workflow/large-values.js'
 import { nodesOf, type RunState } from '../../workflow/run.js'

@@ -1,5 +1,7 @@
 /** The signals of a durable function, which are queued until it reads them. */
+
 import { formatArgument } from '../../../common/base/arguments.js'
+import { ValidationError } from '../../../common/base/schema.js'
 import { expectName } from '../../entity/definition.js'
 import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
@@ -7,6 +9,7 @@ import { childIdFrom } from '../child-protocol.js'
 import { expectActive, type RunContext, rejection, requireRun, sizeOf } from '../commands.js'
 import type { SignalKey } from '../run.js'
 
+const AT_ADVICE = 'a durable function takes no scheduled signals; use ctx.sleep in it'
 const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
 interface Signal {
@@ -23,7 +26,7 @@ export function queueSignal(ctx: RunContext, { name, data, value, atMs, idempote
   const run = requireRun(ctx)
   const { signals, signalKeys, ending } = run.function!
   expectName('the name of the signal', name)
-  if (atMs) throw rejection('INVALID_ARGUMENT', 'a signal to a durable function cannot have at; use ctx.sleep in it')
+  if (atMs) throw new ValidationError(`the signal ${name}`, [{ path: ['at'], message: AT_ADVICE }])
   const key = idempotencyKey === undefined ? undefined : keyOf(name, idempotencyKey, data)
   const earlier = key && signalKeys?.find(([id]) => id === key[0])
   if (earlier !== undefined) {

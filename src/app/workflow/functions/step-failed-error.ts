@@ -7,9 +7,13 @@ import type { StepFailure } from '../types.js'
  *
  * @example
  * ```ts
- * const receipt = await ctx.run(charge, cents).catch((error) => {
- *   if (error instanceof StepFailedError && error.code === 'DECLINED') return null
- *   throw error
+ * const tryPrice = durable('tryPrice', async (ctx, item: string) => {
+ *   try {
+ *     return await ctx.run(price, item)
+ *   } catch (error) {
+ *     if (error instanceof StepFailedError && error.code === 'SOLD_OUT') return null
+ *     throw error
+ *   }
  * })
  * ```
  */

@@ -26,7 +26,9 @@ export interface Step<T, Item = unknown> extends Promise<T> {
    *
    * @example
    * ```ts
-   * await ctx.call(Counter, 'sales').add(1).compensate((undo) => undo.call(Counter, 'refunds').add(1))
+   * const sell = durable('sell', async (ctx) => {
+   *   await ctx.call(Counter, 'sales').add(1).compensate((undo) => undo.call(Counter, 'refunds').add(1))
+   * })
    * ```
    */
   compensate(define: (undo: CompensationBuilder<T, Item>) => void, options?: CompensationOptions): Step<T, Item>
@@ -63,7 +65,7 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
    *
    * @example
    * ```ts
-   * const price = await ctx.step(`price ${item}`, () => catalog.priceOf(item))
+   * const look = durable('look', (ctx, item: string) => ctx.step(`price ${item}`, () => catalog.priceOf(item)))
    * ```
    */
   step<T>(name: string, body: (context: TaskContext) => T | PromiseLike<T>): Step<T>
@@ -103,7 +105,9 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
    *
    * @example
    * ```ts
-   * if (ctx.patched('audit')) await ctx.run(audit, order)
+   * const sell = durable('sell', async (ctx) => {
+   *   if (ctx.patched('count')) await ctx.call(Counter, 'sales').add(1)
+   * })
    * ```
    */
   patched(name: string): boolean
