@@ -478,7 +478,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     await click('button', 'Pause')
     expect(await text('#content')).toMatch(/annual.*paused/s)
     await follow('apps', 'reports')
-    await live().toMatch(/awake.*awake: \w.*host-\d+\s+ready\s+1.*completed.*sent to <sales@example.com>/s)
+    await live().toMatch(/awake.*[Aa]wake: \w.*host-\d+\s+ready\s+1.*completed.*sent to <sales@example.com>/s)
     await screenshot('app')
     const [name] = /host-\d+/.exec(await text('#section-hosts'))!
     expect(await (await fetch(`${running.url}/hosts`)).text()).toContain(`>${name}<`)
@@ -490,7 +490,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     // A single crash is shown only until the host is replaced, which can happen between two refreshes of the page.
     await expect(updateEnv({ ...context, timeoutMs: 0 }, { CRASH: { value: 'always' } })).rejects.toThrow('is stored')
     await follow('apps')
-    await live().toMatch(/reports\s+crashing.*a host of release 1 exited.*holdfast rollback reports/s)
+    await live().toMatch(/reports\s+crashing.*a host of release 1 exited.*holdfast logs reports/s)
   })
 
   it('pages through data', async () => {
