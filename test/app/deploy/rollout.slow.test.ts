@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { readAppHealth } from '../../../src/app/deploy/health.js'
 import { rollback, setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
 import { deleteRelease, listReleases } from '../../../src/app/deploy/releases.js'
 import { entity, fn, schedule } from '../../../src/app/index.js'
@@ -38,6 +39,15 @@ describe('a release that crashes', () => {
       await platform.deploy(program())
       expect(await platform.status()).toMatchObject({ release: 3, failedRelease: null })
       expect(await rollback(platform.context())).toMatchObject({ release: 1 })
+    }))
+
+  it('needs attention after its rollback, although the app is awake', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(program())
+      await expect(platform.deploy(program({ defect: EARLY }))).rejects.toThrow('rolled back')
+      const query = { db: platform.db, nowMs: platform.clock.wallMs(), mayRead: async () => true }
+      const problems = [{ title: 'rolled back', cause: expect.stringMatching(/^release 2 of shop crashed.*boom$/) }]
+      expect(await readAppHealth(query, APP)).toMatchObject({ problems })
     }))
 
   it('is rolled back while its app sleeps, together with its schedules', () =>
