@@ -51,10 +51,6 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
    * seconds for it, and logs an error if it throws or takes longer. It does not run in a host that crashes or is killed.
    *
    * @defaultValue the host exits at once
-   * @example
-   * ```ts
-   * const config = defineApp({ onStop: () => tracerProvider.shutdown() })
-   * ```
    */
   readonly onStop?: (() => unknown) | undefined
 }

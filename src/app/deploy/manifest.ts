@@ -1,5 +1,5 @@
 import { isConsumer } from '../consumer/consumer.js'
-import { definitionsIn, type EntityDefinition } from '../entity/definition.js'
+import { definitionsIn, type EntityDefinition, workflowsIn } from '../entity/definition.js'
 import { appLimits } from '../entity/limits.js'
 import { commitLifetimeMs } from '../entity/retention.js'
 import type { EntityTypeRow } from '../entity/rows.js'
@@ -8,6 +8,7 @@ import { entityTypeRow } from '../host/register.js'
 import { schedulesIn } from '../schedule/schedule.js'
 import { scheduler } from '../schedule/scheduler.js'
 import { concurrencyOf, tasksIn } from '../workflow/task.js'
+import { workflowOf } from '../workflow/workflow.js'
 
 /** The scaling options of an app, validated and with defaults applied. */
 export interface ScalingSettings {
@@ -30,6 +31,8 @@ export interface ManifestType extends EntityTypeRow {
 export interface Manifest {
   readonly types: readonly ManifestType[]
   readonly tasks: readonly { readonly id: string; readonly concurrency: number; readonly timeoutMs: number }[]
+  /** Each version of each workflow, as `name@version`. Manifests of Holdfast 0.2.0 lack it. */
+  readonly workflows?: readonly string[]
   readonly settings: ScalingSettings
   /** Problems that do not prevent a deploy, such as a task that is defined but not exported. */
   readonly warnings: readonly string[]
@@ -54,6 +57,9 @@ export function manifestOf(
       concurrency: concurrencyOf(task, cores),
       timeoutMs: task.timeoutMs,
     })),
+    workflows: workflowsIn(modules)
+      .map(workflowOf)
+      .map(({ type, workflowVersion }) => `${type}@${workflowVersion}`),
     settings,
     warnings: [...warnings, ...missingSources],
   }

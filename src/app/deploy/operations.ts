@@ -13,6 +13,7 @@ import { rejectIfRestored } from '../host/register.js'
 import { readRegistry } from '../host/routing/registry.js'
 import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
 import type { Manifest } from './manifest.js'
+import { strandedRunsProblem } from './pinned-versions.js'
 import { expectPlatform } from './platform.js'
 import { uploadRelease } from './release-data.js'
 import {
@@ -229,6 +230,8 @@ async function expectCompatible(
   const active = manifests.get(spec.release ?? 0)
   const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions, runners }
   const problems = incompatibilities(manifest, baseline, options)
+  const stranded = await strandedRunsProblem(context, { active, next: manifest }, options)
+  if (stranded !== null) problems.push(stranded)
   if (problems.length === 0) return manifests
   const what = `release ${release} of ${app} was not activated`
   throw new HoldfastError('FAILED_PRECONDITION', `${what}: ${problems.join('. Also, ')}`)

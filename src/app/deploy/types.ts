@@ -36,7 +36,7 @@ export interface Chunk {
 
 /** Confirms changes that a deploy or rollback otherwise refuses. */
 export interface ActivateOptions {
-  /** The entity types, workflows and consumers that the release may omit. Their data is kept. */
+  /** The entity types, workflows and consumers that the release may omit, or versions of workflows as `name@version`. */
   readonly drop?: readonly string[] | 'any' | undefined
   /** Allows higher entity versions, after which earlier releases cannot be activated again. */
   readonly raiseVersion?: boolean | undefined

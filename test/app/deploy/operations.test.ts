@@ -3,7 +3,8 @@ import { manifestOf } from '../../../src/app/deploy/manifest.js'
 import { deploy, rollback, setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
 import { deleteRelease, listReleases, releasesToKeep } from '../../../src/app/deploy/releases.js'
 import { readDeployedApps } from '../../../src/app/deploy/status.js'
-import { entity, task, workflow } from '../../../src/app/index.js'
+import { entity, fn, task, workflow } from '../../../src/app/index.js'
+import { DEFECTS, withDefect } from '../../sim/serverless/failing.js'
 import { Model, SETTINGS } from '../../sim/serverless/model.js'
 import { APP, withRunner } from '../../sim/serverless/platform.js'
 
@@ -56,6 +57,34 @@ describe('a deploy', () => {
       await platform.deploy(exporting(workflow('other', { shards: 1 }, () => {})), { drop: ['cart'] })
       const dropped = (await platform.addCaller()).entity('cart', 'a').withOptions({ timeout: '3s' })
       await expect(dropped.ping!()).rejects.toThrow('the running release of shop does not export it')
+    }))
+
+  it('is refused if an open run still needs a version of a child workflow that it lacks', () =>
+    withRunner(async (platform) => {
+      const release = (version: number) => {
+        const vote = fn('vote', { shards: 1, version }, () => version)
+        return exporting(
+          vote,
+          workflow('approval', { shards: 1 }, (w) => w.after(w.waitForSignal('go')).child(vote, undefined)),
+        )
+      }
+      await platform.deploy(release(1))
+      const app = await platform.addCaller()
+      const run = await app.start('approval', undefined, { id: 'a' })
+      await expect(platform.deploy(release(2))).rejects.toThrow('vote@1, which the open run approval/a may still start')
+      await run.signal('go')
+      expect(await run.result()).toBe(1)
+      await platform.deploy(release(2))
+      await app.start('approval')
+      expect(await platform.deploy(release(3), { drop: ['vote@2'] })).toMatchObject({ release: 4 })
+    }))
+
+  it('is rolled back if its hosts crash', () =>
+    withRunner(async (platform) => {
+      const model = new Model(platform.cluster)
+      await platform.deploy(model.program(), { minHealthyTime: 0 })
+      const crashing = withDefect(model.program(), model, DEFECTS['crashes after 1.5 s']!)
+      await expect(platform.deploy(crashing)).rejects.toThrow('release 2 of shop crashed, and was rolled back')
     }))
 
   it('records a raised version even if no host has run it', () =>

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { badRelease, CHANGES, DEFECTS, OUTAGES, unreachableRunner } from '../../sim/serverless/failing.js'
 import { Model } from '../../sim/serverless/model.js'
-import { APP, withRunner } from '../../sim/serverless/platform.js'
+import { withRunner } from '../../sim/serverless/platform.js'
 
 describe('under load', () => {
   it.each(Object.keys(DEFECTS))('a release that %s is rolled back, and no call fails', (defect) =>
@@ -17,7 +17,7 @@ describe('under load', () => {
   it.each(cases)('with a %s, old code runs nothing new after a %s has returned', (outage, change) =>
     withRunner(async (platform) => {
       await unreachableRunner(platform, new Model(platform.cluster), [outage, change])
-      expect(platform.plans.get(APP)!.lostAt).not.toBeNull()
+      expect(await platform.status()).toMatchObject({ state: 'awake', failedRelease: null })
     }),
   )
 })

@@ -50,6 +50,8 @@ export interface Runner {
   readonly db: Holdfast
   /** Deploys an app with this `migrate` hook. Returns `'accepted'`, or why the release is refused. */
   check(hook: string, options?: { readonly hasTimedOut?: true; readonly heartbeatMs?: number }): Promise<string>
+  /** Starts and stops a host with this `onStop` hook. Returns its log, followed by the reason of its exit. */
+  stop(hook: string, options?: { readonly heartbeatMs?: number }): Promise<string>
 }
 
 /** What `Program.read` finds: exactly the user's own tags, no tags, or an error with this code. */

@@ -9,6 +9,7 @@ import { command, commandReply, message, onRejected, reducer, timer, view } from
 import { initialState, migration } from './places/entity-loading.js'
 import { authenticate, authorize, route } from './places/http.js'
 import { schema, schemaOverHttp } from './places/schema.js'
+import { stopHook } from './places/stop-hook.js'
 import { tableMigration, tableUpdate, transactionCallback } from './places/store.js'
 import { builder, compensation, durableFunction, isolatedTask, limitFunction, taskHandler } from './places/workflow.js'
 
@@ -38,4 +39,5 @@ export const TABLE: readonly Place[] = [
   tableUpdate,
   tableMigration,
   deployHook,
+  stopHook,
 ]

@@ -16,7 +16,7 @@ export async function deployUnderLoad(platform: Platform, model: Model): Promise
   const { cluster, random } = platform
   const context = platform.context()
   model.taskMs = random.pick([300, 2_500])
-  await platform.deploy(model.program())
+  await platform.deploy(model.program(), { minHealthyTime: 0 })
   const app = await platform.addCaller()
   const oldRun = await app.start('approval')
   const changes = [

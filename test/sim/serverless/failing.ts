@@ -48,7 +48,8 @@ export async function badRelease(platform: Platform, model: Model, name?: string
   const chosen = name ?? platform.random.pick(Object.keys(DEFECTS))
   const defect = DEFECTS[chosen]!
   platform.count(`defect: ${chosen}`)
-  await platform.deploy(model.program())
+  // The app must still be awake when the load begins, or it would have no old host to keep.
+  await platform.deploy(model.program(), { minHealthyTime: 0 })
   const app = await platform.addCaller()
   let isChanging = true
   const change = async () => {

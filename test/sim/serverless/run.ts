@@ -9,6 +9,8 @@ await runSuite({
   requiredEvents: [
     ...Object.keys(FAULTS).map((name) => `fault: ${name}`),
     ...Object.keys(CAUSES).map((name) => `work: ${name}`),
+    'badRelease',
+    'unreachableRunner',
     'calls at maxHosts',
     'refusals',
   ],

@@ -48,7 +48,7 @@ export async function readJournal(db: Holdfast, key: EntityKey): Promise<Journal
   throw rejection('INVALID_STATE', `${key.id} is a run of a graph, which has no journal; read its graph or history`)
 }
 
-async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
+export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
   const { tail } = await readTail(db, key)
   const { run } = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, appLimits).state as RunEntityState
   if (run === undefined) throw runNotFound(key.id)

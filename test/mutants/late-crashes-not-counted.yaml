@@ -1,0 +1,8 @@
+breaks: repeated crashes of a new release roll it back
+standsFor: a memory leak that keeps an app crashing
+edits:
+  - file: src/app/runner/rollout.ts
+    text: |-
+      plan.bake.crashes + Number(hasServingHostCrashed(observation))
+    replacement: |-
+      plan.bake.crashes
