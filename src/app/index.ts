@@ -100,7 +100,13 @@ export type {
 export { type Fn, type FnOptions, fn } from './workflow/fn.js'
 export { durable } from './workflow/functions/durable.js'
 export { StepFailedError } from './workflow/functions/step-failed-error.js'
-export type { DurableContext, DurableOptions, Step, StepOptions } from './workflow/functions/types.js'
+export type {
+  DurableContext,
+  DurableOptions,
+  Step,
+  StepOptions,
+  TransactionStepOptions,
+} from './workflow/functions/types.js'
 export { NonRetryableError, RetryAfter, SkipBranch, task } from './workflow/task.js'
 export type { Task, TaskContext, TaskOptions } from './workflow/task-types.js'
 export type {

@@ -325,6 +325,7 @@ export type ShardIndex =
   | 'deadLetters'
   | 'failures'
   | 'idempotency'
+  | 'intents'
   | 'journal'
   | 'outbox'
   | 'output'

@@ -29,6 +29,8 @@ import {
 import { forwardSteps, isStuckUndoing, needsRepair } from './stuck.js'
 
 export const NO_VALUE = { value: undefined, bytes: 0 }
+/** Further transaction steps of a run stay pending, because one commit must be able to delete the rows of all. */
+const ACTIVE_TRANSACTIONS_MAX = 100
 
 /** One pass is enough, because nodes are in topological order. */
 export function advance(run: RunState, at: number): void {
@@ -77,6 +79,7 @@ export function beginAttempt(run: RunState, node: NodeState, at: number): void {
   setStatus(node, 'running', at)
   node.startedAt ??= at
   node.jobNumber++
+  if (node.spec.isTransaction) node.isInDoubt = true
   if (node.spec.type === 'step') run.function!.wakeups++
 }
 
@@ -84,8 +87,13 @@ function advanceFunction(run: RunState, state: FunctionState, at: number): void 
   const own = run.nodes[FUNCTION_NODE]!
   const steps = functionSteps(run)
   if (own.status !== 'running') loseJob(run, state, at)
+  let activeTransactions = steps.filter(isActiveTransaction).length
   for (const node of steps) {
     if (maybeHoldBack(run, node, at)) continue
+    if (node.status === 'pending' && node.spec.isTransaction) {
+      if (activeTransactions >= ACTIVE_TRANSACTIONS_MAX) continue
+      activeTransactions++
+    }
     if (node.status === 'pending') matchSignal(state, node, at)
     if (node.status === 'pending') advancePending(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
@@ -102,6 +110,10 @@ function advanceFunction(run: RunState, state: FunctionState, at: number): void 
   if (own.status === 'pending' && hasWork(run, state)) startAction(run, own, at)
   const isStuck = needsRepair(run, own) || steps.some((node) => needsRepair(run, node))
   setRunStatus(run, isStuck ? 'stuck' : 'running', at)
+}
+
+function isActiveTransaction({ spec, status, isInDoubt }: NodeState): boolean {
+  return spec.isTransaction === true && (isInDoubt === true || status === 'retrying' || status === 'waiting')
 }
 
 function advancePending(run: RunState, node: NodeState, at: number): void {
@@ -194,7 +206,7 @@ function hasLeftRun(run: RunState, { spec, isSent }: NodeState): boolean {
 /** Ends a node, unless it has work in progress elsewhere. */
 function stopNode(run: RunState, node: NodeState, at: number): void {
   if (node.status === 'running' && node.children) advanceChildren(run, node, at)
-  const isInProgress = node.status === 'running' && hasLeftRun(run, node)
+  const isInProgress = node.status === 'running' ? hasLeftRun(run, node) : node.status === 'sidelined' && node.isInDoubt
   if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'sidelined' ? 'failed' : 'cancelled', at)
 }
 

@@ -240,6 +240,8 @@ export const commands = {
         `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
       )
     }
+    if (node.isInDoubt)
+      throw rejection('INVALID_STATE', `the run is finding out whether ${name} has committed; try again in a moment`)
     const result = checkedValue(run, node, value)
     if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
     ctx.emit('completed', { ...baseEvent, ...result })

@@ -17,8 +17,9 @@ import type { StepOutcome } from './types.js'
 /** Describes the effect of a step that has started and ended. */
 export function outcomeOf(node: NodeState): StepOutcome<unknown> {
   const { status, spec, children, value } = node
-  // An operator who completes a rejected command may have applied it by hand, or waived it.
+  // An operator who completes a rejected command or a failed transaction may have applied it by hand, or waived it.
   if (spec.type === 'command' && status === 'completed' && node.count > 0) return { status: 'unknown' }
+  if (spec.isTransaction && status === 'completed' && node.isUncertain) return { status: 'unknown' }
   // The work of a step can succeed without leaving a value in the run.
   const hasSucceeded = spec.type === 'child' ? children!.completed > 0 : spec.type === 'command' && node.isResultLost
   if (status === 'completed' || hasSucceeded) return { status: 'completed', value }

@@ -48,6 +48,8 @@ export interface NodeSpec {
   readonly ms?: number
   readonly onTimeout?: 'skip' | 'fail'
   readonly command?: string
+  /** The inline step is that of `ctx.transaction`. */
+  readonly isTransaction?: true
   readonly concurrency?: number
   readonly collect?: false
   readonly maxRounds?: number

@@ -117,7 +117,9 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
   if (node === undefined || node.notice === outcome.type) return null
   // A worker repeats its report if the reply is lost.
   if (node.resultIds?.includes(resultIdOf(report))) return null
-  if (outcome.type === 'late') return report
+  // A transaction has no late results. If it has committed, the run finds that out from its result row.
+  if (node.spec.isTransaction && !isCurrentJob(run, jobId)) return null
+  if (outcome.type === 'late') return node.spec.isTransaction ? null : report
   if (outcome.type === 'started' && unreportedStarts(run!, jobId.node).length === 0) return null
   // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
   const isUsable = isResult(outcome) ? hasCompleteOutput(node, report, outcome.output) : !isSuperseded

@@ -140,6 +140,7 @@ export const reducers = {
   completed: reducer((node, e: NodeEvent & SizedValue & AttemptInfo) => {
     if (node.children) finishChildren(node, e, e.at)
     else setStatus(node, 'completed', e.at, e)
+    if (node.spec.isTransaction) completeTransaction(node)
     rememberResult(node, e)
   }),
   /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
@@ -318,6 +319,7 @@ export const reducers = {
   terminated({ run }: RunEntityState, { at }: { at: number }): void {
     for (const node of nodesOf(run!)) {
       if (!isSettled(node)) setStatus(node, 'skipped', at)
+      delete node.isInDoubt
       if (node.children) node.children.toStop = [...node.children.open]
     }
     setRunStatus(run!, 'terminated', at)
@@ -338,6 +340,13 @@ function retryChildren(run: RunState, node: NodeState): void {
   forgetStuck(children, (item) => items.has(item))
   for (const [item] of children.toRetry ?? []) items.add(item)
   children.toRetry = children.open.filter(([item]) => items.has(item))
+}
+
+/** A step that is not in doubt has written nothing, so it is being completed by an operator. */
+function completeTransaction(node: NodeState): void {
+  if (node.isInDoubt) delete node.isUncertain
+  else node.isUncertain = true
+  delete node.isInDoubt
 }
 
 function rememberResult(node: NodeState, { resultId }: AttemptInfo): void {

@@ -98,7 +98,8 @@ export function nodeOf(runName: string, run: RunState, index: number): GraphNode
   const { name, spec, updatedAt, execution, value, progress } = node
   const { type, compensates } = spec
   // Unused compensations stay pending in the state, because a rerun can reopen the run.
-  const status = compensates !== undefined && run.status === 'completed' ? 'skipped' : node.status
+  const isUnused = compensates !== undefined && run.status === 'completed'
+  const status = isUnused ? 'skipped' : node.isInDoubt ? 'running' : node.status
   const entityId = type === 'command' ? inputValue(run, spec.inputs[0]!) : undefined
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
     return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === RERUN_INPUT }
@@ -181,7 +182,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
     // These only keep track of a function's job, and of where its values are stored.
     if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled') continue
-    if (isOutputEvent(type)) continue
+    if (isOutputEvent(type) || type === 'intentChanged') continue
     const changed = nodesOf(state.run!).filter((each) =>
       before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting',
     )

@@ -102,6 +102,10 @@ export interface NodeState {
   readonly specBytes?: number
   /** The size of the value, if it has moved to a row of the journal. */
   spilledBytes?: number
+  /** A transaction step may have committed. Whatever its status, it has no outcome until the run knows. */
+  isInDoubt?: true
+  /** Whether the intent row of a step that is in doubt exists. Without this field, the step has no result row either. */
+  intent?: 'open' | 'closed'
 }
 
 /** The call of a handler whose chunks are a step's output. `revision` is that of the commit that has admitted it. */
@@ -421,7 +425,13 @@ export function hasValue({ status }: NodeState): boolean {
 }
 
 export function isSettled(node: NodeState): boolean {
+  if (node.isInDoubt) return false
   return hasValue(node) || node.status === 'skipped' || node.status === 'failed' || node.status === 'cancelled'
+}
+
+/** Whether the attempt of a transaction step has ended, and the owner has yet to find out if it has committed. */
+export function awaitsResolution({ isInDoubt, status }: NodeState): boolean {
+  return isInDoubt === true && status !== 'running'
 }
 
 export function isRunningTask({ status, spec }: NodeState): boolean {
@@ -499,7 +509,8 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   const { status, updatedAt, fairnessKey } = run
   const nodes = nodesOf(run)
   const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
-  const busyKey = nodes.some((node) => isRunningTask(node) || awaitsLastPage(node)) ? fairnessKey : null
+  const isBusy = nodes.some((node) => isRunningTask(node) || awaitsLastPage(node) || awaitsResolution(node))
+  const busyKey = isBusy ? fairnessKey : null
   if (isFinished(status)) return { status, updatedAt, busyKey, tags: () => [] }
   if (run.function === undefined) return { status, updatedAt, busyKey, tags: requiredTasks }
   const openTasks = nodes.filter((node) => node.spec.type === 'task' && !isSettled(node))

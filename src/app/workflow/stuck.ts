@@ -93,7 +93,7 @@ export function describeCause({ workflow, id, step, error }: StuckCause): string
 }
 
 function repairOf(run: RunState, node: NodeState): StuckReport['repair'] | null {
-  if (node.status === 'sidelined') return isSafeToRetry(node) ? 'retry' : 'decision'
+  if (node.status === 'sidelined' && !node.isInDoubt) return isSafeToRetry(node) ? 'retry' : 'decision'
   if (node.overdueOn !== undefined) return 'decision'
   const child = mostUrgent(stuckChildren(run, node))
   if (child !== undefined) return child[1]

@@ -114,6 +114,8 @@ export interface TaskDefinition {
   readonly handler: Handler
   /** The handler is a durable function, whose job takes turns instead of calling it once. */
   readonly isDurable?: true
+  /** The handler is the body of `ctx.transaction`, and takes a `Transaction`. */
+  readonly isTransaction?: true
 }
 
 /**

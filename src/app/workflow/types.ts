@@ -399,6 +399,7 @@ export interface HistoryEvent {
     | 'uncaught'
     | 'signalQueued'
     | 'signalsDiscarded'
+    | 'rolledBack'
     | 'continued'
   /** The name of the step that the event concerns. */
   readonly node?: string
@@ -442,6 +443,8 @@ export interface JournalStep {
   readonly name: string
   /** The kind of step. */
   readonly type: StepType
+  /** Set if the inline step is that of `ctx.transaction`. */
+  readonly isTransaction?: true
   /** A hash of the step's arguments, if it has any. */
   readonly hash?: string
   /** For a compensation, the name of the step that it undoes. */

@@ -11,6 +11,7 @@ import { authenticate, authorize, route } from './places/http.js'
 import { schema, schemaOverHttp } from './places/schema.js'
 import { stopHook } from './places/stop-hook.js'
 import { tableMigration, tableUpdate, transactionCallback } from './places/store.js'
+import { transactionStep } from './places/transaction-step.js'
 import { builder, compensation, durableFunction, isolatedTask, limitFunction, taskHandler } from './places/workflow.js'
 
 export const TABLE: readonly Place[] = [
@@ -36,6 +37,7 @@ export const TABLE: readonly Place[] = [
   authorize,
   route,
   transactionCallback,
+  transactionStep,
   tableUpdate,
   tableMigration,
   deployHook,

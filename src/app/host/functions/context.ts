@@ -11,6 +11,9 @@ import { optionsAndFunction, TASK_OPTION_TYPES, type TaskDefinition, taskDefinit
 
 const NAME_LENGTH_MAX = 200
 const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
+const { heartbeatTimeout, ...TRANSACTION_OPTION_TYPES } = STEP_OPTION_TYPES
+/** These are the default and the limit of `db.transaction`. */
+const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
 
 /** A step that the function has just asked for. */
 export interface AskedStep {
@@ -55,10 +58,9 @@ export function createContext(target: ContextTarget): DurableContext {
       return target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false
     },
     step: (name: string, ...rest: unknown[]) =>
-      step(`step(${quoted(name)})`, () => {
-        const body = bodyOf(name, rest)
-        return target.addStep({ type: 'step', target: name, ...(body.limits && { limits: body.limits }) }, [], body)
-      }),
+      step(`step(${quoted(name)})`, () => addInlineStep(target, bodyOf(name, rest))),
+    transaction: (name: string, ...rest: unknown[]) =>
+      step(`transaction(${quoted(name)})`, () => addInlineStep(target, transactionBodyOf(name, rest))),
     run: (task: { name?: string } | undefined, ...args: unknown[]) =>
       step(`run(${task?.name ?? ''})`, () => builder.run(task, ...args)),
     call(entity: unknown, id: string) {
@@ -127,6 +129,21 @@ function addCompensation(target: ContextTarget, step: AskedStep, define: Handler
   isDefining = false
   if (count === 0 || returned instanceof Promise)
     throw invalid('the callback must declare the compensation at once, as in (undo) => undo.run(refund)')
+}
+
+function addInlineStep(target: ContextTarget, body: TaskDefinition): AskedStep {
+  const { id, limits, isTransaction } = body
+  const spec = { type: 'step', target: id, ...(limits && { limits }), ...(isTransaction && { isTransaction }) } as const
+  return target.addStep(spec, [], body)
+}
+
+function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
+  const [options, body] = optionsAndFunction<StepOptions>(rest)
+  expectOptions(options, TRANSACTION_OPTION_TYPES)
+  const { timeout = TRANSACTION_TIMEOUT_MS.default } = options
+  const definition = bodyOf(name, [{ ...options, timeout }, body])
+  if (definition.timeoutMs > TRANSACTION_TIMEOUT_MS.max) throw invalidArgument('timeout', timeout, "at most '10m'")
+  return { ...definition, isTransaction: true }
 }
 
 function bodyOf(name: string, rest: readonly unknown[]): TaskDefinition {

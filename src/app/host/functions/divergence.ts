@@ -43,8 +43,9 @@ function identityOf(step: JournalStep): string {
   return `${describe(step)} ${step.hash}`
 }
 
-function describe({ type, name, compensates }: JournalStep): string {
-  return `the ${NOUNS[type] ?? type} ${name}${compensates === undefined ? '' : ` to undo ${compensates}`}`
+function describe({ type, name, compensates, isTransaction }: JournalStep): string {
+  const noun = isTransaction ? 'transaction' : (NOUNS[type] ?? type)
+  return `the ${noun} ${name}${compensates === undefined ? '' : ` to undo ${compensates}`}`
 }
 
 function listOf(steps: readonly string[], ending: JournalTurn['ending']): string {

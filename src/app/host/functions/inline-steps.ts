@@ -5,6 +5,7 @@ import { isNotice, type JobOutcome } from '../../workflow/jobs.js'
 import type { TaskDefinition } from '../../workflow/task.js'
 import type { Job, Respond } from '../messages.js'
 import { type ExecutionHost, JobExecution, jobReportOf, type WorkerJob } from '../runs/execution.js'
+import { transactionTask } from './transaction-step.js'
 
 /** How many inline steps of one run execute at once. */
 const RUNNING_MAX = 100
@@ -97,7 +98,9 @@ export class InlineSteps implements ExecutionHost {
       if (this.#running.has(key) || ended.has(key)) continue
       const { name: task, ...own } = attempt
       const job = { task, isSuspect: false, args: NO_ARGUMENTS, ...common, ...own }
-      const execution = new JobExecution(this, bodyOf(task), job, this.#worker.nextSerial())
+      const body = bodyOf(task)
+      const definition = body.isTransaction ? transactionTask(this, body, job) : body
+      const execution = new JobExecution(this, definition, job, this.#worker.nextSerial())
       this.#running.set(key, execution)
       void execution.run()
     }

@@ -31,6 +31,7 @@ import type { RunEntityState } from '../../workflow/run.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
 import { readAppRegistry } from '../routing/directory.js'
 import type { AppDefinitions } from '../types.js'
+import { IntentCheck } from './check-intents.js'
 import { JournalCheck } from './check-journals.js'
 import { LargeValueCheck } from './check-large-values.js'
 import { LogCheck } from './check-log.js'
@@ -94,6 +95,7 @@ const STUCK_MS = 20_000
  * - the timer index covers all pending timers and messages;
  * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
  * - the journals of durable functions are complete, and none outlives its run;
+ * - the rows of a transaction step exist only until its outcome is known;
  * - the large values of runs exist, and none is left over from a run that is gone;
  * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
  *
@@ -179,6 +181,7 @@ class ShardCheck {
   readonly #runIndexes = new RunIndexCheck()
   readonly #outputs = new OutputCheck((id, problem) => this.#report('problems', id, problem))
   readonly #journals = new JournalCheck()
+  readonly #intents = new IntentCheck()
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
   #newestVersion = 0
@@ -214,6 +217,7 @@ class ShardCheck {
     ]))
       this.#report('problems', id, 'it has no log')
     for (const id of this.#journals.remainingIds) this.#report('problems', id, 'it has a journal, but no log')
+    for (const id of this.#intents.remainingIds) this.#report('problems', id, 'it has an intent row, but no log')
     for (const problem of this.#runIndexes.finish(this.#record))
       this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
     if (this.#newestVersion > this.#recordVersion) {
@@ -237,6 +241,7 @@ class ShardCheck {
     if (index === 'all') this.#listed.add(id)
     else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
     else if (index === 'journal') this.#journals.addRow(rest, value)
+    else if (index === 'intents') this.#intents.addRow(rest)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
     else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
@@ -293,6 +298,7 @@ class ShardCheck {
     if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
     this.#outputs.addLog(id, revision, run ?? undefined)
     for (const problem of this.#journals.finish(id, run ?? undefined)) report(problem)
+    for (const problem of this.#intents.finish(id, run ?? undefined)) report(problem)
     const [oldest] = messages
     if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
       const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'

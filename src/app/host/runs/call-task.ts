@@ -19,7 +19,8 @@ export async function callTask(handler: Handler, context: TaskContext, args: Uin
   return result
 }
 
-function expectOwnResult({ workflow, runId }: TaskContext, result: unknown): void {
+/** @throws UnstorableResultError if the result holds the changes of another run. */
+export function expectOwnResult({ workflow, runId }: TaskContext, result: unknown): void {
   try {
     expectUnshared('the result', result, `${workflow}/${runId}`)
   } catch (error) {

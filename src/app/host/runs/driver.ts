@@ -37,6 +37,7 @@ import {
 } from '../../workflow/run.js'
 import { schedulingOf } from '../../workflow/workflow.js'
 import { JournalCleaner } from '../functions/journal-cleaner.js'
+import { TransactionResolver } from '../functions/transaction-resolver.js'
 import {
   DONE,
   type Failure,
@@ -89,6 +90,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   readonly #outputs: RunOutputs
   readonly #journals: JournalCleaner
   readonly #values: ShardValues
+  readonly #transactions: TransactionResolver
   /** The outstanding tasks, by run id. */
   readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -103,6 +105,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#outputs = new RunOutputs(shard)
     this.#journals = new JournalCleaner(shard)
     this.#values = new ShardValues(shard, dispatcher.values)
+    this.#transactions = new TransactionResolver(shard, dispatcher.values.storage)
   }
 
   start(): void {
@@ -143,6 +146,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#outputs.onChange(activation)
     this.#results.onChange(activation)
     if (run !== undefined) this.#values.onChange(activation, run)
+    if (run?.function !== undefined) this.#transactions.onChange(activation, run)
     if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
     if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)
     if (created.length === 0) return

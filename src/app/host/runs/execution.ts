@@ -7,7 +7,7 @@ import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { describeFailure } from '../../workflow/failure.js'
 import type { JobOutcome, JobReport, LateResult } from '../../workflow/jobs.js'
-import type { Progress } from '../../workflow/run.js'
+import type { Progress, SizedValue } from '../../workflow/run.js'
 import {
   DEFERRALS_MAX,
   NonRetryableError,
@@ -41,6 +41,15 @@ const SLOT_RELEASED_AFTER_MS = 60_000
 interface Fault {
   readonly kind: 'timeout' | 'unhandled rejection'
   readonly error: unknown
+}
+
+/** What a transaction step returns. The result is in the store, so it counts whatever else has happened to the attempt. */
+export class CommittedResult {
+  readonly result: SizedValue
+
+  constructor(result: SizedValue) {
+    this.result = result
+  }
 }
 
 /** A job on a worker: the attempt of a task, or the execution of a durable function. */
@@ -344,6 +353,7 @@ export class JobExecution implements WorkerJob {
   }
 
   #outcomeOfReturn(value: unknown): JobOutcome {
+    if (value instanceof CommittedResult) return { type: 'completed', ...value.result }
     const fault = this.#fault
     if (fault?.kind === 'unhandled rejection')
       return { ...this.#outcomeOfFault(fault), late: lateResultOf(value, 'an unhandled rejection') }
@@ -444,8 +454,12 @@ export function jobReportOf(host: string, execution: WorkerJob, outcome: JobOutc
  * A result that cannot be stored is not retried: another attempt would repeat the task's effects and fail the same way.
  */
 function unstorable(error: unknown): JobOutcome {
+  return { type: 'failed', error: unstorableMessage(error), maxAttempts: 1 }
+}
+
+export function unstorableMessage(error: unknown): string {
   const code = error instanceof HoldfastError ? `${error.code}: ` : ''
-  return { type: 'failed', error: code + messageOf(error), maxAttempts: 1 }
+  return code + messageOf(error)
 }
 
 /** A result that is large or cannot be stored is left out. What matters most is that the handler has succeeded. */

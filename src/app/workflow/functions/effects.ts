@@ -4,6 +4,7 @@ import { encode } from '../../entity/values.js'
 import type { RunContext } from '../commands.js'
 import { FUNCTION_NODE, type FunctionState, hasCompensation, isFinished, isSettled, type RunState } from '../run.js'
 import { isTask } from '../task.js'
+import { syncIntents } from './intents.js'
 import { type JournalId, journalKeys } from './journal.js'
 import { functionSteps } from './state.js'
 
@@ -14,6 +15,7 @@ import { functionSteps } from './state.js'
 const READY_BYTES_MAX = 64 * 1024
 
 export function applyFunctionEffects(ctx: RunContext, run: RunState, state: FunctionState, wasFinished: boolean): void {
+  syncIntents(ctx, run)
   if (state.ready.length > 0) spillValues(ctx, run, state)
   if (isRoundOver(run, state)) startNextRound(ctx, run)
   if (wasFinished || !isFinished(run.status) || state.signals.length === 0) return

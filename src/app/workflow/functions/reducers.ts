@@ -84,6 +84,17 @@ export const functionReducers = {
     step.value = undefined
     step.bytes = 0
   }),
+  /** The rows of a transaction step were written or deleted. */
+  intentChanged: reducer((run, _, { node, intent }: { node: number } & Pick<NodeState, 'intent'>) => {
+    if (intent === undefined) delete run.nodes[node]!.intent
+    else run.nodes[node]!.intent = intent
+  }),
+  /** No attempt of a transaction step so far has committed, and none of them can any more. */
+  rolledBack: reducer((run, _, { at, node }: { at: number; node: number }) => {
+    delete run.nodes[node]!.isInDoubt
+    delete run.nodes[node]!.isUncertain
+    advance(run, at)
+  }),
   signalQueued: reducer((run, state, { at, key, ...signal }: QueuedSignal & { at: number; key?: SignalKey }) => {
     state.signals.push(signal)
     if (key !== undefined) state.signalKeys = [...(state.signalKeys ?? []), key].slice(-SIGNAL_KEYS_MAX)

@@ -132,6 +132,7 @@ export function journalTurnOf(at: number, { steps, patches, ending }: TurnAction
       name,
       type: spec.type as JournalTurn['steps'][number]['type'],
       ...(hash && { hash }),
+      ...(spec.isTransaction && { isTransaction: true }),
       ...(spec.compensates !== undefined && { compensates: steps[spec.compensates]!.name }),
     })),
     ...(patches.length > 0 && { patches }),

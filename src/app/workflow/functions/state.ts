@@ -44,7 +44,7 @@ export function matchSignal({ signals }: FunctionState, node: NodeState, at: num
 export function collectOutcome(run: RunState, state: FunctionState, node: NodeState, at: number): void {
   // An operator has repaired the step, or the function has ended without it.
   if (node.delivery === 'uncaught' && (node.status !== 'sidelined' || state.ending)) delete node.delivery
-  if (node.delivery !== undefined) return
+  if (node.delivery !== undefined || node.isInDoubt) return
   if (node.status === 'sidelined') setStatus(node, 'failed', at)
   if (node.status === 'skipped' && isAction(node.spec)) failSkipped(run, node, at)
   if (!isSettled(node)) return

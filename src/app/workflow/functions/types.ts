@@ -1,3 +1,4 @@
+import type { Transaction } from '../../../client/transactions/types.js'
 import type { Duration } from '../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../common/base/logger.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
@@ -17,6 +18,15 @@ export interface DurableOptions<Input = unknown, Signals = AnySignals> extends W
 
 /** The options of an inline step. They have the same meanings and defaults as those of a task. */
 export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency' | 'isolated' | 'memoryMb'> {}
+
+/** The options of `ctx.transaction`. */
+export interface TransactionStepOptions extends Pick<StepOptions, 'maxAttempts' | 'backoff' | 'limit'> {
+  /**
+   * How long an attempt may take, including its repetitions after conflicts. At most ten minutes.
+   * @defaultValue `'30s'`
+   */
+  readonly timeout?: Duration
+}
 
 /** The result of a step that does work. It rejects with `StepFailedError` if the step fails permanently. */
 export interface Step<T, Item = unknown> extends Promise<T> {
@@ -71,6 +81,23 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
   step<T>(name: string, body: (context: TaskContext) => T | PromiseLike<T>): Step<T>
   /** Runs an inline step with its own timeout or retry policy. */
   step<T>(name: string, options: StepOptions, body: (context: TaskContext) => T | PromiseLike<T>): Step<T>
+  /**
+   * Runs `body` as in `db.transaction`, and commits its result with its writes, so both take effect exactly once. If the
+   * step fails, nothing was written, and nothing will be. `body` may be called several times, so it must have no effects
+   * outside `tx`. If it throws, it is retried like any step; throw `NonRetryableError` to fail at once.
+   *
+   * To undo the step exactly once, compensate it with a child function that runs the opposite transaction.
+   *
+   * @example
+   * ```ts
+   * const add = (tx: Transaction, by: number) => tx.increment('seats', by)
+   * const release = durable('release', (ctx, seats: number) => ctx.transaction('release', (tx) => add(tx, seats)))
+   * await ctx.transaction('reserve', (tx) => add(tx, -2)).compensate((undo) => undo.child(release, 2))
+   * ```
+   */
+  transaction<T>(name: string, body: (tx: Transaction) => T | PromiseLike<T>): Step<T>
+  /** Runs a transaction with its own timeout or retry policy. */
+  transaction<T>(name: string, options: TransactionStepOptions, body: (tx: Transaction) => T | PromiseLike<T>): Step<T>
   /** Runs a task, on any host that has it. */
   run<Args extends readonly unknown[], Result>(task: Task<Args, Result>, ...args: NoInfer<Args>): Step<Result>
   /** Calls a command of an entity exactly once. A rejection fails the step, with the rejection's `code`. */

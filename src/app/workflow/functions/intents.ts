@@ -1,0 +1,44 @@
+/**
+ * The owner's side of transaction steps (decision 0093).
+ *
+ * A transaction step has an *intent row* exactly while it is running. The user's transaction commits only if that row
+ * exists, and puts its result into a *result row*. An attempt that ends without a result leaves the step *in doubt*. Its
+ * intent row is deleted by then, so nothing can commit any more, and the result row tells whether something has.
+ */
+import { HandlerContext } from '../../entity/context.js'
+import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
+import { encode } from '../../entity/values.js'
+import type { RunContext } from '../commands.js'
+import { type NodeState, nodesOf, type RunState } from '../run.js'
+
+/** Identifies a transaction step. Step numbers are never reused, not even in a later round. */
+export interface IntentId {
+  readonly run: EntityKey
+  readonly startedAt: number
+  readonly node: number
+}
+
+/** The result row holds a `SizedValue`. Unlike all other rows of a shard, it is written by a worker. */
+export function intentKey({ run, startedAt, node }: IntentId, row: 'intent' | 'result'): RowKey {
+  return keys.index(run.shard, 'intents', run.id, startedAt, node, row)
+}
+
+/** Writes and deletes rows, in the commit that starts or ends an attempt. */
+export function syncIntents(ctx: RunContext, run: RunState): void {
+  for (const node of nodesOf(run)) {
+    const intent = requiredIntentOf(node)
+    if (intent === node.intent) continue
+    const sender = HandlerContext.senderOf(ctx)
+    const id = { run: sender.key, startedAt: run.startedAt, node: node.number! }
+    const write = (row: 'intent' | 'result', value: Uint8Array | null) =>
+      sender.write({ key: intentKey(id, row), value, dedupKey: `${row} ${id.startedAt} ${id.node} ${ctx.id}` })
+    write('intent', intent === 'open' ? encode(true) : null)
+    if (intent === undefined) write('result', null)
+    ctx.emit('intentChanged', { node: id.node, ...(intent && { intent }) })
+  }
+}
+
+function requiredIntentOf({ isInDoubt, status }: NodeState): NodeState['intent'] {
+  if (!isInDoubt) return undefined
+  return status === 'running' ? 'open' : 'closed'
+}

@@ -1,0 +1,6 @@
+breaks: a transaction step fails only once the owner has found no result row
+standsFor: a function that is told of a failure, although the transaction has committed
+edits:
+  - file: src/app/workflow/reducers.ts
+    text: if (e.isDeferral)
+    replacement: delete node.isInDoubt; if (e.isDeferral)
