@@ -13,6 +13,7 @@ import { verify } from './lib/verify.mjs'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
 const BLACK_BOXES = 'jepsen-like-tests/commands'
+const AGENT = join(root, 'examples/agent')
 
 /** A task has either a `run` function or a compiled `program`. The first argument may select one of its subcommands. */
 const tasks = {
@@ -38,6 +39,11 @@ const tasks = {
     about: 'a Fastify shop with a live cart and a checkout saga',
     program: 'examples/shop/main.js',
     subcommands: {
+      agent: {
+        about: 'an example: a support agent as a durable function, in the browser',
+        program: 'holdfast/main.js',
+        args: ['dev', `${AGENT}/app.ts`, '--data-dir', `${AGENT}/.holdfast`, '--port', '0', '--http', 'agent=7800'],
+      },
       counter: { about: 'an example: visits counted behind HTTP', program: 'examples/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
       cart: { about: 'an example: carts and orders', program: 'examples/run.js', args: ['cart'] },

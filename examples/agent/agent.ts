@@ -1,0 +1,68 @@
+import { durable, entity, limit, RejectedError } from 'holdfast/app'
+import { z } from 'zod'
+import { type Message, model } from './model.js'
+import { needsApproval, tools } from './tools.js'
+
+const provider = limit('provider', { rate: { count: 5, per: '1s' } })
+const perTenant = limit('per-tenant', { concurrency: 2, perKey: true })
+
+/** Answers one question: calls the model and runs its tools, until the model asks for no more. */
+export const turn = durable('turn', async (ctx, { user, messages }: { user: string; messages: Message[] }) => {
+  const conversation = ctx.call(Conversation, user)
+  for (let n = 0; n < 20; n++) {
+    const reply = await ctx.step(`reply ${n}`, { limit: [provider, perTenant] }, (step) => model.reply(messages, step))
+    messages.push(reply)
+    await conversation.add(reply)
+    if (reply.calls.length === 0) break
+    for (const call of reply.calls) {
+      if (needsApproval(call)) await conversation.askApproval(call.id)
+      const mayRun = !needsApproval(call) || (await ctx.waitForSignal<boolean>(call.id, { timeout: '1d' }))
+      const text = mayRun ? await ctx.step(call.tool, (step) => tools[call.tool](call.input, step)) : 'Not approved.'
+      // The model gets the whole result, which can be megabytes. The conversation keeps its beginning.
+      messages.push({ role: 'tool', callId: call.id, text })
+      await conversation.add({ role: 'tool', callId: call.id, text: text.slice(0, 200).toWellFormed() })
+    }
+  }
+  await conversation.finish()
+})
+
+/** The last ten turns of a user, whose id has the form `name@tenant`. */
+export const Conversation = entity(
+  'conversation',
+  {
+    initialState: () => ({ turns: [] as Message[][], asked: 0, runId: '', approvalId: '' }),
+    events: {
+      asked(state, { text, runId }: { text: string; runId: string }) {
+        state.turns = [...state.turns.slice(-9), [{ role: 'user', text }]]
+        state.asked++
+        state.runId = runId
+      },
+      added: (state, message: Message) => state.turns.at(-1)!.push(message),
+      approvalChanged: (state, callId: string) => (state.approvalId = callId),
+      finished: (state) => (state.runId = ''),
+    },
+  },
+  {
+    schemas: { say: [z.string().min(1).max(2_000)], approve: [z.string().min(1), z.boolean()] },
+    commands: {
+      say(ctx, text: string) {
+        if (ctx.state.runId) throw new RejectedError('BUSY')
+        ctx.emit('asked', { text, runId: `${ctx.id}/${ctx.state.asked}` })
+        const input = { user: ctx.id, messages: ctx.state.turns.flat() }
+        ctx.send(turn, ctx.state.runId).start(input, { fairnessKey: ctx.id.split('@')[1] })
+      },
+      approve(ctx, callId: string, isApproved: boolean) {
+        if (callId !== ctx.state.approvalId) throw new RejectedError('NOTHING_TO_APPROVE')
+        ctx.emit('approvalChanged', '')
+        ctx.send(turn, ctx.state.runId).signal(callId, isApproved)
+      },
+      askApproval: (ctx, callId: string) => ctx.emit('approvalChanged', callId),
+      add(ctx, message: Message) {
+        ctx.emit('added', message)
+        if (ctx.state.approvalId) ctx.emit('approvalChanged', '') // The approval has timed out.
+      },
+      finish: (ctx) => ctx.emit('finished'),
+    },
+    views: { chat: (state) => state },
+  },
+)

@@ -1,0 +1,89 @@
+import { describe, expect, it, vi } from 'vitest'
+import * as agent from '../../examples/agent/agent.js'
+import { model } from '../../examples/agent/model.js'
+import { tools } from '../../examples/agent/tools.js'
+import { simulate } from '../../src/testing/index.js'
+
+const COMPLAINT = 'Order 1042 arrived broken'
+
+async function start() {
+  const cluster = simulate({ seed: 1, nodes: 1 })
+  vi.restoreAllMocks()
+  vi.spyOn(model, 'pause').mockImplementation(() => cluster.clock.sleep(20))
+  const refund = vi.spyOn(tools, 'refund')
+  const host = await cluster.run(() => cluster.host({ name: 'agent', modules: [agent] }))
+  const app = await cluster.run(() => cluster.app({ name: 'agent', timeout: '1m' }))
+  const conversationOf = (user: string) => app.entity(agent.Conversation, user)
+  async function until(user: string, condition: 'asks' | 'is done') {
+    for (;;) {
+      const chat = await conversationOf(user).query('chat')
+      if (condition === 'asks' ? chat.approvalId : !chat.runId) return chat
+      await cluster.clock.sleep(100)
+    }
+  }
+  return { cluster, host, refund, conversationOf, until }
+}
+
+describe('the support agent', () => {
+  it.each([
+    { isApproved: true, refunds: 1, answer: /^Done/ },
+    { isApproved: false, refunds: 0, answer: /not refunded/ },
+  ])(
+    'survives restarts, and refunds once or not at all (approved: $isApproved)',
+    async ({ isApproved, ...expected }) => {
+      const { cluster, host, refund, conversationOf, until } = await start()
+      await cluster.run(async () => {
+        const ann = conversationOf('ann@acme')
+        await ann.say(COMPLAINT)
+        const { approvalId, turns } = await until('ann@acme', 'asks')
+        expect(turns[0]!.at(-1)!.text).toMatch(/all 2.0 MB .* dropped at the depot/)
+        await host.restart()
+        await ann.approve(approvalId, isApproved)
+        await cluster.clock.sleep(200)
+        await host.restart()
+        const [messages] = (await until('ann@acme', 'is done')).turns
+        expect(messages!.map(({ role }) => role).join(' ')).toBe('user assistant tool tool assistant tool assistant')
+        expect(messages!.at(-1)!.text).toMatch(expected.answer)
+        expect(refund).toHaveBeenCalledTimes(expected.refunds)
+      })
+      await cluster.verify()
+    },
+  )
+
+  it('takes one question at a time, and an approval only for the call that waits for it', async () => {
+    const { cluster, conversationOf, until } = await start()
+    await cluster.run(async () => {
+      const ann = conversationOf('ann@acme')
+      await ann.say(COMPLAINT)
+      await expect(ann.say('Hello?')).rejects.toMatchObject({ code: 'BUSY' })
+      const { approvalId } = await until('ann@acme', 'asks')
+      await expect(ann.approve('another', true)).rejects.toMatchObject({ code: 'NOTHING_TO_APPROVE' })
+      await ann.approve(approvalId, false)
+      await expect(ann.approve(approvalId, true)).rejects.toMatchObject({ code: 'NOTHING_TO_APPROVE' })
+    })
+  })
+
+  it('calls the model five times a second in all, and twice at once for a tenant', async () => {
+    const { cluster, conversationOf, until } = await start()
+    const calls: { tenant: string; startMs: number; endMs: number }[] = []
+    vi.spyOn(model, 'reply').mockImplementation(async ([question]) => {
+      const startMs = cluster.clock.now()
+      await cluster.clock.sleep(1_500)
+      calls.push({ tenant: question!.text, startMs, endMs: cluster.clock.now() })
+      return { role: 'assistant', text: 'Hello', calls: [] }
+    })
+    await cluster.run(async () => {
+      const users = ['a', 'b', 'c', 'd'].flatMap((tenant) =>
+        [1, 2, 3, 4].map((n) => [`${n}@${tenant}`, tenant] as const),
+      )
+      await Promise.all(users.map(([user, tenant]) => conversationOf(user).say(tenant)))
+      for (const [user] of users) await until(user, 'is done')
+    })
+    type Call = (typeof calls)[number]
+    const most = (isCounted: (a: Call, b: Call) => boolean) =>
+      Math.max(...calls.map((a) => calls.filter((b) => b.startMs <= a.startMs && isCounted(a, b)).length))
+    expect(calls).toHaveLength(16)
+    expect(most((a, b) => a.startMs - b.startMs < 1_000)).toBe(5)
+    expect(most((a, b) => a.tenant === b.tenant && b.endMs > a.startMs)).toBe(2)
+  })
+})
