@@ -88,7 +88,6 @@ export type {
 export type {
   CompensationBuilder,
   CompensationOptions,
-  LoopOptions,
   MapOptions,
   MapRef,
   Ref,

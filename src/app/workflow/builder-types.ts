@@ -21,20 +21,6 @@ export interface MapOptions {
   readonly concurrency?: number
 }
 
-/** The options of `w.loop`. */
-export interface LoopOptions {
-  /**
-   * The wait between two rounds.
-   * @defaultValue 0
-   */
-  readonly delay?: Duration
-  /**
-   * The step fails if it is not done after this many rounds, up to 10,000.
-   * @defaultValue 1,000
-   */
-  readonly maxRounds?: number
-}
-
 /** The options of `w.waitForSignal`. */
 export interface WaitForSignalOptions {
   /**
@@ -132,12 +118,6 @@ export interface StepBuilder<Signals = AnySignals> {
     items: NoInfer<readonly Input[] | Ref<readonly Input[]>>,
     options: MapOptions & { readonly collect: false },
   ): MapRef<Input, void>
-  /** Adds one child run after another. Each returns `{ next }`, the next round's input, or `{ done }`, the step's value. */
-  loop<Input, Round extends { readonly next: NoInfer<Input> } | { readonly done: unknown }>(
-    workflow: Workflow<Input, Round>,
-    first: NoInfer<Input | Ref<Input>>,
-    options?: LoopOptions,
-  ): Ref<Round extends { readonly done: infer Value } ? Value : never>
   /** Adds a step whose value is sent with `run.signal(name, data)`. A signal that arrives early is kept. */
   readonly waitForSignal: string extends keyof Signals
     ? <T>(name: string, options?: WaitForSignalOptions) => Ref<T>

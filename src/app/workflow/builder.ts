@@ -6,7 +6,7 @@ import { definitionOf, type EntityDefinition, expectId, type Handler } from '../
 import { protectBuiltIns } from '../entity/isolation/built-ins.js'
 import { expectUnshared, type Owner } from '../entity/isolation/shared-objects.js'
 import { decode } from '../entity/values.js'
-import type { CompensationOptions, LoopOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
+import type { CompensationOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
 import {
   CHILDREN_MAX,
   type Edge,
@@ -158,7 +158,8 @@ export function stepBuilder(add: AddNode, self = 'w') {
         throw invalidArgument('concurrency', concurrency, `at most ${MAP_CONCURRENCY.max}`)
       return add({ type: 'map', ...childWorkflow(workflow), concurrency, ...(!collect && { collect }) }, items)
     },
-    loop(workflow: unknown, first: unknown, options: LoopOptions = {}) {
+    // The public type lacks this method, which only releases that 0.2.0 has deployed may call.
+    loop(workflow: unknown, first: unknown, options: { delay?: Duration; maxRounds?: number } = {}) {
       expectOptions(options, { delay: 'a duration or undefined', maxRounds: 'a positive integer or undefined' })
       const { delay = 0, maxRounds = ROUNDS_DEFAULT } = options
       if (maxRounds > CHILDREN_MAX) throw invalidArgument('maxRounds', maxRounds, `at most ${CHILDREN_MAX}`)

@@ -112,7 +112,10 @@ export function start(
 export function parentLink({ caller }: RunContext, depth: number, tag: unknown): ParentLink {
   if (caller === INTERNAL_CALLER) throw rejection('RESERVED_ID', 'a child run can be started only by its parent')
   if (depth > DEPTH_MAX)
-    throw rejection('TOO_DEEP', `child runs are nested more than ${DEPTH_MAX} deep; use w.loop instead of recursion`)
+    throw rejection(
+      'TOO_DEEP',
+      `child runs are nested more than ${DEPTH_MAX} deep; use a loop in a durable function instead of recursion`,
+    )
   const slash = caller!.indexOf('/')
   return { type: caller!.slice(0, slash), id: caller!.slice(slash + 1), depth, tag }
 }

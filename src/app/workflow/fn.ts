@@ -15,7 +15,8 @@ export interface Fn<Input = never, Result = unknown> extends Task<[Input], Resul
 
 /**
  * Defines a function: a task, and a workflow of the same name whose only step is that task. Call it with
- * `app.invoke`, or asynchronously with `app.start`. Like any task, it runs again if its host crashes.
+ * `app.invoke`, or asynchronously with `app.start`. Like any task, it runs again from the start if its
+ * host crashes. For code that resumes, use `durable`.
  *
  * @example
  * ```ts

@@ -13,7 +13,7 @@ export const CHILDREN_MAX = 10_000
  * worker.
  */
 const REPEATS_MAX = 8
-const ACTIONS = 'a task, command, child, map or loop'
+const ACTIONS = 'a task, command, child or map'
 
 /** The type under which a rerun input is stored. It is the name that 0.2.0 used, and users do not see it. */
 export const RERUN_INPUT = 'replay'

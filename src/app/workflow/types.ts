@@ -141,7 +141,7 @@ export interface StepFailure extends StepError {
  * - `failed`: it has had no effect. Every attempt of the task threw `NonRetryableError` or `SkipBranch`, the entity
  *   rejected the command, or the child run has undone all its steps.
  * - `unknown`: it may have had all, some or none of its effect. An attempt was lost or aborted, or threw another
- *   error. For a map or loop, `completedItems` has the indexes of the items or rounds that have succeeded.
+ *   error. For a map, `completedItems` has the indexes of the items that have succeeded.
  */
 export type StepOutcome<T = unknown> =
   | { readonly status: 'completed'; readonly value: T }
@@ -150,7 +150,7 @@ export type StepOutcome<T = unknown> =
 
 /**
  * The kind of a step. `run` adds a task, `call` a command, `sleep` a timer, `waitForSignal` a signal, and `ctx.step` an
- * inline step. The first step of a durable function's run is the function itself.
+ * inline step. Only code written for 0.2.0 has a `loop`. The first step of a durable function's run is the function itself.
  */
 export type StepType =
   | 'function'
@@ -169,7 +169,7 @@ export type StepType =
 export interface ChildRuns {
   /** The name of their workflow. */
   readonly workflow: string
-  /** The number of items, or the round limit of a loop. */
+  /** The number of items. */
   readonly total: number
   /** How many have completed. */
   readonly completed: number
@@ -184,7 +184,7 @@ export interface ChildRuns {
 }
 
 /**
- * The status of a task, command, child, map or loop.
+ * The status of a task, command, child or map.
  *
  * - `pending`: waiting for its inputs.
  * - `waiting`: waiting for a permit of a limit.
@@ -246,7 +246,7 @@ export interface GraphNode {
   readonly task?: string
   /** The receiver of a command, once its id is known. */
   readonly entity?: { readonly type: string; readonly id: string }
-  /** The runs of a child, map or loop step that has started. */
+  /** The runs of a child or map step that has started. */
   readonly children?: ChildRuns
   /** For a compensation, the name of the step that it undoes. */
   readonly compensates?: string

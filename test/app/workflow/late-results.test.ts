@@ -13,6 +13,7 @@ import {
 } from '../../../src/app/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../src/testing/index.js'
 import { errorOf, scenario } from '../host/fixtures.js'
+import { loop } from './earlier-builder.js'
 import { Account, balanceOf } from './fixtures.js'
 
 const shards = 1
@@ -80,7 +81,7 @@ function withBank(script: Script, body: (bank: Bank) => Promise<void>) {
   const parents = [
     workflow('of-child', { shards }, (w) => w.compensate(w.child(pay, undefined)).run(refund)),
     workflow('of-grandchild', { shards }, (w) => w.compensate(w.child(nested, undefined)).run(refund)),
-    workflow('of-loop', { shards }, (w) => w.compensate(w.loop(round, undefined)).run(refund)),
+    workflow('of-loop', { shards }, (w) => w.compensate(loop<string>(w, round, undefined)).run(refund)),
     workflow('of-map', { shards }, (w) =>
       w.compensate(w.map(item, ['early', 'late']), { onUnknown: 'run' }).each(undo),
     ),

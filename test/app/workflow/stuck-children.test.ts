@@ -11,6 +11,7 @@ import {
 } from '../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../src/testing/index.js'
 import { errorOf, scenario, take } from '../host/fixtures.js'
+import { loop } from './earlier-builder.js'
 import { Account, balanceOf } from './fixtures.js'
 
 const ONE_SHARD = { shards: 1 }
@@ -50,7 +51,7 @@ function fixture() {
         child,
         Array.from({ length: 20 }, () => 0),
       )
-    if (shape === 'loop') next.loop(child as never, 0 as never)
+    if (shape === 'loop') loop(next, child, 0)
     if (shape === 'compensation') w.compensate(next.call(Account, 'seats').add(1)).child(child, 0)
     if (shape === 'compensation') next.waitForSignal('never', { timeout: '1s', onTimeout: 'fail' })
   })

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { fn, type Run, task, type WorkflowBuilder, workflow } from '../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../src/testing/index.js'
 import { errorOf, scenario } from '../host/fixtures.js'
+import { loop } from './earlier-builder.js'
 
 const shards = 1
 const KINDS = ['loop', 'map', 'child', 'grandchild', 'compensation', 'each', 'retry'] as const
@@ -19,7 +20,7 @@ function release(taskVersion: number, workflowVersion: number, used: number[]) {
   const middle = workflow('middle', options, (w) => w.child(round, 2))
   const idle = workflow('idle', { shards }, (_, n: number) => n)
   const steps: Record<Kind, (w: WorkflowBuilder) => unknown> = {
-    loop: (w) => w.loop(round, 1, { delay: '5s' }),
+    loop: (w) => loop(w, round, 1, { delay: '5s' }),
     map: (w) => w.after(w.sleep('5s')).map(round, [2, 3]),
     child: (w) => w.after(w.sleep('5s')).child(round, 2),
     grandchild: (w) => w.after(w.sleep('5s')).child(middle, undefined),

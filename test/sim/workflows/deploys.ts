@@ -1,5 +1,6 @@
 import { type App, task, type WorkflowBuilder, workflow } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { loop } from '../../app/workflow/earlier-builder.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
 
@@ -81,7 +82,7 @@ export class DeployWorkload {
     const delay = Math.ceil(this.#world.plan.store.healedMs / ROUNDS)
     const first = { format, n: 1 }
     const steps: Record<Kind, (w: WorkflowBuilder) => unknown> = {
-      loop: (w) => w.loop(round, first, { delay }),
+      loop: (w) => loop(w, round, first, { delay }),
       map: (w) => w.after(w.sleep(delay)).map(round, [first, first], { concurrency: 1 }),
       child: (w) => w.after(w.sleep(2 * delay)).child(round, first),
     }

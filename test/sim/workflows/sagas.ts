@@ -14,6 +14,7 @@ import {
   workflow,
 } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { loop } from '../../app/workflow/earlier-builder.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
@@ -246,7 +247,7 @@ export class SagaWorkload {
     if (onTimeout)
       return w.after(...inputs).waitForSignal(`approval-${previous}`, { timeout: SIGNAL_TIMEOUT_MS, onTimeout })
     if (type === 'command') return this.#take(w, item, inputs)
-    if (type === 'loop') return w.after(...inputs).loop(this.#parcel, 1, { delay: 100 })
+    if (type === 'loop') return loop(w.after(...inputs), this.#parcel, 1, { delay: 100 })
     if (type === 'task') {
       const charged = w.run(this.#tasks.charge, item, ...inputs)
       w.compensate(charged).run(this.#tasks.refund)
