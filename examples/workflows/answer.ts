@@ -1,4 +1,4 @@
-import { type Run, task, workflow } from 'holdfast/app'
+import { durable, type Run } from 'holdfast/app'
 
 /** Stands for a language model, whose first connection breaks in mid-sentence. */
 const model = {
@@ -12,8 +12,9 @@ const model = {
   },
 }
 
-export const answer = task('answer', (ctx, prompt: string) => model.complete(prompt, { onToken: ctx.write }))
-export const chat = workflow('chat', (w, prompt: string) => w.run(answer, prompt))
+export const chat = durable('chat', (ctx, prompt: string) =>
+  ctx.step('answer', (step) => model.complete(prompt, { onToken: step.write })),
+)
 
 export async function show(run: Run, draw: (text: string) => void): Promise<void> {
   let text = ''

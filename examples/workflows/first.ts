@@ -1,16 +1,17 @@
 import { connect } from 'holdfast'
-import { createApp, task, workflow } from 'holdfast/app'
+import { createApp, durable } from 'holdfast/app'
 
-const price = task('price', async (_, item: string) => item.length) // may do any I/O
-const total = task('total', (_, ...prices: number[]) => prices.reduce((a, b) => a + b, 0))
-
-const quote = workflow('quote', (w, items: string[]) => {
-  const prices = items.map((item) => w.run(price, item)) // these tasks will run concurrently
-  return w.run(total, ...prices) // and this one when they have all finished
+const quote = durable('quote', async (ctx, items: string[]) => {
+  let total = 0
+  for (const item of items) {
+    total += await ctx.step(`price ${item}`, async () => item.length) // may do any I/O, and is retried
+    await ctx.sleep('pause', '100ms') // could be a month
+  }
+  return total
 })
 
 const db = await connect()
-const app = await createApp(db, { name: 'quotes', workflows: [quote], tasks: [price, total] })
+const app = await createApp(db, { name: 'quotes', workflows: [quote] })
 
 const run = await app.start(quote, ['pen', 'paper'], { id: 'q-1' })
 console.log(await run.result()) // 8; a second start returns the stored result

@@ -62,6 +62,7 @@ describe('the examples', () => {
     ['entities/first', ['2', 'NOT_POSITIVE', '2']],
     ['entities/watching', ["1 [ [ 'added', 5 ] ]", '1 5', '2 6', '{ revision: 1, state: { count: 5 } }']],
     ['workflows/first', ['8']],
+    ['workflows/graph', ['8']],
     ['changes', ["Map(1) { 'price/pen' => 3 }", 'price/ink has changed']],
   ])('%s', async (name, expected) => {
     const { lines } = start(name)

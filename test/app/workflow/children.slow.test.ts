@@ -150,7 +150,9 @@ describe('a map', () => {
 describe('a loop', () => {
   it('waits between rounds, fails at maxRounds, and continues from there when retried', () => {
     const round = fn('round', { shards }, (_, n: number) => (n === 0 ? { done: 'liftoff' } : { next: n - 1 }))
-    const flow = workflow('flow', { shards }, (w, n: number) => loop<string>(w, round, n, { delay: '1s', maxRounds: 3 }))
+    const flow = workflow('flow', { shards }, (w, n: number) =>
+      loop<string>(w, round, n, { delay: '1s', maxRounds: 3 }),
+    )
     return scenario({ modules: [flow, round] }, async ({ app }) => {
       const run = await app.start(flow, 4)
       expect(await errorOf(run.result())).toMatch(/not done after 3 rounds/)
