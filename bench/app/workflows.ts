@@ -1,33 +1,54 @@
 // Measures workflows on three node processes. A run's latency lasts from `start` until the caller has its result.
 
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { type App, createApp, type Run } from '../../src/app/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 import * as workflows from '../lib/apps/workflows.js'
+import { findBuild } from '../lib/find-build.js'
 import { startHost } from '../lib/host-process.js'
 import { forEachConcurrently, type Load, type Measurement, measureLoad } from '../lib/load.js'
 import { MemorySampler } from '../lib/process-stats.js'
 import { medianBy, printTable } from '../lib/report.js'
+import { compareFunctions } from '../lib/workflows/comparison.js'
 
 const LATENCY_SAMPLES = 1_000
 const PHASES = 5
+const PARTS = ['functions', 'graphs', 'map', 'waiting', 'fairness']
 
 await runCommand(
   {
     name: 'bench -- workflows',
     about:
-      'Measures workflow throughput and latency, a large map, the cost of many waiting runs, and fairness between tenants.',
+      'Compares durable functions with graphs and DBOS. Then measures the throughput of graphs, a large map, the cost of\n' +
+ 'many waiting runs, and fairness between tenants. DBOS needs PostgreSQL, and is installed into .holdfast/peers.',
     settings: {
+      only: { value: '', about: `run just one part: ${PARTS.join(', ')}` },
       rounds: { value: 3, min: 0, max: 20, about: 'number of rounds; 0 skips the throughput measurements' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
+      steps: { value: 10_000, min: 0, max: 10_000, about: 'steps of the long function; 0 skips this' },
+      connections: { value: 20, min: 0, max: 128, about: "size of DBOS's connection pool; 0 skips DBOS" },
+      baseline: { value: '', about: 'an older build whose graphs join the comparison: a commit or a built checkout' },
       items: { value: 10_000, min: 0, max: 10_000, about: 'items of the map; 0 skips this' },
       waiting: { value: 1_000_000, min: 0, max: 5_000_000, about: 'runs that wait for a signal; 0 skips this' },
       queued: { value: 100_000, min: 0, max: 400_000, about: 'tasks queued by the large tenant; 0 skips this' },
     },
-    secondsMax: ({ rounds, seconds, waiting }) => 600 + rounds * 10 * (seconds + 2) + waiting / 400,
+    secondsMax: ({ rounds, seconds, waiting }) => 900 + (rounds + 2) * 25 * (seconds + 2) + waiting / 400,
   },
-  async ({ rounds, seconds, items, waiting, queued }, scope) => {
+  async ({ only, rounds, seconds, steps, connections, baseline, items, waiting, queued }, scope) => {
+    if (only && !PARTS.includes(only)) throw new UsageError(`--only: expected one of ${PARTS.join(', ')}, got ${only}`)
+    const isSelected = (part: string, size: number) => size > 0 && (only || part) === part
+    if (isSelected('functions', rounds)) {
+      // ProcessCluster would set this only for the current build.
+      process.env.HOLDFAST_CACHE_SIZE ??= '128MiB'
+      const older = baseline ? await findBuild(baseline, scope) : null
+      const systems = new Scope()
+      scope.defer('the compared systems', () => systems.close())
+      await compareFunctions({ rounds, seconds, steps, connections, baseline: older }, systems)
+      await systems.close()
+    }
+    if (only === 'functions') return null
+
     const cluster = await ProcessCluster.start()
     scope.defer('the cluster', () => cluster.stop())
     const db = await cluster.connect()
@@ -38,10 +59,10 @@ await runCommand(
       host: new MemorySampler(() => [pid]),
     }
     for (const sampler of Object.values(memory)) scope.defer('a memory sampler', () => sampler.stop())
-    if (rounds > 0) await measureThroughput(db, app, scope, { rounds, seconds })
-    if (items > 0) await measureMap(app, items, memory.host)
-    const violations = waiting > 0 ? await measureWaitingRuns(app, waiting, memory) : []
-    if (queued > 0) await measureFairness(app, queued)
+    if (isSelected('graphs', rounds)) await measureThroughput(db, app, scope, { rounds, seconds })
+    if (isSelected('map', items)) await measureMap(app, items, memory.host)
+    const violations = isSelected('waiting', waiting) ? await measureWaitingRuns(app, waiting, memory) : []
+    if (isSelected('fairness', queued)) await measureFairness(app, queued)
     return violations
   },
 )

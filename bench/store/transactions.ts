@@ -1,11 +1,10 @@
 // Measures what transactions cost. Holdfast runs as three nodes, PostgreSQL as a primary with a synchronous standby, and
 // this process generates the load. It fails if any balance or the contended counter ends with a wrong value.
-import { existsSync } from 'node:fs'
-import { basename, resolve } from 'node:path'
-import { Build, buildCommit, THIS_BUILD } from '../../jepsen-like-tests/cluster/builds.js'
+import { type Build, THIS_BUILD } from '../../jepsen-like-tests/cluster/builds.js'
 import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
-import { runCommand, type Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
+import { findBuild } from '../lib/find-build.js'
 import { forEachConcurrently, KEY_COUNT, keyAt, VALUE } from '../lib/load.js'
 import { printTable } from '../lib/report.js'
 import { type Bank, Ledger } from '../lib/transactions/bank.js'
@@ -17,14 +16,14 @@ import {
 } from '../lib/transactions/contention.js'
 import { openHoldfastBank } from '../lib/transactions/holdfast-bank.js'
 import { openPostgresBank } from '../lib/transactions/postgres-bank.js'
-import { findPostgres, startPostgres } from '../lib/transactions/postgres-server.js'
+import { findPostgres, startPostgres } from '../lib/postgres-server.js'
 import {
   measureInRounds,
   type RoundOptions,
   WARM_UP_ROUNDS,
   type Workload,
   type WorkloadResult,
-} from '../lib/transactions/rounds.js'
+} from '../lib/rounds.js'
 
 const CONCURRENCY = 64
 const LAST_COMMIT_WITHOUT_TRANSACTIONS = '1a04bf5c'
@@ -94,13 +93,6 @@ await runCommand(
   },
 )
 
-async function findBuild(name: string, scope: Scope): Promise<Build> {
-  if (!existsSync(name)) return buildCommit(name, scope)
-  const build = new Build(basename(resolve(name)), resolve(name))
-  if (existsSync(build.cliPath)) return build
-  throw new UsageError(`--baseline: ${build.cliPath} does not exist; run \`npm run build\` in ${name}`)
-}
-
 /** Starts a cluster of the build, connects the build's own SDK, and writes the keys of the plain operations. */
 async function startBuild(build: Build, scope: Scope): Promise<RunningBuild> {
   const onCreated = (created: ProcessCluster): void => scope.defer('a cluster', () => created.stop())
@@ -137,7 +129,7 @@ async function holdfastContender({ cluster, db, put }: RunningBuild, scope: Scop
 }
 
 async function postgresContender(programs: string, connections: number, scope: Scope): Promise<Contender> {
-  const bank = await openPostgresBank(await startPostgres(programs, scope), connections)
+  const bank = await openPostgresBank(await startPostgres(programs, { hasStandby: true, isolation: 'serializable' }, scope), connections)
   const ledger = new Ledger(bank)
   const { serverPids, transfer, transferInOneStatement } = bank
   const workloads = [

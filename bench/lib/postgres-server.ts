@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import postgres from 'postgres'
-import { eventually } from '../../../jepsen-like-tests/cluster/processes.js'
-import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
-import { freePorts } from '../../../src/common/process/free-ports.js'
+import { eventually } from '../../jepsen-like-tests/cluster/processes.js'
+import type { Scope } from '../../jepsen-like-tests/runner/command.js'
+import { freePorts } from '../../src/common/process/free-ports.js'
 
 const PROGRAMS = ['initdb', 'postgres', 'pg_isready', 'pg_basebackup'] as const
 const HOST = '127.0.0.1'
@@ -20,15 +20,21 @@ const SETTINGS = [
   `listen_addresses=${HOST}`,
   'unix_socket_directories=',
   'max_connections=200',
-  'default_transaction_isolation=serializable',
-  // A commit is synced on two servers, like one on a majority of three Holdfast nodes.
-  'synchronous_standby_names=*',
+  'fsync=on',
   'synchronous_commit=on',
   // Otherwise every serialization failure is logged.
   'log_min_messages=fatal',
 ]
 
+interface PostgresOptions {
+  /** With a synchronous standby, a commit is synced on two servers, like one on a majority of three Holdfast nodes. */
+  readonly hasStandby: boolean
+  readonly isolation: 'read committed' | 'serializable'
+}
+
 export interface PostgresServers {
+  /** The connection string of the primary. */
+  readonly url: string
   readonly pids: readonly number[]
   /** Opens a pool of connections to the primary. */
   connect(connections: number): postgres.Sql
@@ -41,8 +47,10 @@ export function findPostgres(): string | undefined {
   return directories.find((directory) => PROGRAMS.every((program) => existsSync(join(directory, program))))
 }
 
-/** Starts a primary and a synchronous standby. `programs` comes from `findPostgres`. */
-export async function startPostgres(programs: string, scope: Scope): Promise<PostgresServers> {
+/** Starts a primary, and its standby if it has one. `programs` comes from `findPostgres`. */
+export async function startPostgres(programs: string, { hasStandby, isolation }: PostgresOptions, scope: Scope): Promise<PostgresServers> {
+  const settings = [...SETTINGS, `default_transaction_isolation=${isolation}`]
+  if (hasStandby) settings.push('synchronous_standby_names=*')
   const cwd = await mkdtemp(join(tmpdir(), 'postgres-'))
   scope.defer(cwd, () => rm(cwd, { recursive: true, force: true, maxRetries: 5 }))
   const owner = process.getuid?.() === 0 ? NOBODY : null
@@ -50,7 +58,7 @@ export async function startPostgres(programs: string, scope: Scope): Promise<Pos
   const run = (program: (typeof PROGRAMS)[number], args: string[]) =>
     promisify(execFile)(join(programs, program), args, { cwd, ...owner })
   const serve = (directory: string, port: number): number => {
-    const args = ['-D', directory, '-p', String(port), ...SETTINGS.flatMap((setting) => ['-c', setting])]
+    const args = ['-D', directory, '-p', String(port), ...settings.flatMap((setting) => ['-c', setting])]
     const server = spawn(join(programs, 'postgres'), args, { cwd, ...owner, stdio: 'ignore' })
     const exited = once(server, 'exit')
     // SIGKILL would leave the server's child processes and shared memory behind.
@@ -68,6 +76,9 @@ export async function startPostgres(programs: string, scope: Scope): Promise<Pos
   const primary = serve('primary', port)
   const address = ['-h', HOST, '-p', String(port), '-U', USER]
   await eventually('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
+  const url = `postgresql://${USER}@${HOST}:${port}/postgres`
+  if (!hasStandby) return { url, pids: [primary], connect }
+
   await run('pg_basebackup', [...address, '-D', 'standby', '--write-recovery-conf', '--checkpoint=fast'])
   const standby = serve('standby', standbyPort)
   const sql = connect(1)
@@ -75,5 +86,5 @@ export async function startPostgres(programs: string, scope: Scope): Promise<Pos
     const [row] = await sql`select 1 from pg_stat_replication where sync_state = 'sync'`
     return row ?? null
   })
-  return { pids: [primary, standby], connect }
+  return { url, pids: [primary, standby], connect }
 }

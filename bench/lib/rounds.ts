@@ -1,17 +1,26 @@
-import { type Load, type Measurement, measureWarmLoad } from '../load.js'
-import { cpuSecondsWithChildren } from '../process-stats.js'
-import { median } from '../report.js'
+import { type Load, type Measurement, measureWarmLoad } from './load.js'
+import { cpuSecondsWithChildren } from './process-stats.js'
+import { median } from './report.js'
 
 /** One kind of operation on one running system. */
-export interface Workload extends Pick<Load, 'call'> {
+interface Compared {
   readonly name: string
-  readonly serverPids: readonly number[]
   /** The workload with whose rate this one is compared. */
-  readonly reference?: Workload | undefined
+  readonly reference?: Compared | undefined
 }
 
-interface Sample extends Measurement {
-  /** CPU time per operation, of this process and of all servers together. */
+/** A workload whose load this process generates. */
+export interface Workload extends Compared, Pick<Load, 'call'> {
+  readonly serverPids: readonly number[]
+}
+
+/** A workload whose load another process generates. */
+export interface RemoteWorkload extends Compared {
+  sample(options: RoundOptions): Promise<Sample>
+}
+
+export interface Sample extends Measurement {
+  /** CPU time per operation, of the process that generates the load and of all servers together. */
   readonly clientCpuUs: number
   readonly serverCpuUs: number
 }
@@ -37,13 +46,13 @@ export const WARM_UP_ROUNDS = 2
  * backwards, so that background work such as compaction does not always burden the same successor.
  */
 export async function measureInRounds(
-  workloads: readonly Workload[],
+  workloads: readonly (Workload | RemoteWorkload)[],
   options: RoundOptions,
 ): Promise<WorkloadResult[]> {
-  const samples = new Map<Workload, Sample[]>(workloads.map((workload) => [workload, []]))
+  const samples = new Map<Compared, Sample[]>(workloads.map((workload) => [workload, []]))
   for (let round = 1 - WARM_UP_ROUNDS; round <= options.rounds; round++) {
     for (const workload of round % 2 === 0 ? workloads : workloads.toReversed()) {
-      const sample = await measure(workload, options)
+      const sample = await ('sample' in workload ? workload.sample(options) : takeSample(workload, options))
       if (round >= 1) samples.get(workload)!.push(sample)
     }
     if (round >= 1) process.stderr.write(`round ${round} of ${options.rounds} done\n`)
@@ -51,7 +60,7 @@ export async function measureInRounds(
   return workloads.map((workload) => summarize(workload, samples))
 }
 
-async function measure({ call, serverPids }: Workload, { concurrency, seconds }: RoundOptions): Promise<Sample> {
+export async function takeSample({ call, serverPids }: Omit<Workload, 'name'>, { concurrency, seconds }: RoundOptions): Promise<Sample> {
   let calls = 0
   const countedCall: Load['call'] = (n) => {
     calls++
@@ -65,10 +74,10 @@ async function measure({ call, serverPids }: Workload, { concurrency, seconds }:
   return { ...measurement, clientCpuUs: (user + system) / calls, serverCpuUs: serversUs / calls }
 }
 
-function summarize(workload: Workload, samples: ReadonlyMap<Workload, readonly Sample[]>): WorkloadResult {
+function summarize(workload: Compared, samples: ReadonlyMap<Compared, readonly Sample[]>): WorkloadResult {
   const own = samples.get(workload)!
   const medianOf = (field: keyof Sample): number => median(own.map((sample) => sample[field]))
-  const ratioTo = (reference: Workload): WorkloadResult['ratio'] => {
+  const ratioTo = (reference: Compared): WorkloadResult['ratio'] => {
     const ratios = samples.get(reference)!.map(({ perSecond }, round) => own[round]!.perSecond / perSecond)
     return { to: reference.name, median: median(ratios), min: Math.min(...ratios), max: Math.max(...ratios) }
   }

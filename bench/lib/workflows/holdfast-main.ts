@@ -1,0 +1,52 @@
+// The driver of Holdfast. It takes the SDK from the given build, which may be one without durable functions.
+import { Build } from '../../../jepsen-like-tests/cluster/builds.js'
+import { median } from '../report.js'
+import { serveDriver } from './driver.js'
+
+/** The time of a step is the median of this many. */
+const TIMED_STEPS = 20
+
+const [root, endpoints] = process.argv.slice(2) as [string, string]
+const build = new Build('driver', root)
+const [{ connect }, sdk] = await Promise.all([build.sdk(), build.app()])
+
+const increment = sdk.task('increment', { concurrency: 1_000 }, (_, count: number) => count + 1)
+const graph = sdk.workflow('graph', (w, steps: number) => {
+  let count = w.run(increment, 0)
+  for (let done = 1; done < steps; done++) count = w.run(increment, count)
+  return count
+})
+const functions = sdk.durable === undefined ? undefined : defineFunctions()
+const modules = [increment, graph, ...Object.values(functions ?? {})]
+const app = await sdk.createApp(await connect({ endpoints }), { name: 'compared', modules, timeout: 60_000 })
+
+serveDriver({
+  graph: (steps) => app.invoke(graph, steps),
+  ...(functions && {
+    inline: (steps) => app.invoke(functions.inline, steps),
+    chosenIds: (steps) => app.invoke(functions.inline, steps, { id: crypto.randomUUID() }),
+    tasks: (steps) => app.invoke(functions.tasks, steps),
+    lastStepMs: (steps) => app.invoke(functions.lastStepMs, steps, { timeout: '10m' }),
+  }),
+})
+
+function defineFunctions() {
+  return {
+    inline: sdk.durable('inline', async (ctx, steps: number) => {
+      let count = 0
+      while (count < steps) count = await ctx.step('increment', () => count + 1)
+      return count
+    }),
+    tasks: sdk.durable('tasks', async (ctx, steps: number) => {
+      let count = 0
+      while (count < steps) count = await ctx.run(increment, count)
+      return count
+    }),
+    lastStepMs: sdk.durable('timed', async (ctx, steps: number) => {
+      const times: number[] = []
+      while (times.length < steps) times.push(await ctx.step('now', () => performance.now()))
+      const last = times.slice(-TIMED_STEPS)
+      return median(last.slice(1).map((time, index) => time - last[index]!))
+    }),
+  }
+}
