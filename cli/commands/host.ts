@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
 import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
+import { taskLabel } from '../../src/app/workflow/task-label.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { table } from '../output/tables.js'
@@ -21,7 +22,7 @@ entities in its memory.`,
         readHosts(db, await selectApps(db, options.app), Date.now()),
       )
       const rows = hosts.map(({ app, host, address, up, seenMs, shards, entities, serves, tasks }) => {
-        const names = [...serves, ...Object.keys(tasks)].join(',')
+        const names = [...serves, ...Object.keys(tasks).filter((task) => taskLabel(task) === task)].join(',')
         return [app, host, address, up ? 'up' : 'down', `${Math.round(seenMs / 1_000)}s`, shards, entities, names]
       })
       const headings = ['APP', 'HOST', 'ADDRESS', 'STATE', 'LAST SEEN', 'SHARDS', 'ENTITIES', 'SERVES']

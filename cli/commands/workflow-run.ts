@@ -5,12 +5,14 @@ import {
   dueText,
   jsonOf,
   missingHostWarning,
+  stepKindOf,
   timeOf,
 } from '../../src/app/console/commit-text.js'
 import { toMermaid, toSvg } from '../../src/app/console/drawing.js'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
 import {
   type App,
+  type GraphNode,
   type HistoryEvent,
   RejectedError,
   type Run,
@@ -19,6 +21,7 @@ import {
 } from '../../src/app/index.js'
 import { failureLines } from '../../src/app/workflow/failure.js'
 import { describeLargeValue, isLargeValue } from '../../src/app/workflow/large-values.js'
+import { isFinished } from '../../src/app/workflow/run.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import {
   type AppCommandOptions,
@@ -39,10 +42,13 @@ import { oneLine, table } from '../output/tables.js'
 import { writeJson, writeLine, writeResult } from '../output/terminal.js'
 
 const CHILDREN_SHOWN = 5
+const FINISHED_STEPS_SHOWN = 50
+const SIGNALS_SHOWN = 5
 
 interface ChangeOptions extends AppCommandOptions {
   readonly wait?: true
   readonly at?: number
+  readonly idempotencyKey?: string
 }
 
 /** Creates a subcommand of `holdfast workflow` whose first argument is a run. */
@@ -123,7 +129,8 @@ export function changeRunCommands(context: Context): Command[] {
         'deliver the signal later: 2027-01-31T12:00Z, or 2h for two hours from now',
         pointInTime('future'),
       )
-      .action(withValue((run, signal, value, { at }) => run.signal(signal, value, { at }))),
+      .option('--idempotency-key <key>', 'makes the command safe to repeat for a durable function, which queues every signal')
+      .action(withValue((run, signal, value, { at, idempotencyKey }) => run.signal(signal, value, { at, idempotencyKey }))),
     runCommand('retry', 'retry the failed tasks of a run')
       .argument('[task]', 'only this task')
       .option('--force', 'retry the named step even if that repeats the effects of a child run')
@@ -186,8 +193,9 @@ function showRun(
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
     // A step without a worker needs a host and no repair, as its error says.
     const lacksWorker = graph.nodes.some(({ hasNoWorker }) => hasNoWorker)
+    const repairs = graph.round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
     if (graph.status === 'stuck' && !lacksWorker)
-      terminal.note('\nRepair it with retry, override or complete: see `holdfast workflow --help`.\n')
+      terminal.note(`\nRepair it with ${repairs}: see \`holdfast workflow --help\`.\n`)
   })
 }
 
@@ -203,8 +211,11 @@ function formatRun({
   error,
   endingAs,
   waitingFor,
+  round,
+  unreadSignals = [],
 }: RunGraph): string {
-  const rows = nodes.map((node) => {
+  const steps = round === undefined ? nodes : recentSteps(nodes)
+  const rows = steps.map((node) => {
     const details = [
       'value' in node && formatValue(node.value),
       node.waitingFor && `waiting for the limit ${node.waitingFor}`,
@@ -216,9 +227,9 @@ function formatRun({
     ]
     return [
       node.name,
-      node.task ?? node.type,
+      stepKindOf(node),
       node.status,
-      node.execution,
+      ...(round === undefined ? [node.execution] : []),
       node.failures,
       oneLine(details.filter(Boolean).join('; ')),
     ]
@@ -229,11 +240,29 @@ function formatRun({
   if (parent) values.push(`parent: ${parent.type}/${parent.id}`)
   if (waitingFor) values.push(`waiting for the limit ${waitingFor}`)
   if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
+  if (round) values.push(`times continued as new: ${round}`)
+  values.push(...formatSignals(unreadSignals, isFinished(status) ? 'discarded' : 'unread'))
+  const fault = nodes.find(({ type }) => type === 'function')?.error
+  if (fault && !isFinished(status)) values.push(`the function cannot go on: ${fault}`)
+  if (round !== undefined && steps.length < nodes.length - 1) values.push('earlier steps are left out: see holdfast workflow history')
+  const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RERUN'] : []), 'FAILURES', 'VALUE OR ERROR']
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
-  const traces = nodes.map(({ name, failure }) =>
-    failure ? `\n${failureLines(failure, `${name} threw `).map(printable).join('\n')}\n` : '',
+  const traces = [...nodes.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
+    failure ? `\n${failureLines(failure, `${type === 'function' ? workflow : name} threw `).map(printable).join('\n')}\n` : '',
   )
-  return `${header}\n\n${table(['STEP', 'TYPE', 'STATUS', 'RERUN', 'FAILURES', 'VALUE OR ERROR'], rows)}${formatChildren(nodes)}${traces.join('')}`
+  return `${header}\n\n${table(headings, rows)}${formatChildren(steps)}${traces.join('')}`
+}
+
+/** Returns the open steps of a function, and its last finished ones. The function itself is not a step. */
+function recentSteps([, ...steps]: RunGraph['nodes']): RunGraph['nodes'] {
+  const isOpen = ({ status, compensates }: GraphNode) =>
+    status === 'pending' ? compensates === undefined : ['waiting', 'running', 'retrying', 'sidelined'].includes(status)
+  return steps.filter((step, index) => isOpen(step) || index >= steps.length - FINISHED_STEPS_SHOWN)
+}
+
+function formatSignals(signals: NonNullable<RunGraph['unreadSignals']>, state: string): string[] {
+  const shown = signals.slice(0, SIGNALS_SHOWN).map(({ name, value }) => `${state} signal: ${name} ${formatValue(value ?? null)}`)
+  return signals.length > shown.length ? [...shown, `and ${signals.length - shown.length} more ${state} signals`] : shown
 }
 
 /** Lists the child runs that matter most for each step. The history has all of them. */

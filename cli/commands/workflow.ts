@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander'
 import { readHosts, type StoredEntityType } from '../../src/app/host/inspect/lists.js'
 import { countRuns, RUN_STATUSES, readStuckReason, searchRuns } from '../../src/app/host/inspect/runs.js'
 import type { RunStatus } from '../../src/app/index.js'
+import { taskLabel } from '../../src/app/workflow/task-label.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type AppCommandOptions, appOption, findTypes, withAppOf } from '../admin/apps.js'
@@ -127,7 +128,7 @@ function tasksCommand(context: Context): Command {
             })
           }
         }
-        const text = table(['APP', 'WORKFLOW', 'TASK', 'OPEN RUNS', 'HOSTS'], required.map(Object.values))
+        const text = table(['APP', 'WORKFLOW', 'TASK', 'OPEN RUNS', 'HOSTS'], required.map((each) => Object.values({ ...each, task: taskLabel(each.task) })))
         await writeResult(context.terminal, options, required, text)
       }),
     )

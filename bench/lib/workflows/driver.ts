@@ -25,7 +25,7 @@ export async function startDriver(
   { system, args, serverPids }: { system: 'holdfast' | 'dbos'; args: string[]; serverPids: readonly number[] },
   scope: Scope,
 ): Promise<Driver> {
-  const child = fork(new URL(`./${system}-main.js`, import.meta.url), args, { execArgv: [] })
+  const child = fork(new URL(`./${system}-main.js`, import.meta.url), args, { execArgv: ['--no-deprecation'] })
   scope.defer(`the driver of ${system}`, () => child.kill('SIGKILL'))
   const exited = new AbortController()
   child.once('exit', (code) => exited.abort(new Error(`the driver of ${system} has exited with ${code}`)))

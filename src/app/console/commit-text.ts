@@ -5,6 +5,7 @@ import { hostLabel } from '../entity/host-name.js'
 import type { Commit, HeartbeatRow, HostRow } from '../entity/rows.js'
 import { timerLabel } from '../host/inspect/failures.js'
 import { isFinished } from '../workflow/run.js'
+import { taskLabel } from '../workflow/task-label.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
 export function causeOf({ call, fired, settled, isDiscarded, deleted, rebuilt, sends }: Commit): string {
@@ -70,8 +71,18 @@ export function changesOf({ node, type, changes }: HistoryEvent): string {
 
 /** Returns the label for a node's `dueAt`. */
 export function dueText(node: GraphNode): string {
-  if (node.type === 'task' || node.hasNoWorker) return 'next attempt at'
+  if (node.type === 'task' || node.status === 'retrying' || node.hasNoWorker) return 'next attempt at'
   return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
+}
+
+/** Returns the name under which a signal is sent. A function's second wait for `name` is the step `name#2`. */
+export function signalNameOf({ round }: RunGraph, { name }: GraphNode): string {
+  return round === undefined ? name : name.replace(/#\d+$/, '')
+}
+
+/** Returns the kind of a step, or the id of its task. */
+export function stepKindOf({ type, task }: GraphNode): string {
+  return type === 'step' ? 'inline step' : taskLabel(task ?? type)
 }
 
 /**
@@ -94,5 +105,5 @@ export function missingHostWarning(
     ),
   ])
   const absent = [...needed].filter((name) => !hosted.includes(name))
-  return absent.length === 0 || isFinished(status) ? null : `No running host has the code of ${absent.join(', ')}.`
+  return absent.length === 0 || isFinished(status) ? null : `No running host has the code of ${absent.map(taskLabel).join(', ')}.`
 }

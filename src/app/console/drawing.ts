@@ -143,7 +143,7 @@ function edgesOf({ nodes }: RunGraph) {
 
 /** Steps that do work are drawn as boxes, and those that wait as pills. */
 function doesWork({ type }: GraphNode): boolean {
-  return ['task', 'command', 'child', 'map', 'loop'].includes(type)
+  return ['function', 'step', 'task', 'command', 'child', 'map', 'loop'].includes(type)
 }
 
 function statusOf({ status, execution, hasNoWorker, isOverdue, compensates, children }: GraphNode): string {

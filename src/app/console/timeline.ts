@@ -18,10 +18,17 @@ export function runDurationMs({ status, startedAt, updatedAt }: RunGraph): numbe
   return (isFinished(status) ? updatedAt : Math.max(updatedAt, Date.now())) - startedAt
 }
 
-/** Draws a pale bar for each step from when it was ready until it ended, and on it a solid bar for each attempt. */
-export function timeline(graph: RunGraph, history: readonly HistoryEvent[]): Html {
-  const totalMs = Math.max(1, runDurationMs(graph), ...graph.nodes.map(({ updatedAt }) => updatedAt - graph.startedAt))
-  const percent = (ms: number) => Math.min(100, Math.max(0, (100 * (ms - graph.startedAt)) / totalMs))
+/**
+ * Draws a pale bar for each step from when it was ready until it ended, and on it a solid bar for each attempt. If
+ * `isExcerpt`, the graph has only some of the run's steps, and the axis covers just those.
+ */
+export function timeline(graph: RunGraph, history: readonly HistoryEvent[], { isExcerpt = false } = {}): Html {
+  const ends = graph.nodes.map(({ updatedAt }) => updatedAt)
+  const isOpen = graph.nodes.some(({ status }) => OPEN_STATUSES.includes(status))
+  const fromMs = isExcerpt ? Math.min(...graph.nodes.map((node) => node.startedAt ?? node.updatedAt)) : graph.startedAt
+  if (!isExcerpt || isOpen) ends.push(graph.startedAt + runDurationMs(graph))
+  const totalMs = Math.max(1, Math.max(...ends) - fromMs)
+  const percent = (ms: number) => Math.min(100, Math.max(0, (100 * (ms - fromMs)) / totalMs))
   const bar = ({ from, to }: Period, classes: string, title: string) =>
     html`<span class="bar ${classes}" title="${title}" style="left: ${percent(from).toFixed(2)}%; right: ${(100 - percent(to)).toFixed(2)}%"></span>`
   const attempts = new Map(graph.nodes.map(({ name }) => [name, [] as HistoryEvent[]]))
@@ -34,7 +41,7 @@ export function timeline(graph: RunGraph, history: readonly HistoryEvent[]): Htm
     )
   const steps = graph.nodes.flatMap((node) => {
     const from = startOf(graph, node)
-    const to = OPEN_STATUSES.includes(node.status) ? graph.startedAt + totalMs : node.updatedAt
+    const to = OPEN_STATUSES.includes(node.status) ? fromMs + totalMs : node.updatedAt
     return from === undefined ? [] : [{ ...node, from, to }]
   })
   const rows = steps

@@ -18,6 +18,8 @@ export type StoredGauge =
   | 'dead_letters'
   | 'runs_running'
   | 'runs_stuck'
+  | 'limit_holders'
+  | 'limit_waiters'
   | 'consumer_lag_commits'
   | 'consumer_missed_commits'
   | 'consumer_dead_letters'

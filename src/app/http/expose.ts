@@ -13,6 +13,7 @@ export type RunOperation =
   | 'list'
   | 'graph'
   | 'history'
+  | 'journal'
   | 'cancel'
   | 'terminate'
   | 'retry'
@@ -28,6 +29,7 @@ export const RUN_PERMISSIONS = {
   list: 'inspect',
   graph: 'inspect',
   history: 'inspect',
+  journal: 'inspect',
   cancel: 'repair',
   terminate: 'repair',
   retry: 'repair',

@@ -6,6 +6,7 @@ import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../entity/outcome.js'
 import { validate } from '../entity/schema.js'
+import { RunHandle } from '../host/caller/run.js'
 import type { Run, RunSummary } from '../host/run-types.js'
 import type { RunStatus } from '../workflow/types.js'
 import type { WorkflowDefinition } from '../workflow/workflow.js'
@@ -93,14 +94,15 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
     case 'graph':
       return [{ ...get, path: '/:id', summary: 'Get the steps', serve: (context) => serveRead(context, operation) }]
     case 'history':
-      return [{ ...get, summary: 'Get the history', serve: (context) => serveRead(context, operation) }]
+    case 'journal':
+      return [{ ...get, summary: `Get the ${operation}`, serve: (context) => serveRead(context, operation) }]
     default:
       return [repairRoute(operation)]
   }
 }
 
 function repairRoute(
-  operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history'>,
+  operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history' | 'journal'>,
 ): RunRoute {
   const endsRun = operation === 'cancel' || operation === 'terminate'
   return {
@@ -181,7 +183,7 @@ async function serveResult(context: RunContext): Promise<void> {
   const run = app.getRun(workflow.type, id)
   const waitMs = waitMsOf(context)
   if (waitMs > 0) return sendResult(context, run, waitMs)
-  const { status } = await run.graph()
+  const status = await RunHandle.statusOf(run)
   return status === 'running' ? exchange.sendJson(202, { id }) : sendResult(context, run)
 }
 
@@ -205,7 +207,7 @@ function publicDetailsOf({ details }: RejectedError): object | undefined {
   return isExpected && code !== undefined ? { step, code } : { step }
 }
 
-async function serveRead({ app, exchange, access, workflow, id }: RunContext, operation: 'graph' | 'history') {
+async function serveRead({ app, exchange, access, workflow, id }: RunContext, operation: 'graph' | 'history' | 'journal') {
   await access.admit()
   await access.authorize({ operation, id })
   await exchange.sendJson(200, valueToJson(await app.getRun(workflow.type, id)[operation]()))

@@ -48,6 +48,12 @@ export function isEmpty({ front, overflowFrom }: WaitQueue): boolean {
   return front.length === 0 && overflowFrom === null
 }
 
+/** Counts the waiters without reading the overflow. The result can be too low, like the size of a flow. */
+export function estimateLength({ front, overflowFrom, flows }: WaitQueue): number {
+  if (overflowFrom === null) return front.length
+  return Math.max(front.length, [...flows.values()].reduce((sum, { size }) => sum + size, 0))
+}
+
 export function comparePositions(a: Position, b: Position): number {
   return a[0] - b[0] || a[1] - b[1] || a[2] - b[2]
 }

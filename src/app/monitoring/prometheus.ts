@@ -23,6 +23,8 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   dead_letters: ['Dead-lettered messages, by the type of their sender', 'type'],
   runs_running: ['Workflow runs with the status running', 'workflow'],
   runs_stuck: ['Workflow runs with the status stuck', 'workflow'],
+  limit_holders: ['Steps and runs that hold a permit of a limit, over all its keys', 'limit'],
+  limit_waiters: ['Steps and runs that wait for a permit of a limit, over all its keys', 'limit'],
   consumer_lag_commits: ['Commits that a consumer has not received', 'consumer'],
   consumer_missed_commits: ['Commits that were deleted before a consumer read them', 'consumer'],
   consumer_dead_letters: ['Entities with a commit that a consumer has dead-lettered', 'consumer'],

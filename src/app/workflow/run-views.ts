@@ -37,6 +37,7 @@ export function runOutcome(workflow: string, id: string, { run }: RunEntityState
   if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
   if (run.status === 'stuck') {
     const node = nodesOf(run).find(({ status }) => status === 'sidelined')
+    if (node?.number === FUNCTION_NODE) return reject('STUCK', `the function of ${id} is sidelined: ${node.error}`)
     if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
     const overdue = nodesOf(run).find(({ overdueOn }) => overdueOn !== undefined)
     if (overdue !== undefined) return reject('STUCK', `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`)
@@ -183,9 +184,11 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     // These only keep track of a function's job, and of where its values are stored.
     if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled') continue
     if (isOutputEvent(type) || type === 'intentChanged') continue
-    const changed = nodesOf(state.run!).filter((each) =>
-      before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting',
-    )
+    const changed = nodesOf(state.run!).filter((each) => {
+      // A function is suspended and woken all the time, whereas its graph shows it as running throughout.
+      if (each.number === FUNCTION_NODE && each !== node && functionStatusOf(state.run!, each) === 'running') return false
+      return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
+    })
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
     const optional = omitUndefined({
       node: node?.name ?? event.name,

@@ -1,6 +1,7 @@
 /** Explains to an operator why a step has failed or cannot go on. */
 import { hostLabel } from '../entity/host-name.js'
 import { FUNCTION_NODE, isRefused, type NodeState } from './run.js'
+import { taskLabel } from './task-label.js'
 
 export function problemOf(node: NodeState): string | undefined {
   if (node.hasNoWorker) return noWorkerMessage(node)
@@ -23,7 +24,7 @@ function overdueMessage({ name, overdueOn }: NodeState): string {
 
 export function noWorkerMessage({ spec, number }: NodeState): string {
   if (number === FUNCTION_NODE)
-    return `no host has the function ${spec.target}; the run continues once a host lists this version of it`
+    return `no host has the ${taskLabel(spec.target)}; the run continues once a host lists this version of it`
   if (spec.type !== 'task')
     return `no host accepts messages for ${spec.target}; the run continues once it is hosted, and not suspended`
   return `no worker for task ${spec.target}; the run continues once the deployed file exports it, or a host lists it in createApp(db, { tasks })`

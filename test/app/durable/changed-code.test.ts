@@ -165,7 +165,7 @@ describe('raising the version of a function', () => {
     withHost([first, echo], async (scenario) => {
       const run = await deployInMidRun(scenario, [second])
       const { stuckOn } = await graphWhen(scenario.cluster, run, ({ status }) => status === 'stuck')
-      expect(stuckOn?.error).toMatch(/no host has the function order\(\)@1/)
+      expect(stuckOn?.error).toMatch(/no host has the function order@1/)
       await scenario.addHost([first, second])
       expect(await run.result()).toBe('done')
     }))

@@ -3,7 +3,7 @@ import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from '@o
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
 import { keys } from '../../../src/app/entity/rows.js'
-import { type CreateAppOptions, entity, expose, RetryAfter, task, workflow } from '../../../src/app/index.js'
+import { type CreateAppOptions, durable, entity, expose, RetryAfter, task, workflow } from '../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { Cart, openApp, post } from './fixtures.js'
 
@@ -78,6 +78,38 @@ it('one trace covers request, command, message, child run and task, across hosts
     SpanStatusCode.ERROR,
     SpanStatusCode.UNSET,
   ])
+})
+
+it('a durable function has one span per attempt of a step, however often it is replayed', async () => {
+  const order = durable('order', { shards: 1 }, async (ctx) => {
+    for (let item = 0; item < 2; item++) await ctx.step('price', () => inSpan('own', async () => 1))
+    await ctx.waitForSignal('paid')
+    await ctx.run(pack)
+    await ctx.call(Cart, 'b').credit()
+  })
+  const options = { name: 'functions', modules: [order, pack, Cart] }
+  const first = await open(options)
+  const run = await first.start(order, undefined, { id: 'a' })
+  await expect.poll(async () => (await run.graph()).nodes.at(-1)!.name, { timeout: 60_000 }).toBe('paid')
+  await first.close()
+  const continued = (await open(options)).getRun(order, 'a')
+  await continued.signal('paid', true)
+  await continued.result()
+
+  const paths = () => exporter.getFinishedSpans().map((span) => ancestryOf(span).join(' > '))
+  await expect.poll(() => paths().sort()).toEqual([
+    'command order.signal',
+    'command order.start',
+    'command order.start > message cart.credit',
+    'command order.start > step price',
+    'command order.start > step price',
+    'command order.start > step price > own',
+    'command order.start > step price > own',
+    'command order.start > task pack@1',
+    'command order.start > task pack@1',
+    'command order.start > task pack@1 > command cart.whoAmI',
+  ])
+  expect(spansNamed('step price').map(({ attributes }) => attributes['holdfast.step'])).toEqual(['price', 'price#2'])
 })
 
 it('keeps the traces of calls in one batch apart', async () => {

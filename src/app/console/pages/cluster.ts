@@ -1,4 +1,5 @@
 import type { NodeReport, RangeReport } from '../../../client/status.js'
+import { taskLabel } from '../../workflow/task-label.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { readHosts } from '../../host/inspect/lists.js'
 import { charts, nodeCharts } from '../charts.js'
@@ -136,10 +137,10 @@ export async function hostsTable({ db }: ConsoleRequest, apps: readonly string[]
         count(host.entities),
         lines(
           Object.entries(host.tasks).map(
-            ([task, { running, concurrency }]) => `${task}: ${running} of ${count(concurrency)}`,
+            ([task, { running, concurrency }]) => `${taskLabel(task)}: ${running} of ${count(concurrency)}`,
           ),
         ),
-        lines(Object.entries(host.queued).map(([task, queued]) => `${task}: ${count(queued)}`)),
+        lines(Object.entries(host.queued).map(([task, queued]) => `${taskLabel(task)}: ${count(queued)}`)),
       ].map((cell, column) => (host.up || column < 4) && cell),
     )
   const headings = [

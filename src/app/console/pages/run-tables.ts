@@ -1,13 +1,13 @@
 /** The tables of steps and of history events on the page of a run. */
 import { failureLines } from '../../workflow/failure.js'
-import type { ChildRuns, GraphNode, HistoryEvent, RunGraph, TaskFailure } from '../../workflow/types.js'
-import { changesOf, describeAttempt, dueText } from '../commit-text.js'
+import type { ChildRuns, GraphNode, HistoryEvent, TaskFailure } from '../../workflow/types.js'
+import { changesOf, describeAttempt, dueText, stepKindOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, lines, link, PATHS, table, time, value, withoutChildIds } from '../layout.js'
 
 const CHILDREN_SHOWN = 10
 
-export function stepsTable(app: string, { nodes }: RunGraph, history: readonly HistoryEvent[]): Html {
+export function stepsTable(app: string, nodes: readonly GraphNode[], history: readonly HistoryEvent[]): Html {
   const rows = nodes.map((node) => [
     lines([node.name, node.compensates && dim(`undoes ${node.compensates}`)]),
     targetOf(app, node),
@@ -31,7 +31,7 @@ export function stepsTable(app: string, { nodes }: RunGraph, history: readonly H
   return table(['Name', 'Type', 'Status', 'Details'], rows)
 }
 
-export function historyTable(app: string, { nodes }: RunGraph, events: readonly HistoryEvent[]): Html {
+export function historyTable(app: string, nodes: readonly GraphNode[], events: readonly HistoryEvent[]): Html {
   const rows = events.map((event) => {
     const type = nodes.find(({ name }) => name === event.node)?.children?.workflow
     const child =
@@ -56,10 +56,11 @@ export function stackTrace(failure: TaskFailure | undefined): Content {
   )
 }
 
-function targetOf(app: string, { type, task, entity, children }: GraphNode): Content {
+function targetOf(app: string, node: GraphNode): Content {
+  const { type, entity, children } = node
   if (entity) return html`command to ${link(PATHS.entity, { app, ...entity }, `${entity.type}/${entity.id}`)}`
   if (children) return html`${type} of ${link(PATHS.runs, { app, type: children.workflow }, children.workflow)}`
-  return task ?? type
+  return stepKindOf(node)
 }
 
 function mapProgress({ completed, total }: ChildRuns): Html {

@@ -2,7 +2,7 @@
 import { RejectedError } from '../../entity/outcome.js'
 import { type EntityKey, keys, type RowKey, type ShardKey, shardNumber } from '../../entity/rows.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../../host/inspect/lists.js'
-import { readGraph, readHistory } from '../../host/inspect/runs.js'
+import { readGraph, readHistory, readOpenGraph } from '../../host/inspect/runs.js'
 import { CHILD_ID_PREFIX } from '../../workflow/child-protocol.js'
 import type { RunGraph } from '../../workflow/types.js'
 import { type Content, html } from '../html.js'
@@ -94,6 +94,8 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
   const workflows = await request.inspectableTypes('workflow')
   const nodes = new Map<string, TreeNode>()
   const requested = new Set<string>()
+  // Only a function's journal names its finished children.
+  const read = withChildren ? readGraph : readOpenGraph
   const load = async (run: RunName): Promise<TreeNode[]> => {
     const { app, type, id } = run
     const workflow = workflows.find((each) => each.app === app && each.type === type)
@@ -101,7 +103,7 @@ async function loadFamilies(request: ConsoleRequest, runs: readonly RunName[], w
     requested.add(nameOf(run))
     const key: EntityKey = { shard: [app, type, shardNumber(id, workflow.shards)], id }
     try {
-      return [{ app, type, id, key, graph: await readGraph(request.db, key), children: [] }]
+      return [{ app, type, id, key, graph: await read(request.db, key), children: [] }]
     } catch (error) {
       // Retention may have deleted the run since it was listed.
       if (error instanceof RejectedError) return []
@@ -153,7 +155,7 @@ function row({ app, type, id, graph }: TreeNode, depth: number, parent: TreeNode
 function childLabel({ workflow, id }: RunGraph, parent: RunGraph): string {
   if (!id.startsWith(CHILD_ID_PREFIX)) return id
   const isOneOfMany = parent.nodes.some(({ type, children }) => children?.workflow === workflow && type !== 'child')
-  return isOneOfMany ? `${workflow} #${itemOf(id)}` : workflow
+  return isOneOfMany || itemOf(id) > 0 ? `${workflow} #${itemOf(id)}` : workflow
 }
 
 function itemOf(childId: string): number {

@@ -2,16 +2,20 @@ import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { entityName } from '../../entity/rows.js'
 import { readEntityTypes, readHosts } from '../../host/inspect/lists.js'
-import { readGraph, readHistory } from '../../host/inspect/runs.js'
+import { readRecentOutput } from '../../host/inspect/output.js'
+import { readGraph, readHistory, readRun } from '../../host/inspect/runs.js'
+import { readStepPage } from '../../host/inspect/step-pages.js'
 import type { Run } from '../../host/run-types.js'
 import { isFinished } from '../../workflow/run.js'
+import { graphOf } from '../../workflow/run-views.js'
 import type { GraphNode, RunGraph, TaskFailure } from '../../workflow/types.js'
-import { missingHostWarning } from '../commit-text.js'
+import { missingHostWarning, signalNameOf } from '../commit-text.js'
 import { toMermaid, toSvg } from '../drawing.js'
 import { action } from '../form-controls.js'
 import { type Content, Html, html } from '../html.js'
 import {
   buttonLink,
+  count,
   dim,
   duration,
   facts,
@@ -29,13 +33,19 @@ import {
 import type { ConsoleRequest } from '../request.js'
 import { runDurationMs, timeline } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
+import { divergenceNote, hasDiverged, signalForm, stepPager, unreadSignalsSection, waitsNote } from './run-function.js'
+import { outputSection } from './run-output.js'
 import { historyTable, stackTrace, stepsTable } from './run-tables.js'
 
 const HISTORY_ROWS = 500
+/** A function's steps are already listed in order. */
+const FUNCTION_HISTORY_ROWS = 50
 const PROBLEMS_SHOWN = 5
 
-const repairs: Readonly<Record<string, (run: Run, name: string, data: unknown) => Promise<string>>> = {
-  signal: (run, name, data) => run.signal(name, data).then(() => `Sent signal ${name}.`),
+type Repair = (run: Run, name: string, data: unknown, request: ConsoleRequest) => Promise<string>
+
+const repairs: Readonly<Record<string, Repair>> = {
+  signal: (run, name, data, request) => run.signal(name, data, { idempotencyKey: request.optional('key') }).then(() => `Sent signal ${name}.`),
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),
   rerun: (run, name, data) => run.rerun(name, data).then(() => `Started a rerun with ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
@@ -50,8 +60,11 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('workflow')
   const [app, type] = key.shard
   const params = { app, type, id: key.id }
-  const [graph, history, hosts, deployment] = await Promise.all([
-    readGraph(request.db, key),
+  const run = await readRun(request.db, key)
+  const graph = graphOf(type, key.id, run)
+  const [page, output, history, hosts, deployment] = await Promise.all([
+    run.function && readStepPage(request.db, { key, run, graph }, request.number('steps')),
+    run.hasOutput && readRecentOutput(request.db, key),
     readHistory(request.db, key),
     readHosts(request.db, [app], Date.now()),
     readDeployment(request, app),
@@ -59,20 +72,41 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const isOpen = !isFinished(graph.status)
   const absent = !startsOnDemand(deployment) && missingHostWarning(graph, hosts)
   const buttons = graph.nodes.flatMap((node) => [...buttonsOf(graph, node, params)])
+  if (page && isOpen && !graph.endingAs) buttons.push(signalForm(params))
   const actions = buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`)
   const isStuck = graph.status === 'stuck'
   const to = request.number('to') ?? history.length
-  const from = Math.max(0, to - HISTORY_ROWS)
+  const from = Math.max(0, to - (page ? FUNCTION_HISTORY_ROWS : HISTORY_ROWS))
   const payload = (title: string, data: unknown) =>
     section(title, html`<div class="card">${value(data) ?? dim('None')}</div>`)
+  const steps = page?.steps ?? graph.nodes
+  const outputs = output && outputSection(output)
+  const stepsSection = section('Steps', [page && stepPager(params, page), stepsTable(app, steps, history)])
+  const isExcerpt = page !== undefined && (page.from > 0 || page.to < page.total || graph.round! > 0)
+  const timelineSection = steps.length > 0 && section('Timeline', timeline({ ...graph, nodes: steps }, history, { isExcerpt }))
+  const payloads = html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`
+  // A function's graph is one long chain, which says no more than the list of its steps.
+  const details = page
+    ? [actions, unreadSignalsSection(graph), outputs, payloads, stepsSection, timelineSection]
+    : [
+        isStuck && actions,
+        section('Graph', html`<div class="scroll graph">${new Html(await toSvg(graph))}</div>`),
+        timelineSection,
+        outputs,
+        payloads,
+        !isStuck && actions,
+        stepsSection,
+      ]
   const body = [
     absent && note('bad', absent),
-    problemsOf(graph)
+    divergenceNote(graph),
+    problemsOf({ ...graph, nodes: graph.nodes.filter((node) => !hasDiverged(node)) })
       .slice(0, PROBLEMS_SHOWN)
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
     stuckDescendantNote(app, graph),
     graph.waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${graph.waitingFor}.`),
     graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
+    page && waitsNote(graph),
     facts({
       Started: time(graph.startedAt),
       Ended: !isOpen && time(graph.updatedAt),
@@ -80,6 +114,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       'Times out': isOpen && graph.deadline && time(graph.deadline),
       Parent: graph.parent && (await parentLink(request, app, graph.parent)),
       'Workflow version': graph.version,
+      'Continued as new': page && graph.round! > 0 && (graph.round === 1 ? 'once' : `${count(graph.round!)} times`),
       'Fairness key': graph.fairnessKey,
       Priority: graph.priority,
       Export: ['JSON', 'Mermaid', 'SVG'].map((format, at) => [
@@ -87,15 +122,10 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
         link(PATHS.graph, { ...params, format }, format),
       ]),
     }),
-    isStuck && actions,
-    section('Graph', html`<div class="scroll graph">${new Html(await toSvg(graph))}</div>`),
-    section('Timeline', timeline(graph, history)),
-    html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`,
-    !isStuck && actions,
-    section('Steps', stepsTable(app, graph, history)),
+    details,
     section('History', [
       from > 0 && html`<p>${link(PATHS.run, { ...params, to: from }, 'Older history')}</p>`,
-      historyTable(app, graph, history.slice(from, to)),
+      historyTable(app, steps, history.slice(from, to)),
     ]),
   ]
   return {
@@ -112,15 +142,16 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
 }
 
 /** Explains why a run is stuck or has failed. */
-export function problemsOf({ nodes, error }: RunGraph): { text: string; failure: TaskFailure | undefined }[] {
+export function problemsOf({ workflow, nodes, error }: RunGraph): { text: string; failure: TaskFailure | undefined }[] {
+  const subjectOf = (step: string) => (nodes[0]?.type === 'function' && step === nodes[0].name ? workflow : step)
   const problems = nodes
     .filter(
       (node) =>
-        node.status === 'sidelined' || node.hasNoWorker || node.isOverdue || node.hasLateResult || hasStuckChild(node),
+        node.status === 'sidelined' || (node.type === 'function' && node.status === 'retrying') || node.hasNoWorker || node.isOverdue || node.hasLateResult || hasStuckChild(node),
     )
-    .map((node) => ({ text: withoutChildIds(`${node.name}: ${node.error}`), failure: node.failure }))
+    .map((node) => ({ text: withoutChildIds(`${subjectOf(node.name)}: ${node.error}`), failure: node.failure }))
   if (error === undefined) return problems
-  const text = [error.step, error.name, error.message].filter(Boolean).join(': ')
+  const text = [error.step && subjectOf(error.step), error.name, error.message].filter(Boolean).join(': ')
   return [...problems, { text, failure: nodes.find(({ name }) => name === error.step)?.failure }]
 }
 
@@ -177,15 +208,20 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
     yield button('rerun', `Rerun from ${dependents[0]!.name}`, 'Data')
   }
   if (isFinished(graph.status)) return
+  if (type === 'function') {
+    if (hasFailed(node)) yield button('retry', 'Retry the function')
+    return
+  }
+  const isOfFunction = graph.round !== undefined
   if (type === 'signal' && status === 'pending' && !node.isScheduled)
-    yield button('signal', `Send signal ${name}`, 'Data')
+    yield isOfFunction ? signalForm(params, signalNameOf(graph, node)) : button('signal', `Send signal ${name}`, 'Data')
   if (node.retryWarning !== undefined) {
     const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })
     yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${node.retryWarning}` })
   } else if (hasFailed(node) || node.isOverdue || hasStuckChild(node)) yield button('retry', `Retry ${name}`)
   if (hasFailed(node) || node.isOverdue || node.hasNoWorker)
     yield button('complete', `Complete ${name} manually`, 'Result')
-  if (type !== 'rerunInput' && 'value' in node && failed.length > 0) {
+  if (!isOfFunction && type !== 'rerunInput' && 'value' in node && failed.length > 0) {
     yield button('override', `Override ${name} and retry ${failed.join(', ')}`, 'New value')
   }
 }
@@ -206,5 +242,5 @@ export async function repairRun(request: ConsoleRequest): Promise<string> {
   const actionName = request.text('action')
   if (!Object.hasOwn(repairs, actionName)) throw invalidArgument('action', actionName, Object.keys(repairs).join(', '))
   const data = request.json('data')
-  return request.withApp((app) => repairs[actionName]!(app.getRun(shard[1], id), request.optional('name') ?? '', data))
+  return request.withApp((app) => repairs[actionName]!(app.getRun(shard[1], id), request.optional('name') ?? '', data, request))
 }

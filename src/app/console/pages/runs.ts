@@ -3,6 +3,7 @@ import { compareIds } from '../../entity/rows.js'
 import { readHosts, type StoredEntityType } from '../../host/inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns } from '../../host/inspect/runs.js'
 import type { RunCounts, RunSummary } from '../../host/run-types.js'
+import { taskLabel } from '../../workflow/task-label.js'
 import type { RunStatus } from '../../workflow/types.js'
 import { action, field, search } from '../form-controls.js'
 import { type Content, html } from '../html.js'
@@ -53,7 +54,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     runList(request, [stored], PATHS.runs, { app, type }),
   ])
   const workersOf = (task: string) => hosts.filter(({ up, tasks }) => up && task in tasks).length
-  const taskRows = Object.entries(counts.requiredTasks).map(([task, runs]) => [task, count(runs), workersOf(task)])
+  const taskRows = Object.entries(counts.requiredTasks).map(([task, runs]) => [taskLabel(task), count(runs), workersOf(task)])
   const missing = startsOnDemand(deployment)
     ? []
     : Object.keys(counts.requiredTasks).filter((task) => workersOf(task) === 0)
@@ -68,7 +69,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     isStatic: request.optional('find') !== undefined,
     body: [
       missing.length > 0 &&
-        note('bad', `No worker for ${missing.join(', ')}. Runs that need these tasks continue once a worker starts.`),
+        note('bad', `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`),
       statusTiles([counts], PATHS.runs, { app, type }),
       filter.status === 'stuck' &&
         counts.stuck > 0 &&

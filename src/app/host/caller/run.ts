@@ -7,9 +7,9 @@ import { encodeChecked } from '../../entity/values.js'
 import { expectPriority } from '../../limit/priority.js'
 import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import { isLargeValue } from '../../workflow/large-values.js'
-import type { HistoryEvent, Journal, RunGraph } from '../../workflow/types.js'
+import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
-import { readGraph, readHistory, readJournal } from '../inspect/runs.js'
+import { readGraph, readHistory, readJournal, readRun } from '../inspect/runs.js'
 import type { InvokeOptions, OutputEvent, OutputOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
@@ -108,6 +108,12 @@ export class RunHandle implements Run {
 
   static outputEventAt(run: Run, position: string): Promise<OutputEvent | undefined> {
     return readOutputEvent((run as RunHandle).#context, { type: run.workflow, id: run.id }, position)
+  }
+
+  /** Unlike `graph`, this does not read the journal of a function. */
+  static async statusOf(run: Run): Promise<RunStatus> {
+    const handle = run as RunHandle
+    return (await readRun(handle.#context.db, await handle.#key())).status
   }
 
   async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {

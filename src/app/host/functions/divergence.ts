@@ -33,6 +33,13 @@ export function divergence({ outcome }: JournalTurn, difference: string): string
   return `the function has diverged ${outcome ? `after ${outcome.step}` : 'at its start'}: ${difference}. ${ADVICE}`
 }
 
+/** Takes the message of a divergence apart again, for the console. Returns null if it is not a comparison of steps. */
+export function parseDivergence(message: string): { where: string; recorded: string; replayed: string } | null {
+  const pattern = /^the function has diverged (.+?): the journal has (.+), but the code asks for (.+)\. If the code/s
+  const [, where, recorded, replayed] = pattern.exec(message) ?? []
+  return where === undefined ? null : { where, recorded: recorded!, replayed: replayed! }
+}
+
 /** Returns the steps of `turn` that `other` lacks. */
 function stepsNotIn(other: JournalTurn, turn: JournalTurn): JournalStep[] {
   const known = new Set(other.steps.map(identityOf))

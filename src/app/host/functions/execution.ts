@@ -301,7 +301,7 @@ export class Execution implements ContextTarget {
   #countStep(): void {
     this.#stepCount++
     if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
-    const problem = `the round has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
+    const problem = `the function has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
     throw invalid(`${problem}; return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`)
   }
 

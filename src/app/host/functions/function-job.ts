@@ -233,7 +233,7 @@ export class FunctionJob implements WorkerJob {
 
   async #faultReport(): Promise<FaultReport> {
     const { type, error, uncaughtStep } = this.#fault!
-    const { logger, random, checksReplay } = this.#host.ports
+    const { logger, random, checksReplay, metrics, clock } = this.#host.ports
     const { attempt, task, type: workflow, id } = this.job
     const repair =
       uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
@@ -241,8 +241,9 @@ export class FunctionJob implements WorkerJob {
     // Another attempt may run on other code, which is no help against an uncaught failure, or in development.
     const maxAttempts = uncaughtStep !== undefined || checksReplay ? 1 : this.#task.maxAttempts
     if (uncaughtStep === undefined) {
-      const message = `${task} of ${workflow}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}`
+      const message = `the function of ${workflow}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}`
       logger.log('error', `${message}: ${cause}`, type === 'threw' ? { error } : {})
+      metrics?.onTaskAttempt(task, 'failed', clock.monotonicMs() - this.#startedMs)
     }
     return {
       type: 'failed',

@@ -41,6 +41,7 @@ export class InlineSteps implements ExecutionHost {
   readonly name: string
   readonly outputChannel: ExecutionHost['outputChannel']
   readonly values: ExecutionHost['values']
+  readonly runsInlineSteps = true
   readonly #worker: InlineStepsHost
   readonly #job: Job
   readonly #onResult: () => void

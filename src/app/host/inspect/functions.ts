@@ -70,7 +70,7 @@ export async function withDeliveredSteps(
   }
 }
 
-function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNode {
+export function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNode {
   if ('name' in shown) return shown
   const [startedAt, updatedAt, askedAfter] = shown
   const inputs = askedAfter === null ? [] : [{ from: askedAfter, isOptional: false }]
@@ -94,7 +94,7 @@ async function readLastTurns(db: Holdfast, key: EntityKey, run: RunState): Promi
   return (await withSpilledValues(db, journal, turns.reverse())) as StoredTurn[]
 }
 
-function journalIdOf(key: EntityKey, run: RunState): JournalId {
+export function journalIdOf(key: EntityKey, run: RunState): JournalId {
   return { run: key, startedAt: run.startedAt, round: run.function!.round }
 }
 

@@ -36,9 +36,13 @@ export async function* readLimits(db: Holdfast, app: string, name?: string): Asy
   for await (const id of entityIds(db, { app, ...LIMITER }, 'all')) {
     if (name !== undefined && parseLimiterId(id).name !== name) continue
     const key: EntityKey = { shard: [app, LIMITER.type, shardNumber(id, LIMITER.shards)], id }
-    const machine = new EntityMachine(genericLimiter, key, (await readEntity(db, key)).tail, appLimits)
+    const machine = await readLimiter(db, key)
     if (machine.exists) yield await statusOf(db, key, machine.state as LimiterState)
   }
+}
+
+export async function readLimiter(db: Holdfast, key: EntityKey): Promise<EntityMachine> {
+  return new EntityMachine(genericLimiter, key, (await readEntity(db, key)).tail, appLimits)
 }
 
 async function statusOf(

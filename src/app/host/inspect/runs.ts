@@ -41,6 +41,11 @@ export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph>
   return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
 }
 
+/** Like `readGraph`, but leaves out the steps that a function has finished with, and so never reads a journal. */
+export async function readOpenGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
+  return graphOf(key.shard[1], key.id, await readRun(db, key))
+}
+
 /** Reads the journal of a function's current round. Throws RejectedError `NOT_FOUND` or `INVALID_STATE`. */
 export async function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
   const run = await readRun(db, key)
@@ -79,7 +84,7 @@ export async function readStuckReason(
   { id, status }: RunSummary,
 ): Promise<string> {
   if (status !== 'stuck') return ''
-  const { stuckOn } = await readGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
+  const { stuckOn } = await readOpenGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
   if (stuckOn === undefined) return ''
   return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
 }

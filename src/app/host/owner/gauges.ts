@@ -1,5 +1,9 @@
 import { keys, type ShardIndex, type ShardKey, type ShardRecord } from '../../entity/rows.js'
+import { LIMITER, parseLimiterId } from '../../limit/protocol.js'
+import { estimateLength } from '../../limit/queue.js'
+import type { LimiterState } from '../../limit/state.js'
 import { readConsumer } from '../inspect/consumers.js'
+import { readLimiter } from '../inspect/limits.js'
 import { readIndexKeys, shardsOf } from '../inspect/lists.js'
 import type { GaugeSource, MemoryGauge, Sample, StoredGauge } from '../metrics.js'
 import type { ShardOwner } from './owner.js'
@@ -67,10 +71,27 @@ export class HostGauges implements GaugeSource {
     const { definitions, ports } = this.#owner
     const [, type] = shard
     const suspended = ['suspended_entities', await this.#count(shard, 'suspended'), type] as const
-    if (definitions.get(type)?.category !== 'workflow')
-      return [suspended, ['dead_letters', await this.#count(shard, 'deadLetters'), type]]
+    if (definitions.get(type)?.category !== 'workflow') {
+      const limits = type === LIMITER.type ? await this.#readLimits(shard) : []
+      return [suspended, ['dead_letters', await this.#count(shard, 'deadLetters'), type], ...limits]
+    }
     const { running = 0, stuck = 0 } = (await ports.db.get<ShardRecord>(keys.shardRecord(shard)))?.counts ?? {}
     return [suspended, ['runs_running', running, type], ['runs_stuck', stuck, type]]
+  }
+
+  /** Nearly all keys that are in use are in memory, so few have to be read. */
+  async #readLimits(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
+    const { ports, shards } = this.#owner
+    const owned = [...shards].find(({ key }) => key[1] === shard[1] && key[2] === shard[2])
+    const samples: Sample<StoredGauge>[] = []
+    for (const row of await readIndexKeys(ports.db, shard, 'all')) {
+      const id = row[2] as string
+      const machine = owned?.activations.get(id)?.machine ?? (await readLimiter(ports.db, { shard, id }))
+      const { holders, queue } = machine.state as LimiterState
+      const { name } = parseLimiterId(id)
+      samples.push(['limit_holders', holders.size, name], ['limit_waiters', estimateLength(queue), name])
+    }
+    return samples
   }
 
   async #count(shard: ShardKey, index: ShardIndex): Promise<number> {

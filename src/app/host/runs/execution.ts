@@ -78,6 +78,8 @@ export interface ExecutionHost {
   readonly name: string
   readonly values: RunValues
   readonly outputChannel: OutputChannel
+  /** The jobs are inline steps of a durable function, and `Job.task` is the name of the step. */
+  readonly runsInlineSteps?: true
   report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
   onStopped(execution: WorkerJob): void
@@ -281,10 +283,14 @@ export class JobExecution implements WorkerJob {
 
   #startSpan(): Span | undefined {
     const { type, id, task, attempt, traceparent } = this.job
-    this.#span = this.#host.ports.tracer?.startSpan(`task ${task}`, {
+    const { ports, runsInlineSteps } = this.#host
+    if (ports.tracer === undefined) return undefined
+    // Tracing backends group spans by name, so the repetitions of a step share theirs.
+    const name = runsInlineSteps ? `step ${task.replace(/#\d+$/, '')}` : `task ${task}`
+    this.#span = ports.tracer.startSpan(name, {
       kind: 'CONSUMER',
       parent: traceparent,
-      attributes: { 'holdfast.type': type, 'holdfast.id': id, 'holdfast.attempt': attempt },
+      attributes: { 'holdfast.type': type, 'holdfast.id': id, 'holdfast.attempt': attempt, ...(runsInlineSteps && { 'holdfast.step': task }) },
     })
     return this.#span
   }
