@@ -10,4 +10,3 @@ export async function findBuild(name: string, scope: Scope): Promise<Build> {
   if (existsSync(build.cliPath)) return build
   throw new UsageError(`--baseline: ${build.cliPath} does not exist; run \`npm run build\` in ${name}`)
 }
-

@@ -48,7 +48,11 @@ export function findPostgres(): string | undefined {
 }
 
 /** Starts a primary, and its standby if it has one. `programs` comes from `findPostgres`. */
-export async function startPostgres(programs: string, { hasStandby, isolation }: PostgresOptions, scope: Scope): Promise<PostgresServers> {
+export async function startPostgres(
+  programs: string,
+  { hasStandby, isolation }: PostgresOptions,
+  scope: Scope,
+): Promise<PostgresServers> {
   const settings = [...SETTINGS, `default_transaction_isolation=${isolation}`]
   if (hasStandby) settings.push('synchronous_standby_names=*')
   const cwd = await mkdtemp(join(tmpdir(), 'postgres-'))

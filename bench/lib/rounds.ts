@@ -60,7 +60,10 @@ export async function measureInRounds(
   return workloads.map((workload) => summarize(workload, samples))
 }
 
-export async function takeSample({ call, serverPids }: Omit<Workload, 'name'>, { concurrency, seconds }: RoundOptions): Promise<Sample> {
+export async function takeSample(
+  { call, serverPids }: Omit<Workload, 'name'>,
+  { concurrency, seconds }: RoundOptions,
+): Promise<Sample> {
   let calls = 0
   const countedCall: Load['call'] = (n) => {
     calls++

@@ -6,7 +6,15 @@ import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.j
 import type { Holdfast } from '../../src/client/index.js'
 import { findBuild } from '../lib/find-build.js'
 import { forEachConcurrently, KEY_COUNT, keyAt, VALUE } from '../lib/load.js'
+import { findPostgres, startPostgres } from '../lib/postgres-server.js'
 import { printTable } from '../lib/report.js'
+import {
+  measureInRounds,
+  type RoundOptions,
+  WARM_UP_ROUNDS,
+  type Workload,
+  type WorkloadResult,
+} from '../lib/rounds.js'
 import { type Bank, Ledger } from '../lib/transactions/bank.js'
 import {
   CONTENDING_CLIENTS,
@@ -16,14 +24,6 @@ import {
 } from '../lib/transactions/contention.js'
 import { openHoldfastBank } from '../lib/transactions/holdfast-bank.js'
 import { openPostgresBank } from '../lib/transactions/postgres-bank.js'
-import { findPostgres, startPostgres } from '../lib/postgres-server.js'
-import {
-  measureInRounds,
-  type RoundOptions,
-  WARM_UP_ROUNDS,
-  type Workload,
-  type WorkloadResult,
-} from '../lib/rounds.js'
 
 const CONCURRENCY = 64
 const LAST_COMMIT_WITHOUT_TRANSACTIONS = '1a04bf5c'
@@ -129,7 +129,10 @@ async function holdfastContender({ cluster, db, put }: RunningBuild, scope: Scop
 }
 
 async function postgresContender(programs: string, connections: number, scope: Scope): Promise<Contender> {
-  const bank = await openPostgresBank(await startPostgres(programs, { hasStandby: true, isolation: 'serializable' }, scope), connections)
+  const bank = await openPostgresBank(
+    await startPostgres(programs, { hasStandby: true, isolation: 'serializable' }, scope),
+    connections,
+  )
   const ledger = new Ledger(bank)
   const { serverPids, transfer, transferInOneStatement } = bank
   const workloads = [

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { readHosts } from '../../src/app/host/inspect/lists.js'
-import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
 import { taskLabel } from '../../src/app/workflow/task-label.js'
+import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { table } from '../output/tables.js'

@@ -129,8 +129,13 @@ export function changeRunCommands(context: Context): Command[] {
         'deliver the signal later: 2027-01-31T12:00Z, or 2h for two hours from now',
         pointInTime('future'),
       )
-      .option('--idempotency-key <key>', 'makes the command safe to repeat for a durable function, which queues every signal')
-      .action(withValue((run, signal, value, { at, idempotencyKey }) => run.signal(signal, value, { at, idempotencyKey }))),
+      .option(
+        '--idempotency-key <key>',
+        'makes the command safe to repeat for a durable function, which queues every signal',
+      )
+      .action(
+        withValue((run, signal, value, { at, idempotencyKey }) => run.signal(signal, value, { at, idempotencyKey })),
+      ),
     runCommand('retry', 'retry the failed tasks of a run')
       .argument('[task]', 'only this task')
       .option('--force', 'retry the named step even if that repeats the effects of a child run')
@@ -244,11 +249,16 @@ function formatRun({
   values.push(...formatSignals(unreadSignals, isFinished(status) ? 'discarded' : 'unread'))
   const fault = nodes.find(({ type }) => type === 'function')?.error
   if (fault && !isFinished(status)) values.push(`the function cannot go on: ${fault}`)
-  if (round !== undefined && steps.length < nodes.length - 1) values.push('earlier steps are left out: see holdfast workflow history')
+  if (round !== undefined && steps.length < nodes.length - 1)
+    values.push('earlier steps are left out: see holdfast workflow history')
   const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RERUN'] : []), 'FAILURES', 'VALUE OR ERROR']
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   const traces = [...nodes.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
-    failure ? `\n${failureLines(failure, `${type === 'function' ? workflow : name} threw `).map(printable).join('\n')}\n` : '',
+    failure
+      ? `\n${failureLines(failure, `${type === 'function' ? workflow : name} threw `)
+          .map(printable)
+          .join('\n')}\n`
+      : '',
   )
   return `${header}\n\n${table(headings, rows)}${formatChildren(steps)}${traces.join('')}`
 }
@@ -261,8 +271,12 @@ function recentSteps([, ...steps]: RunGraph['nodes']): RunGraph['nodes'] {
 }
 
 function formatSignals(signals: NonNullable<RunGraph['unreadSignals']>, state: string): string[] {
-  const shown = signals.slice(0, SIGNALS_SHOWN).map(({ name, value }) => `${state} signal: ${name} ${formatValue(value ?? null)}`)
-  return signals.length > shown.length ? [...shown, `and ${signals.length - shown.length} more ${state} signals`] : shown
+  const shown = signals
+    .slice(0, SIGNALS_SHOWN)
+    .map(({ name, value }) => `${state} signal: ${name} ${formatValue(value ?? null)}`)
+  return signals.length > shown.length
+    ? [...shown, `and ${signals.length - shown.length} more ${state} signals`]
+    : shown
 }
 
 /** Lists the child runs that matter most for each step. The history has all of them. */

@@ -128,7 +128,10 @@ function tasksCommand(context: Context): Command {
             })
           }
         }
-        const text = table(['APP', 'WORKFLOW', 'TASK', 'OPEN RUNS', 'HOSTS'], required.map((each) => Object.values({ ...each, task: taskLabel(each.task) })))
+        const text = table(
+          ['APP', 'WORKFLOW', 'TASK', 'OPEN RUNS', 'HOSTS'],
+          required.map((each) => Object.values({ ...each, task: taskLabel(each.task) })),
+        )
         await writeResult(context.terminal, options, required, text)
       }),
     )

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ACCOUNTS, type Bank, OPENING_BALANCE, type Transfer } from './bank.js'
 import type { PostgresServers } from '../postgres-server.js'
+import { ACCOUNTS, type Bank, OPENING_BALANCE, type Transfer } from './bank.js'
 
 /** The SQLSTATEs serialization_failure and deadlock_detected. */
 const CONFLICT_CODES = ['40001', '40P01']

@@ -105,5 +105,7 @@ export function missingHostWarning(
     ),
   ])
   const absent = [...needed].filter((name) => !hosted.includes(name))
-  return absent.length === 0 || isFinished(status) ? null : `No running host has the code of ${absent.map(taskLabel).join(', ')}.`
+  return absent.length === 0 || isFinished(status)
+    ? null
+    : `No running host has the code of ${absent.map(taskLabel).join(', ')}.`
 }

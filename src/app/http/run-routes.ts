@@ -207,7 +207,10 @@ function publicDetailsOf({ details }: RejectedError): object | undefined {
   return isExpected && code !== undefined ? { step, code } : { step }
 }
 
-async function serveRead({ app, exchange, access, workflow, id }: RunContext, operation: 'graph' | 'history' | 'journal') {
+async function serveRead(
+  { app, exchange, access, workflow, id }: RunContext,
+  operation: 'graph' | 'history' | 'journal',
+) {
   await access.admit()
   await access.authorize({ operation, id })
   await exchange.sendJson(200, valueToJson(await app.getRun(workflow.type, id)[operation]()))

@@ -51,7 +51,10 @@ export function isEmpty({ front, overflowFrom }: WaitQueue): boolean {
 /** Counts the waiters without reading the overflow. The result can be too low, like the size of a flow. */
 export function estimateLength({ front, overflowFrom, flows }: WaitQueue): number {
   if (overflowFrom === null) return front.length
-  return Math.max(front.length, [...flows.values()].reduce((sum, { size }) => sum + size, 0))
+  return Math.max(
+    front.length,
+    [...flows.values()].reduce((sum, { size }) => sum + size, 0),
+  )
 }
 
 export function comparePositions(a: Position, b: Position): number {

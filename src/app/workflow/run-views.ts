@@ -186,7 +186,8 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     if (isOutputEvent(type) || type === 'intentChanged') continue
     const changed = nodesOf(state.run!).filter((each) => {
       // A function is suspended and woken all the time, whereas its graph shows it as running throughout.
-      if (each.number === FUNCTION_NODE && each !== node && functionStatusOf(state.run!, each) === 'running') return false
+      if (each.number === FUNCTION_NODE && each !== node && functionStatusOf(state.run!, each) === 'running')
+        return false
       return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
     })
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event

@@ -101,7 +101,9 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     await live().toContain('Waiting for the signal approval until')
     await page.getByLabel('Data of approval').fill('2')
     await click('button', 'Send signal approval')
-    await expect.poll(async () => (await run.journal()).turns.at(-1)!.outcome, LONG_WAIT).toMatchObject({ step: 'approval#2', value: 2 })
+    await expect
+      .poll(async () => (await run.journal()).turns.at(-1)!.outcome, LONG_WAIT)
+      .toMatchObject({ step: 'approval#2', value: 2 })
   })
 
   it('lists the signals that an ended run has discarded', async () => {

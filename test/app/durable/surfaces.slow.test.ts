@@ -17,8 +17,22 @@ const order = durable('order', { shards: 1, input: z.number(), signals }, async 
     return cents
   })
 })
-const serial = durable('serial', { shards: 1, limit: limit('single', { concurrency: 1 }) }, (ctx) => ctx.waitForSignal('go'))
-const operations = ['start', 'result', 'output', 'list', 'graph', 'history', 'journal', 'retry', 'complete', 'cancel', 'terminate'] as const
+const serial = durable('serial', { shards: 1, limit: limit('single', { concurrency: 1 }) }, (ctx) =>
+  ctx.waitForSignal('go'),
+)
+const operations = [
+  'start',
+  'result',
+  'output',
+  'list',
+  'graph',
+  'history',
+  'journal',
+  'retry',
+  'complete',
+  'cancel',
+  'terminate',
+] as const
 
 let cluster: LocalCluster
 let app: RunningApp
@@ -91,10 +105,13 @@ describe('in the CLI', () => {
     expect(err).toContain('Repair it with retry, complete or restart')
   })
 
-  it.each(['workflow tasks', 'host list', 'workflow list', 'workflow graph order/long'])('%s shows no internal id', async (line) => {
-    const { exit, out } = await holdfast(line)
-    expect([exit, out]).toEqual([0, expect.not.stringContaining('()@')])
-  })
+  it.each(['workflow tasks', 'host list', 'workflow list', 'workflow graph order/long'])(
+    '%s shows no internal id',
+    async (line) => {
+      const { exit, out } = await holdfast(line)
+      expect([exit, out]).toEqual([0, expect.not.stringContaining('()@')])
+    },
+  )
 })
 
 it('the metrics count the holders and waiters of a limit', async () => {

@@ -97,18 +97,20 @@ it('a durable function has one span per attempt of a step, however often it is r
   await continued.result()
 
   const paths = () => exporter.getFinishedSpans().map((span) => ancestryOf(span).join(' > '))
-  await expect.poll(() => paths().sort()).toEqual([
-    'command order.signal',
-    'command order.start',
-    'command order.start > message cart.credit',
-    'command order.start > step price',
-    'command order.start > step price',
-    'command order.start > step price > own',
-    'command order.start > step price > own',
-    'command order.start > task pack@1',
-    'command order.start > task pack@1',
-    'command order.start > task pack@1 > command cart.whoAmI',
-  ])
+  await expect
+    .poll(() => paths().sort())
+    .toEqual([
+      'command order.signal',
+      'command order.start',
+      'command order.start > message cart.credit',
+      'command order.start > step price',
+      'command order.start > step price',
+      'command order.start > step price > own',
+      'command order.start > step price > own',
+      'command order.start > task pack@1',
+      'command order.start > task pack@1',
+      'command order.start > task pack@1 > command cart.whoAmI',
+    ])
   expect(spansNamed('step price').map(({ attributes }) => attributes['holdfast.step'])).toEqual(['price', 'price#2'])
 })
 

@@ -1,7 +1,7 @@
 import type { NodeReport, RangeReport } from '../../../client/status.js'
-import { taskLabel } from '../../workflow/task-label.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { readHosts } from '../../host/inspect/lists.js'
+import { taskLabel } from '../../workflow/task-label.js'
 import { charts, nodeCharts } from '../charts.js'
 import { type Content, type Html, html } from '../html.js'
 import { badge, count, dim, duration, facts, lines, link, PATHS, type Page, section, size, table } from '../layout.js'

@@ -6,7 +6,21 @@ import { isFinished } from '../../workflow/run.js'
 import type { GraphNode, RunGraph } from '../../workflow/types.js'
 import { signalNameOf } from '../commit-text.js'
 import { type Content, type Html, html } from '../html.js'
-import { count, dim, lines, link, note, PATHS, type Params, section, table, time, urlOf, value, withCode } from '../layout.js'
+import {
+  count,
+  dim,
+  lines,
+  link,
+  note,
+  PATHS,
+  type Params,
+  section,
+  table,
+  time,
+  urlOf,
+  value,
+  withCode,
+} from '../layout.js'
 
 const WAITS_SHOWN = 10
 const SIGNALS_SHOWN = 50
@@ -46,7 +60,8 @@ function waitOf(graph: RunGraph, node: GraphNode): Html | null {
   const { name, type, status, dueAt, waitingFor, children } = node
   if (type === 'function') return null
   if (waitingFor !== undefined) return html`<b>${name}</b> is waiting for the limit <b>${waitingFor}</b>.`
-  if (status === 'retrying' && dueAt !== undefined) return html`<b>${name}</b> has failed, and is retried at ${time(dueAt)}.`
+  if (status === 'retrying' && dueAt !== undefined)
+    return html`<b>${name}</b> has failed, and is retried at ${time(dueAt)}.`
   if (status === 'running' && children) return html`Waiting for child runs of <b>${children.workflow}</b>.`
   if (status === 'running') return html`<b>${name}</b> is running.`
   if (status !== 'pending') return null
@@ -62,7 +77,8 @@ function waitOf(graph: RunGraph, node: GraphNode): Html | null {
 export function signalForm(params: Params, name?: string): Html {
   const label = name === undefined ? 'Data of the signal' : `Data of ${name}`
   const nameField =
-    name === undefined && html`<input name="name" aria-label="Name of the signal" placeholder="Name of any signal" required>`
+    name === undefined &&
+    html`<input name="name" aria-label="Name of the signal" placeholder="Name of any signal" required>`
   return html`<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'signal', name })}">
 <input type="hidden" name="key" value="${randomUUID()}">${nameField}
 <textarea name="data" aria-label="${label}" placeholder="${label}, as JSON, or empty"></textarea>

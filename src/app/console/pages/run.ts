@@ -45,7 +45,8 @@ const PROBLEMS_SHOWN = 5
 type Repair = (run: Run, name: string, data: unknown, request: ConsoleRequest) => Promise<string>
 
 const repairs: Readonly<Record<string, Repair>> = {
-  signal: (run, name, data, request) => run.signal(name, data, { idempotencyKey: request.optional('key') }).then(() => `Sent signal ${name}.`),
+  signal: (run, name, data, request) =>
+    run.signal(name, data, { idempotencyKey: request.optional('key') }).then(() => `Sent signal ${name}.`),
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),
   rerun: (run, name, data) => run.rerun(name, data).then(() => `Started a rerun with ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
@@ -83,7 +84,8 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const outputs = output && outputSection(output)
   const stepsSection = section('Steps', [page && stepPager(params, page), stepsTable(app, steps, history)])
   const isExcerpt = page !== undefined && (page.from > 0 || page.to < page.total || graph.round! > 0)
-  const timelineSection = steps.length > 0 && section('Timeline', timeline({ ...graph, nodes: steps }, history, { isExcerpt }))
+  const timelineSection =
+    steps.length > 0 && section('Timeline', timeline({ ...graph, nodes: steps }, history, { isExcerpt }))
   const payloads = html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`
   // A function's graph is one long chain, which says no more than the list of its steps.
   const details = page
@@ -147,7 +149,12 @@ export function problemsOf({ workflow, nodes, error }: RunGraph): { text: string
   const problems = nodes
     .filter(
       (node) =>
-        node.status === 'sidelined' || (node.type === 'function' && node.status === 'retrying') || node.hasNoWorker || node.isOverdue || node.hasLateResult || hasStuckChild(node),
+        node.status === 'sidelined' ||
+        (node.type === 'function' && node.status === 'retrying') ||
+        node.hasNoWorker ||
+        node.isOverdue ||
+        node.hasLateResult ||
+        hasStuckChild(node),
     )
     .map((node) => ({ text: withoutChildIds(`${subjectOf(node.name)}: ${node.error}`), failure: node.failure }))
   if (error === undefined) return problems
@@ -242,5 +249,7 @@ export async function repairRun(request: ConsoleRequest): Promise<string> {
   const actionName = request.text('action')
   if (!Object.hasOwn(repairs, actionName)) throw invalidArgument('action', actionName, Object.keys(repairs).join(', '))
   const data = request.json('data')
-  return request.withApp((app) => repairs[actionName]!(app.getRun(shard[1], id), request.optional('name') ?? '', data, request))
+  return request.withApp((app) =>
+    repairs[actionName]!(app.getRun(shard[1], id), request.optional('name') ?? '', data, request),
+  )
 }

@@ -54,7 +54,11 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     runList(request, [stored], PATHS.runs, { app, type }),
   ])
   const workersOf = (task: string) => hosts.filter(({ up, tasks }) => up && task in tasks).length
-  const taskRows = Object.entries(counts.requiredTasks).map(([task, runs]) => [taskLabel(task), count(runs), workersOf(task)])
+  const taskRows = Object.entries(counts.requiredTasks).map(([task, runs]) => [
+    taskLabel(task),
+    count(runs),
+    workersOf(task),
+  ])
   const missing = startsOnDemand(deployment)
     ? []
     : Object.keys(counts.requiredTasks).filter((task) => workersOf(task) === 0)
@@ -69,7 +73,10 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     isStatic: request.optional('find') !== undefined,
     body: [
       missing.length > 0 &&
-        note('bad', `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`),
+        note(
+          'bad',
+          `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`,
+        ),
       statusTiles([counts], PATHS.runs, { app, type }),
       filter.status === 'stuck' &&
         counts.stuck > 0 &&

@@ -32,7 +32,8 @@ export async function readStepPage(
   const inState = new Map(nodesOf(run).map(({ number }, index) => [number!, graph.nodes[index]!]))
   const steps = new Map<number, GraphNode>()
   for (const { outcome, shown } of await readTurns(db, key, run, { from, to })) {
-    if (outcome === undefined || (run.nodes[outcome.node] && run.nodes[outcome.node]!.delivery !== 'delivered')) continue
+    if (outcome === undefined || (run.nodes[outcome.node] && run.nodes[outcome.node]!.delivery !== 'delivered'))
+      continue
     const step = inState.get(outcome.node) ?? shownStepOf(outcome.step, shown!)
     steps.set(outcome.node, outcome.value === undefined ? step : { ...step, value: outcome.value })
   }

@@ -290,7 +290,12 @@ export class JobExecution implements WorkerJob {
     this.#span = ports.tracer.startSpan(name, {
       kind: 'CONSUMER',
       parent: traceparent,
-      attributes: { 'holdfast.type': type, 'holdfast.id': id, 'holdfast.attempt': attempt, ...(runsInlineSteps && { 'holdfast.step': task }) },
+      attributes: {
+        'holdfast.type': type,
+        'holdfast.id': id,
+        'holdfast.attempt': attempt,
+        ...(runsInlineSteps && { 'holdfast.step': task }),
+      },
     })
     return this.#span
   }
