@@ -3,7 +3,7 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { OutputBatch } from '../host/caller/output.js'
-import { RunHandle } from '../host/caller/run.js'
+import type { RunHandle } from '../host/caller/run.js'
 import type { OutputEvent, Run } from '../host/run-types.js'
 import { HttpError } from './errors.js'
 import { sendEvents } from './event-stream.js'
@@ -34,7 +34,7 @@ async function streamOutput({ app, exchange, access, id, query }: RouteContext, 
   const links = query.get('child')?.split('.', LINKS_MAX + 1) ?? []
   let run = app.getRun(workflow, id)
   for (const link of links) run = app.getRun(...(await exchange.unlessInterrupted(childAt(run, link))))
-  const batches = RunHandle.outputBatches(run, { after, signal: exchange.signal })
+  const batches = (run as RunHandle).outputBatches({ after, signal: exchange.signal })
   // Read first, so that an error gets its HTTP status.
   const first = await batches.next()
   async function* texts() {
@@ -48,7 +48,7 @@ async function streamOutput({ app, exchange, access, id, query }: RouteContext, 
 
 /** Finds a child in its parent's stream. A client can thus reach only the descendants of a run that it may read. */
 async function childAt(parent: Run, link: string): Promise<[workflow: string, id: string]> {
-  const event = await RunHandle.outputEventAt(parent, link)
+  const event = await (parent as RunHandle).outputEventAt(link)
   if (event?.type !== 'child') throw invalidArgument('child', link, 'the field "child" of an event of this stream')
   return [event.workflow, event.id]
 }

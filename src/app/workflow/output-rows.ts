@@ -78,9 +78,16 @@ export function segmentsOf(row: unknown): Segment[] {
 }
 
 export function decodeChunks({ count, bytes }: ChunkBatch): unknown[] {
-  const header = Buffer.of(MSGPACK_ARRAY_32, 0, 0, 0, 0)
-  header.writeUInt32BE(count, 1)
-  return decode(Buffer.concat([header, bytes]))
+  const header = Uint8Array.of(MSGPACK_ARRAY_32, 0, 0, 0, 0)
+  new DataView(header.buffer).setUint32(1, count)
+  return decode(concatenate(header, bytes))
+}
+
+function concatenate(first: Uint8Array, second: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(first.length + second.length)
+  bytes.set(first)
+  bytes.set(second, first.length)
+  return bytes
 }
 
 /** Joins neighboring chunks of one handler. Every event keeps its position. */
@@ -92,7 +99,7 @@ export function joinSegments(segments: readonly Segment[]): Segment[] {
     // Another handler of the step would have started a new revision.
     if (!isContinued || last.first[0] !== next.first[0]) joined.push(next)
     else {
-      const bytes = new Uint8Array(Buffer.concat([last.bytes, next.bytes]))
+      const bytes = concatenate(last.bytes, next.bytes)
       joined[joined.length - 1] = { ...last, count: last.count + next.count, bytes }
     }
   }

@@ -77,7 +77,7 @@ describe('GET /-/runs/NAME/ID/output', () => {
   })
 
   it('stops an EventSource whose next events have been deleted', async () => {
-    vi.spyOn(RunHandle, 'outputBatches').mockImplementationOnce(() => {
+    vi.spyOn(RunHandle.prototype, 'outputBatches').mockImplementationOnce(() => {
       throw new HoldfastError('COMPACTED', 'no longer kept')
     })
     expect((await get('chat/done/output')).status).toBe(410)

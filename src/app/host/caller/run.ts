@@ -96,18 +96,18 @@ export class RunHandle implements Run {
   }
 
   async *output(options: OutputOptions = {}): AsyncGenerator<OutputEvent> {
-    for await (const { events } of RunHandle.outputBatches(this, options)) {
+    for await (const { events } of this.outputBatches(options)) {
       for (const event of events) if (!options.signal?.aborted) yield event
     }
   }
 
-  /** Like `output`, for transports. */
-  static outputBatches(run: Run, options: OutputOptions): AsyncGenerator<OutputBatch> {
-    return readOutput((run as RunHandle).#context, { type: run.workflow, id: run.id }, options)
+  /** Like `output`, for transports. This and the next method are not part of the public `Run`. */
+  outputBatches(options: OutputOptions): AsyncGenerator<OutputBatch> {
+    return readOutput(this.#context, { type: this.workflow, id: this.id }, options)
   }
 
-  static outputEventAt(run: Run, position: string): Promise<OutputEvent | undefined> {
-    return readOutputEvent((run as RunHandle).#context, { type: run.workflow, id: run.id }, position)
+  outputEventAt(position: string): Promise<OutputEvent | undefined> {
+    return readOutputEvent(this.#context, { type: this.workflow, id: this.id }, position)
   }
 
   /** Unlike `graph`, this does not read the journal of a function. */
