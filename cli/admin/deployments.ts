@@ -53,12 +53,13 @@ export async function deployFile(
   return { ...activated, warnings: [...warnings, ...activated.warnings] }
 }
 
-export function describeActivation(app: string, { release, manifest }: Activated): string {
+export function describeActivation(app: string, { release, manifest, replayed }: Activated): string {
   const types = manifest.types
     .filter(({ category }) => category !== 'scheduler' && category !== 'limiter')
     .map(({ type }) => type)
   const names = new Set([...types, ...manifest.tasks.map(({ id }) => id.replace(/@1$/, ''))])
-  return `release ${release} of ${app} is active: ${[...names].join(', ')}`
+  const replay = replayed === undefined ? '' : ` (replayed ${replayed.checked} of ${replayed.open} open runs)`
+  return `release ${release} of ${app} is active: ${[...names].join(', ')}${replay}`
 }
 
 export function printWarnings(terminal: Terminal, warnings: readonly string[]): void {
@@ -66,7 +67,12 @@ export function printWarnings(terminal: Terminal, warnings: readonly string[]): 
 }
 
 export function printActivation(terminal: Terminal, options: OutputOptions, app: string, activated: Activated) {
-  const { release, generation, warnings } = activated
+  const { release, generation, warnings, replayed } = activated
   printWarnings(terminal, warnings)
-  return writeResult(terminal, options, { app, release, generation, warnings }, describeActivation(app, activated))
+  return writeResult(
+    terminal,
+    options,
+    { app, release, generation, warnings, replayed },
+    describeActivation(app, activated),
+  )
 }

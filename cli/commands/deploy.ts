@@ -21,15 +21,17 @@ export function deployCommand(context: Context): Command {
 Everything that the file exports is deployed, with the files and npm packages of its project. Hidden
 files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
 
-A runner first loads the release; if that fails, or if the release is incompatible with the
-stored data, the previous one keeps serving. The old hosts stay until a new one has proved healthy,
-and a release that crashes is rolled back. The command returns once old code takes no new work.`,
+A runner first loads the release, and replays up to 100 open runs of each durable function with it.
+If that fails, or if the release is incompatible with the stored data, the previous one keeps
+serving. The old hosts stay until a new one has proved healthy, and a release that crashes is
+rolled back. The command returns once old code takes no new work.`,
     examples: ['holdfast deploy app.ts --app shop'],
   })
     .argument('<file>', "the file that exports the app's definitions")
     .requiredOption('--app <name>', 'the app, which is created if it does not exist', appName)
     .addOption(dropOption())
     .option('--raise-version', 'allow higher entity versions, which rules out a rollback to earlier releases')
+    .option('--allow-divergence', 'deploy even if open runs of durable functions would diverge, and so become stuck')
     .option(
       '--migrate-timeout <duration>',
       "time limit of the app's migrate hook (default: 1m, or a longer --timeout)",
@@ -53,7 +55,7 @@ export function rollbackCommand(context: Context): Command {
   return clusterCommand('rollback', {
     summary: 'make an earlier release of an app active again',
     details:
-      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nA deploy in progress is cancelled.",
+      "Only the code changes. The app's data, environment variables and secrets stay as they are.\nOpen runs are not replayed first. A deploy in progress is cancelled.",
     examples: ['holdfast rollback shop', 'holdfast rollback shop 12'],
   })
     .addArgument(appArgument())

@@ -19,6 +19,7 @@ import {
   type RunGraph,
   type SchedulingOptions,
 } from '../../src/app/index.js'
+import { journalToJson } from '../../src/app/journal-file.js'
 import { failureLines } from '../../src/app/workflow/failure.js'
 import { describeLargeValue, isLargeValue } from '../../src/app/workflow/large-values.js'
 import { isFinished } from '../../src/app/workflow/run.js'
@@ -72,6 +73,12 @@ export function inspectRunCommands(context: Context): Command[] {
       async (name: EntityName, options: AppCommandOptions) => {
         const events = await withRun(name, options, (run) => run.history())
         for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
+      },
+    ),
+    runCommand('journal', "print a durable function's journal as JSON, for checkReplay", '> journal.json').action(
+      async (name: EntityName, options: AppCommandOptions) => {
+        const journal = await withRun(name, options, (run) => run.journal())
+        await writeJson(terminal, journalToJson(journal))
       },
     ),
     runCommand('result', 'wait for the result of a run, up to --timeout if given, and print it', '--timeout 5m')
@@ -163,6 +170,12 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('<input>', 'the name of the rerun input')
       .argument('<value>', 'its value, as JSON')
       .action(withValue((run, input, value) => run.rerun(input, value))),
+    runCommand('restart', 'make a durable function run a step, and all that follow it, again', 'check')
+      .argument('[step]', 'the name of the step (default: the start of the current round)')
+      .option('--force', 'also repeat entity commands, transactions, child runs, and steps started with this one')
+      .action((name: EntityName, step: string | undefined, options: ChangeOptions & { force?: true }) =>
+        showRun(context, name, options, (run) => run.restart(step, { force: options.force })),
+      ),
     runCommand('complete', 'set the result of a failed task without running it', 'notify true')
       .argument('<task>', 'the name of the task')
       .argument('[result]', 'its result, as JSON')

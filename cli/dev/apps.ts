@@ -91,7 +91,9 @@ function deployOnSave(
     log(`deploying ${file}`)
     // The old release may fail with the new variables, which must not keep the new release from being deployed.
     if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
-    const options = { onFile: (path: string) => watcher.add(path), drop: 'any', raiseVersion: true } as const
+    // What a deploy would refuse must not block an edit. A run that diverges is reported as a warning.
+    const confirmations = { drop: 'any', raiseVersion: true, allowDivergence: true } as const
+    const options = { onFile: (path: string) => watcher.add(path), ...confirmations }
     const activated = await deployFile(deployment, file, { ...options, minHealthyTime: 0 }).catch(report)
     watcher.includesSiblings = !activated
     if (!activated) return log('waiting for changes')

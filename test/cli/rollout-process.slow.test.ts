@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type App, createApp } from '../../src/app/index.js'
+import { type App, createApp, durable } from '../../src/app/index.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
-import { startLocalCluster } from '../../src/testing/index.js'
+import { checkReplay, startLocalCluster } from '../../src/testing/index.js'
 import { eventually } from '../support/eventually.js'
 import { ProjectFolder } from '../support/project-folder.js'
 import { CliProcess } from './cli-process.js'
@@ -113,5 +113,40 @@ describe.sequential('an app on two runners', { timeout: 200_000 }, () => {
       process.kill(runners[1]!.pid, 'SIGCONT')
       expect(await answers()).toEqual(['v2'])
     })
+  })
+
+  it('refuses a release that would break an open run, whose journal shows the same in a test', async () => {
+    const withStep = (name: string, defect = '') =>
+      source(
+        name,
+        `import { durable } from 'holdfast/app'
+        export const order = durable('order', { shards: 1 }, async (ctx) => {
+          ${defect}
+          await ctx.step('${name}', () => 1n)
+          return '${name} ' + (await ctx.waitForSignal('go'))
+        })`,
+      )
+    expect(await deploy(withStep('charge'))).toMatchObject({ exit: 0 })
+    const run = await shop.start('order', undefined, { id: 'o-1' })
+    await eventually(async () => (await run.journal()).turns.length === 2)
+
+    expect(await deploy(withStep('charge', 'process.exit(3)'))).toMatchObject({
+      exit: 5,
+      err: expect.stringMatching(/the open runs could not be replayed: .*--allow-divergence/s),
+    })
+
+    const difference = /order\/o-1: .*has the inline step charge, but the code asks for the inline step pay/
+    expect(await deploy(withStep('pay'))).toMatchObject({ exit: 5, err: expect.stringMatching(difference) })
+    const changed = durable('order', (ctx) => ctx.step('pay', () => 1n))
+    await expect(checkReplay(changed, (await cli('workflow journal order/o-1')).out)).rejects.toThrow(difference)
+
+    expect(await deploy(withStep('pay'), ' --min-healthy-time 0 --allow-divergence')).toMatchObject({
+      exit: 0,
+      out: expect.stringContaining('replayed 1 of 1 open runs'),
+      err: expect.stringMatching(difference),
+    })
+    expect(await cli('workflow restart order/o-1 charge')).toMatchObject({ exit: 0 })
+    await run.signal('go', 'now')
+    expect(await run.result()).toBe('pay now')
   })
 })

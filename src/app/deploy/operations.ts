@@ -12,6 +12,7 @@ import { encode } from '../entity/values.js'
 import { rejectIfRestored } from '../host/register.js'
 import { readRegistry } from '../host/routing/registry.js'
 import { incompatibilities, schemaVersionsAfter } from './compatibility.js'
+import { expectReplayable, uncheckedRunsWarnings } from './divergence.js'
 import type { Manifest } from './manifest.js'
 import { strandedRunsProblem } from './pinned-versions.js'
 import { expectPlatform } from './platform.js'
@@ -44,18 +45,18 @@ const ENV_BYTES_MAX = 64 * 1024
  * host of an earlier release takes new work. Of two concurrent deploys, the one that started later wins.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if the release does not load; `FAILED_PRECONDITION` if it is incompatible
- * with the data or a runner's setup, or its hosts crash; `DATA_LOSS` if a runner finds it corrupt; `CONDITION_FAILED` if
+ * with the data, open runs or a runner's setup, or its hosts crash; `DATA_LOSS` if a runner finds it corrupt; `CONDITION_FAILED` if
  * another deploy or a rollback has started since; `UNAVAILABLE` if there is no runner or the hosts are not replaced.
  */
 export async function deploy(context: DeployContext, bundle: Bundle, options: DeployOptions = {}): Promise<Activated> {
   const release = await reserve(context, bundle)
-  let manifest: Manifest
+  let prepared: Prepared
   let spec: AppSpec
   try {
     await upload(context, release, bundle, options)
     await sendHeartbeat(context, release)
-    manifest = await prepare(context, release, options)
-    spec = await activate(context, { release, manifest }, options, (current) => {
+    prepared = await prepare(context, release, options)
+    spec = await activate(context, { release, manifest: prepared.manifest }, options, (current) => {
       expectReserved(context, current, release)
       return { minHealthyMs: options.minHealthyTime ?? MIN_HEALTHY_MS }
     })
@@ -64,14 +65,16 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
     await abandon(context, release).catch(() => {})
     throw error
   }
-  const warnings = [...manifest.warnings, ...(await waitForRollout(context, spec, { isActivation: true }))]
+  const warnings = [...prepared.warnings, ...(await waitForRollout(context, spec, { isActivation: true }))]
   await collectGarbage(context).catch((error) => warnings.push(`old releases were not deleted: ${messageOf(error)}`))
-  return { release, generation: spec.generation, manifest, warnings }
+  return { ...prepared, release, generation: spec.generation, warnings }
 }
 
 /**
  * Activates an earlier release, by default the older one that was active most recently, which skips those that were
  * rolled back before. The environment does not change. A deploy in progress is cancelled.
+ *
+ * Open runs are not replayed first. A rollback is the repair for a bad release, and must not depend on loading code.
  *
  * @throws HoldfastError `NOT_FOUND` if `to` does not exist. `FAILED_PRECONDITION` if there is no earlier release, or it
  * is incompatible with the stored data.
@@ -89,6 +92,7 @@ export async function rollback(context: DeployContext, to?: number, options: Act
     return { cancelled: current.lastReserved }
   })
   const warnings = await waitForRollout(context, spec, { isActivation: true })
+  warnings.push(...(await uncheckedRunsWarnings(context, manifest).catch(() => [])))
   return { release, generation: spec.generation, manifest, warnings }
 }
 
@@ -164,19 +168,27 @@ async function sendHeartbeat({ db, app }: DeployContext, release: number): Promi
   if (entry !== undefined) await tryBatch(db, [{ put: key, value: entry.value, ifVersion: entry.version }])
 }
 
-/** Has a runner load the release. Its `migrate` hook runs in a second pass, only if the release is compatible. */
-async function prepare(context: DeployContext, release: number, options: DeployOptions): Promise<Manifest> {
+type Prepared = Pick<Activated, 'manifest' | 'warnings' | 'replayed'>
+
+/** Has a runner load the release and replay open runs. Its `migrate` hook runs in a second pass, only if the release is compatible. */
+async function prepare(context: DeployContext, release: number, options: DeployOptions): Promise<Prepared> {
   const reserved = (spec: AppSpec) => expectReserved(context, spec, release)
   await updateSpec(context, (spec) => ({ ...reserved(spec), candidate: release, unchecked: release }))
-  const { manifest, needsMigration } = await waitForManifest(context, release, () => true)
-  if (!needsMigration) return manifest
+  const { manifest, needsMigration, replay } = await waitForManifest(context, release, () => true)
+  const warnings = [...manifest.warnings, ...expectReplayable({ app: context.app, release }, replay, options)]
+  const prepared = {
+    manifest,
+    warnings,
+    ...(replay?.open && { replayed: { checked: replay.checked, open: replay.open } }),
+  }
+  if (!needsMigration) return prepared
   await updateSpec(context, async (spec) => {
     await expectCompatible(context, { release, manifest }, reserved(spec), options)
     return { unchecked: null }
   })
   const timeoutMs = options.migrateTimeout ?? context.timeoutMs
   await waitForManifest({ ...context, timeoutMs }, release, (row) => !row.needsMigration)
-  return manifest
+  return prepared
 }
 
 type LoadedRow = Extract<ManifestRow, { manifest: Manifest }>

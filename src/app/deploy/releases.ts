@@ -102,7 +102,7 @@ async function readReleaseRows({ db, app }: AppStore) {
   return rows.reverse()
 }
 
-async function readRequiredTasks({ db, app }: AppStore): Promise<string[]> {
+export async function readRequiredTasks({ db, app }: AppStore): Promise<string[]> {
   const workflows = (await readEntityTypes(db, [app])).filter(({ category }) => category === 'workflow')
   const counts = await Promise.all(workflows.map((workflow) => countRuns(db, workflow)))
   return [...new Set(counts.flatMap(({ requiredTasks }) => Object.keys(requiredTasks)))]

@@ -71,9 +71,33 @@ export interface ReleaseRow {
   readonly author: string
 }
 
+export interface RunName {
+  readonly workflow: string
+  readonly id: string
+}
+
+/** Which open runs to replay with a release. */
+export type ReplayRequest = 'sample' | readonly RunName[]
+
+export interface DivergedRun extends RunName {
+  readonly difference: string
+  /** The run is stuck or diverges under the active release too, and so is no reason to keep that release. */
+  readonly wasBroken: boolean
+}
+
+/** The result of replaying open runs with a release. */
+export interface ReplayReport {
+  /** How many open runs would use the release's functions, and how many of them were replayed. */
+  readonly open: number
+  readonly checked: number
+  readonly diverged: readonly DivergedRun[]
+  /** Why the check has no result. */
+  readonly error?: string
+}
+
 /** The result of loading a release without starting it. With `needsMigration`, its `migrate` hook has yet to run. */
 export type ManifestRow =
-  | { readonly manifest: Manifest; readonly needsMigration?: true }
+  | { readonly manifest: Manifest; readonly needsMigration?: true; readonly replay?: ReplayReport }
   | { readonly error: string; readonly code?: 'DATA_LOSS' | 'FAILED_PRECONDITION' }
 
 /** A host process that a runner should run. */

@@ -43,6 +43,8 @@ export interface ActivateOptions {
 }
 
 export interface DeployOptions extends ActivateOptions {
+  /** Activates the release even if it cannot replay open runs of durable functions, which then become stuck. */
+  readonly allowDivergence?: boolean | undefined
   /** Also uploads the chunks that are already stored, in order to replace corrupt ones. */
   readonly uploadsAll?: boolean | undefined
   /**
@@ -66,6 +68,8 @@ export interface Activated {
   readonly generation: number
   readonly manifest: Manifest
   readonly warnings: readonly string[]
+  /** How many of the open runs of its durable functions a deploy has replayed. It is missing if there were none. */
+  readonly replayed?: { readonly checked: number; readonly open: number }
 }
 
 export interface ReleaseInfo extends ReleaseRow {

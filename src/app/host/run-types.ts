@@ -98,6 +98,23 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   rerun(name: string, data: unknown): Promise<void>
   /**
+   * Takes a durable function back to the moment before it asked for `step`, or to the start of its round. Use it after a
+   * wrong result, or if the run has diverged. Also works on a completed run that has no parent.
+   *
+   * The step, those asked for together with it, and all later ones run again, with new idempotency keys, and their output
+   * is reset. Such a step that waits for a signal needs a new one. Earlier steps keep their results.
+   *
+   * @example
+   * ```ts
+   * await app.getRun('checkout', 'o-1').restart('price')
+   * ```
+   * @throws RejectedError `INVALID_STATE` if the run is that of a graph, if the function or one of those steps is
+   * running, or if one of them has a compensation and may have taken effect. Without `force`, also if an entity command,
+   * a transaction, a child run, or work that was asked for together with `step` would be repeated. `TOO_MANY_RERUNS`
+   * after ten restarts in one round.
+   */
+  restart(step?: string, options?: RetryRunOptions): Promise<void>
+  /**
    * Immediately retries the named task, or all failed tasks, with a fresh attempt count. The retry is passed on to
    * stuck children and their descendants. Returns the number of tasks and children retried.
    *
@@ -175,10 +192,10 @@ export type OutputEvent = {
     }
 )
 
-/** The options of `run.retry`. */
+/** The options of `run.retry` and `run.restart`. */
 export interface RetryRunOptions {
   /**
-   * Retries the named step even if its new child repeats effects of the failed one that were not undone.
+   * Goes ahead even if that repeats effects that were not undone, such as those of a failed child run.
    * @defaultValue false
    */
   readonly force?: boolean | undefined

@@ -1,7 +1,7 @@
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
-import { type AppSpec, DEPLOY_EXPIRY_MS, DEPLOY_HEARTBEAT_MS, type ManifestRow } from '../deploy/rows.js'
+import { type AppSpec, DEPLOY_EXPIRY_MS, DEPLOY_HEARTBEAT_MS, type ManifestRow, type RunName } from '../deploy/rows.js'
 import { tryBatch } from '../deploy/spec.js'
 import { coalesced, every } from '../host/timing.js'
 import type { AppState } from './app-state.js'
@@ -78,11 +78,33 @@ export class Inspector {
     })
     if (isWanted()) {
       const stop = every(ports.clock, DEPLOY_HEARTBEAT_MS, () => void refresh().catch(onError))
-      const row = await ports.processes.inspect(source, isWanted, { mayMigrate }).finally(stop)
+      const row = await ports.processes
+        .inspect(source, isWanted, mayMigrate ? { mayMigrate } : { mayMigrate, replays: 'sample' })
+        .then((loaded) => this.#compareWithActive(spec, loaded, isWanted))
+        .finally(stop)
       if (!isInterrupted) return this.#write(pass, row)
     }
     // If this runner has merely missed the later heartbeats, the write fails and the deploy goes on.
     if (hasExpired()) await this.#tryWrite(EXPIRED, pass, heartbeat)
+  }
+
+  /**
+   * Marks the runs that the active release cannot replay either. A run that waits does not notice that it has diverged,
+   * and would otherwise block every later deploy.
+   */
+  async #compareWithActive(spec: AppSpec, row: ManifestRow, isWanted: () => boolean): Promise<ManifestRow> {
+    if ('error' in row || row.replay === undefined || spec.release === null) return row
+    const replays = row.replay.diverged
+      .filter(({ wasBroken }) => !wasBroken)
+      .map(({ workflow, id }) => ({ workflow, id }))
+    if (replays.length === 0 || !isWanted()) return row
+    const { source } = await this.#state.source(spec, spec.release)
+    const active = await this.#services.ports.processes.inspect(source, isWanted, { mayMigrate: false, replays })
+    if ('error' in active) return row
+    const nameOf = ({ workflow, id }: RunName) => `${workflow}/${id}`
+    const broken = new Set(active.replay?.diverged.map(nameOf))
+    const diverged = row.replay.diverged.map((run) => (broken.has(nameOf(run)) ? { ...run, wasBroken: true } : run))
+    return { ...row, replay: { ...row.replay, diverged } }
   }
 
   async #write(pass: Pass, row: ManifestRow): Promise<void> {

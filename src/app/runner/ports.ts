@@ -1,7 +1,7 @@
 import type { Holdfast } from '../../client/types.js'
 import type { Clock, Logger } from '../../common/base/ports.js'
 import type { ChunkReader } from '../deploy/release-data.js'
-import type { Env, ManifestRow, ReleaseRow } from '../deploy/rows.js'
+import type { Env, ManifestRow, ReleaseRow, ReplayRequest } from '../deploy/rows.js'
 import type { HostLoad } from '../host/load.js'
 
 /** A release, and the environment in which to load it. */
@@ -45,6 +45,12 @@ export interface HostProcess {
   kill(reason: string): void
 }
 
+export interface InspectOptions {
+  readonly mayMigrate: boolean
+  /** The open runs to replay, if the release has durable functions. */
+  readonly replays?: ReplayRequest | undefined
+}
+
 /** Runs user code: in child processes, or in the simulator. All processes end when their runner dies. */
 export interface Processes {
   /**
@@ -52,7 +58,7 @@ export interface Processes {
    * Resolves with an `error` if the code throws or hangs. Rejects only if the release is not at fault, and is then
    * called again.
    */
-  inspect(source: ReleaseSource, isWanted: () => boolean, options: { mayMigrate: boolean }): Promise<ManifestRow>
+  inspect(source: ReleaseSource, isWanted: () => boolean, options: InspectOptions): Promise<ManifestRow>
   start(launch: HostLaunch, events: ProcessEvents): HostProcess
 }
 

@@ -234,7 +234,7 @@ export const commands = {
     if (node.number === FUNCTION_NODE)
       throw rejection(
         'INVALID_STATE',
-        'a function cannot be completed manually; fix its code and retry it, or cancel it',
+        'a function cannot be completed manually; fix its code and retry it, restart it, or cancel it',
       )
     if (!hasFailed(node) && node.overdueOn === undefined && !(node.hasNoWorker && node.spec.type === 'task')) {
       expectOpen(ctx, run, 'its steps cannot be completed')
@@ -296,7 +296,10 @@ function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState
 function expectGraph(ctx: RunContext, verb: string): void {
   if (requireRun(ctx).function === undefined) return
   const problem = `${ctx.id} is a run of a durable function, whose steps cannot be ${verb}`
-  throw rejection('INVALID_STATE', `${problem}; use retry or complete for a failed step`)
+  throw rejection(
+    'INVALID_STATE',
+    `${problem}; use restart to run a step again, or retry or complete for a failed step`,
+  )
 }
 
 function expectNoRepeatedEffect(node: NodeState): void {

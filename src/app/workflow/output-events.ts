@@ -10,8 +10,9 @@ export const outputReducers = {
     run!.nodes[node]!.writer = writer
     run!.hasOutput = true
   },
-  outputReset({ run }: RunEntityState, { node }: { node: number; step: string }): void {
-    delete run!.nodes[node]!.writer
+  /** `node` is missing if the step leaves the run's state, or has left it. */
+  outputReset({ run }: RunEntityState, { node }: { node?: number; step: string }): void {
+    if (node !== undefined) delete run!.nodes[node]!.writer
   },
   childWrote({ run }: RunEntityState, _: ChildOutput): void {
     run!.hasOutput = true
@@ -29,7 +30,7 @@ export function outputOfEvent(name: string, data: unknown): OutputContent[] {
 }
 
 /** The name of a step in the stream. Later rounds of a function repeat names, but must not reset the earlier steps. */
-export function outputNameOf(run: RunState, { name }: NodeState): string {
+export function outputNameOf(run: RunState, { name }: Pick<NodeState, 'name'>): string {
   const round = run.function?.round ?? 0
   return round === 0 ? name : `${name}@${round}`
 }

@@ -34,6 +34,7 @@ import {
   type RunEntityState,
   type RunState,
   recordError,
+  reopen,
   type SizedValue,
   setRunStatus,
   setStatus,
@@ -301,9 +302,7 @@ export const reducers = {
     setStatus(rerunInput, 'triggered', e.at, e)
     rerunInput.count++
     rerunInput.execution = ++run.replays
-    if (run.status === 'completed' && run.limits !== undefined) run.isWaiting = true
-    // The time during which the run was completed does not count toward its timeout.
-    if (run.status === 'completed' && run.deadline !== undefined) run.deadline += e.at - run.updatedAt
+    reopen(run, e.at)
     for (const node of downstreamOf(run, e.node)) {
       node.execution = run.replays
       reset(node, e.at)

@@ -42,7 +42,7 @@ export interface NodeState {
   updatedAt: number
   /** When the node's inputs became ready, and its limits first allowed it to start. */
   startedAt?: number
-  /** The number of the last rerun that reset this node, or 0. */
+  /** The number of the last rerun that reset this node, or 0. For a function, the number of restarts in its round. */
   execution: number
   /**
    * Incremented whenever the node becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
@@ -94,6 +94,10 @@ export interface NodeState {
    * is a failure that the function does not catch.
    */
   delivery?: 'ready' | 'delivered' | 'uncaught'
+  /** The function has returned without receiving the outcome. */
+  wasAbandoned?: true
+  /** See `StoredOutcome.entry`. */
+  outcomeEntry?: number
   /** The step whose outcome the function had just received when it asked for this one. */
   readonly askedAfter?: string
   /** When the function asked for this step. It is stored only for a step with limits, as the age of their numbers. */
@@ -217,6 +221,8 @@ export interface FunctionState {
   /** How often the function has continued as new. Each round has its own journal, whose length is `entries`. */
   round: number
   entries: number
+  /** A restart has withdrawn the first turn, and the function has not been called again yet. */
+  startsOver?: true
   /** Step numbers are never reused. */
   nextNumber: number
   /** The steps whose outcomes the function has yet to receive, in the order in which they ended. */
@@ -341,6 +347,14 @@ export function setRunStatus(run: RunState, status: RunStatus, at: number): void
   run.updatedAt = at
 }
 
+/** Prepares a run that may have completed for more work. */
+export function reopen(run: RunState, at: number): void {
+  if (run.status !== 'completed') return
+  if (run.limits !== undefined) run.isWaiting = true
+  // The time during which the run was completed does not count toward its timeout.
+  if (run.deadline !== undefined) run.deadline += at - run.updatedAt
+}
+
 export function setStatus(
   node: NodeState,
   status: NodeState['status'],
@@ -413,6 +427,11 @@ export function isCaught(run: RunState, node: NodeState): boolean {
 export function hasCompensation(run: RunState, node: NodeState): boolean {
   const number = numberOf(run, node)
   return nodesOf(run).some(({ spec }) => spec.compensates === number)
+}
+
+/** Whether the run's output may have chunks of a step, or links to those of its children. */
+export function mayHaveOutput({ hasOutput }: RunState, { writer, children }: NodeState): boolean {
+  return writer !== undefined || (hasOutput === true && children !== undefined)
 }
 
 /** Whether the run wants this node to end as soon as possible. */

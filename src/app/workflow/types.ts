@@ -353,7 +353,7 @@ export interface HistoryEvent {
    * operator has accepted that.
    * `permitRequested` begins the wait for a limit, and `admitted` means that a step or the run has all its permits.
    * `resumed` means that a durable function has started or has received the outcome of a step, `uncaught` that it
-   * has not caught a step's failure, and `continued` that it has continued as new.
+   * has not caught a step's failure, `restarted` that `run.restart` was called, and `continued` that it has continued as new.
    * `overdue` means that the run is waiting for a handler that has timed out.
    * `resultLost` means that one of those has succeeded with a result that is too large.
    * `offloaded` and `resultsOffloaded` mean that a result, or some results of a map, are now stored apart from the run.
@@ -397,6 +397,7 @@ export interface HistoryEvent {
     | 'rejected'
     | 'resumed'
     | 'uncaught'
+    | 'restarted'
     | 'signalQueued'
     | 'signalsDiscarded'
     | 'rolledBack'

@@ -20,6 +20,7 @@ import type { Ref, WorkflowBuilder } from './builder-types.js'
 import type { ChildOptions } from './child-protocol.js'
 import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
+import { restart } from './functions/restart.js'
 import { queueSignal } from './functions/signals.js'
 import { checkGraph, type Graph, invalid, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
@@ -250,6 +251,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     childSucceededLate,
     childWrote,
     retryForParent,
+    restart,
     signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string) {
       const value = parseSignal(ctx, signal, data)
       if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)

@@ -1,9 +1,17 @@
 import { PlanFollower } from '../../../src/app/deploy/assignment.js'
 import { manifestOf, type ScalingSettings } from '../../../src/app/deploy/manifest.js'
+import { hasFunctions, replayOpenRuns } from '../../../src/app/deploy/replay-check.js'
 import type { Env, ManifestRow } from '../../../src/app/deploy/rows.js'
 import { messageOf } from '../../../src/app/entity/outcome.js'
 import { retryTransient } from '../../../src/app/host/timing.js'
-import type { HostLaunch, HostProcess, ProcessEvents, Processes, ReleaseSource } from '../../../src/app/runner/ports.js'
+import type {
+  HostLaunch,
+  HostProcess,
+  InspectOptions,
+  ProcessEvents,
+  Processes,
+  ReleaseSource,
+} from '../../../src/app/runner/ports.js'
 import { startRunner } from '../../../src/app/runner/runner.js'
 import type { Runner, RunnerOptions } from '../../../src/app/runner/types.js'
 import { tasksIn } from '../../../src/app/workflow/task.js'
@@ -67,6 +75,7 @@ export class Machine implements Processes {
   /** Called before each use of the store by the runner. See `intercept`. */
   beforeCall: Parameters<typeof intercept>[1] = () => {}
   readonly world: MachineWorld
+  readonly #db: Holdfast
 
   constructor(world: MachineWorld, options: RunnerOptions) {
     const { cluster } = world.hosts
@@ -80,6 +89,7 @@ export class Machine implements Processes {
       logger: { log: (level: string, text: string) => cluster.trace.event(cluster.nowMs, this.name, level, text) },
       processes: this,
     }
+    this.#db = ports.db
     this.started = retryTransient(
       ports,
       () => true,
@@ -87,12 +97,19 @@ export class Machine implements Processes {
     )
   }
 
-  async inspect(source: ReleaseSource, isWanted: () => boolean, { mayMigrate = true } = {}): Promise<ManifestRow> {
+  async inspect(
+    source: ReleaseSource,
+    isWanted: () => boolean,
+    { mayMigrate, replays }: InspectOptions,
+  ): Promise<ManifestRow> {
     const { load, settings, migrateMs } = await this.world.programOf(source)
     try {
-      const manifest = manifestOf(load({ ...source, sleep: async () => {} }), settings)
-      if (migrateMs === undefined) return { manifest }
-      if (!mayMigrate) return { manifest, needsMigration: true }
+      const modules = load({ ...source, sleep: async () => {} })
+      const manifest = manifestOf(modules, settings)
+      const context = { db: this.#db, clock: this.process.clock, app: source.app }
+      const replayed = replays && hasFunctions(modules) && { replay: await replayOpenRuns(context, modules, replays) }
+      if (migrateMs === undefined) return { manifest, ...replayed }
+      if (!mayMigrate) return { manifest, ...replayed, needsMigration: true }
       await this.#migrate(migrateMs, isWanted)
       return { manifest }
     } catch (error) {

@@ -9,6 +9,7 @@ import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import { isLargeValue } from '../../workflow/large-values.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
+import { readRestartPlan } from '../inspect/functions.js'
 import { readGraph, readHistory, readJournal, readRun } from '../inspect/runs.js'
 import type { InvokeOptions, OutputEvent, OutputOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
 import { onceStarted } from './await-start.js'
@@ -165,6 +166,15 @@ export class RunHandle implements Run {
     expectOptions(options, { force: 'true or false or undefined' })
     if (options.force && task === undefined) throw invalidArgument('the step', task, 'a name, because force is set')
     return (await this.#call('retry', task, options.force)) as number
+  }
+
+  async restart(step?: string, options: RetryRunOptions = {}): Promise<void> {
+    expectArgument('the step', step, 'a string or undefined')
+    expectOptions(options, { force: 'true or false or undefined' })
+    const { db } = this.#context
+    const key = await this.#key()
+    const plan = await readRestartPlan(db, key, await readRun(db, key), step)
+    await this.#call('restart', plan, options.force)
   }
 
   async complete(task: string, result?: unknown): Promise<void> {

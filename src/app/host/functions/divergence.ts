@@ -29,8 +29,16 @@ export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): stri
 }
 
 /** Builds the message for a replay that went wrong in the given turn. */
-export function divergence({ outcome }: JournalTurn, difference: string): string {
-  return `the function has diverged ${outcome ? `after ${outcome.step}` : 'at its start'}: ${difference}. ${ADVICE}`
+export function divergence({ outcome, steps }: JournalTurn, difference: string): string {
+  const place = outcome ? `after ${outcome.step}` : 'at its start'
+  // A restart takes back the turn that asked for the named step, so one of this turn's own steps repeats the least.
+  const from = outcome ? ` from ${steps[0]?.name ?? outcome.step}` : ''
+  return `the function has diverged ${place}: ${difference}. ${ADVICE}, and restart the run${from}`
+}
+
+/** Describes the fault of a replay without the advice for a run that is stuck on it. */
+export function differenceIn({ error }: { readonly error: unknown }): string {
+  return (error as Error).message.split(`. ${ADVICE}`)[0]!
 }
 
 /** Takes the message of a divergence apart again, for the console. Returns null if it is not a comparison of steps. */

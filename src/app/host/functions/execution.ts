@@ -74,6 +74,7 @@ export function faultError(name: 'DivergenceError' | 'DurableFunctionError', mes
 export class Execution implements ContextTarget {
   readonly runId: string
   nowMs = 0
+  hasStarted = false
   /** The total size of the outcomes that the function has received. */
   bytes = 0
   ending: Ending | null = null
@@ -214,6 +215,7 @@ export class Execution implements ContextTarget {
 
   #start(): void {
     const { handler, input } = this.#call
+    this.hasStarted = true
     const call = async () => handler(createContext(this), cloneRunValue(input))
     call().then(
       (value) => this.#onReturn(value),

@@ -24,7 +24,7 @@ import { microtasksDrained } from './microtasks.js'
 /** After this time, a job starts no more steps if other jobs wait for its slot. A busy loop would keep it forever. */
 const SLOT_SHARE_MS = 10_000
 const NO_REPAIR =
-  'the function has already acted on this failure, so a retry of the step would not help; catch the error, or cancel the run'
+  'the function has already acted on this failure, so a retry of the step would not help; restart the run from that step, catch the error, or cancel the run'
 
 /** What a function's job needs of its `Worker`. */
 export interface FunctionHost extends InlineStepsHost {
@@ -220,7 +220,7 @@ export class FunctionJob implements WorkerJob {
     // A turn may be as large as a result, and both must fit into one message.
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
     const early = results.flatMap(({ success }) => success ?? [])
-    const deliveries = [...(this.#function.entries === 0 ? [undefined] : []), ...this.#work.ready, ...early]
+    const deliveries = [...(this.#function.execution.hasStarted ? [] : [undefined]), ...this.#work.ready, ...early]
     return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())
   }
 

@@ -8,10 +8,16 @@ import {
   type JournalId,
   journalKeys,
   type StoredOutcome,
+  type StoredTurn,
 } from '../../workflow/functions/journal.js'
 
 /** The number of spilled values that are read concurrently. */
 const VALUE_READS_MAX = 32
+
+interface EntrySpan {
+  readonly from: number
+  readonly to: number
+}
 
 /**
  * Reads the entries with indexes in [`from`, `to`), with their spilled values. Both must be lengths that the journal has
@@ -19,10 +25,15 @@ const VALUE_READS_MAX = 32
  *
  * @throws HoldfastError `DATA_LOSS` if a row is missing.
  */
-export async function readEntries(
+export async function readEntries(db: Holdfast, journal: JournalId, span: EntrySpan): Promise<JournalEntry[]> {
+  return withSpilledValues(db, journal, await readStoredEntries(db, journal, span))
+}
+
+/** Like `readEntries`, but leaves out the spilled values. */
+export async function readStoredEntries(
   db: Holdfast,
   journal: JournalId,
-  { from, to }: { from: number; to: number },
+  { from, to }: EntrySpan,
 ): Promise<JournalEntry[]> {
   const entries: JournalEntry[] = []
   if (from === to) return entries
@@ -32,7 +43,7 @@ export async function readEntries(
     entries.push(...value)
   }
   if (entries.length !== to - from) throw missingRow(journal, `entry ${from + entries.length}`)
-  return withSpilledValues(db, journal, entries)
+  return entries
 }
 
 export async function withSpilledValues(
@@ -45,7 +56,8 @@ export async function withSpilledValues(
   const readRemaining = async () => {
     for (const [index, entry] of remaining) {
       if (isWithdrawal(entry) || !entry.outcome?.isSpilled) continue
-      result[index] = { ...entry, outcome: await withValue(db, journal, entry.outcome) }
+      const { outcome, shown } = await readFirstDelivery(db, journal, entry)
+      result[index] = { ...entry, outcome: await withValue(db, journal, outcome!), ...(shown && { shown }) }
     }
   }
   await Promise.all(Array.from({ length: VALUE_READS_MAX }, readRemaining))
@@ -54,10 +66,25 @@ export async function withSpilledValues(
 
 /** Reads the value of an outcome that is spilled. */
 export async function withValue(db: Holdfast, journal: JournalId, outcome: StoredOutcome): Promise<StoredOutcome> {
-  const { isSpilled: _, ...rest } = outcome
+  const { isSpilled, ...rest } = (await readFirstDelivery(db, journal, { outcome })).outcome!
+  if (!isSpilled) return rest
   const row = await db.get<[unknown]>(journalKeys.value(journal, outcome.node))
   if (row === undefined) throw missingRow(journal, `the result of ${outcome.step}`)
   return { ...rest, value: row[0] }
+}
+
+type Delivery = Pick<StoredTurn, 'outcome' | 'shown'>
+
+/** An outcome that is delivered again after a restart only refers to the withdrawn turn that has it. */
+async function readFirstDelivery(db: Holdfast, journal: JournalId, delivery: Delivery): Promise<Delivery> {
+  const index = delivery.outcome?.entry
+  if (index === undefined) return delivery
+  const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, index + 1) }
+  for await (const { key, value } of db.scan<StoredTurn[]>({ ...span, reverse: true, limit: 1 })) {
+    const turn = value[index - ((key as RowKey).at(-1) as number)]
+    if (turn !== undefined) return readFirstDelivery(db, journal, turn)
+  }
+  throw missingRow(journal, `entry ${index}`)
 }
 
 export function isMissingRow(error: unknown): boolean {

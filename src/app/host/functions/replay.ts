@@ -4,7 +4,7 @@ import { isEqualValue } from '../../entity/equality.js'
 import { type JournalEntry, validTurns } from '../../workflow/functions/journal.js'
 import { isLargeValue } from '../../workflow/large-values.js'
 import type { Ending } from '../../workflow/run.js'
-import type { JournalTurn } from '../../workflow/types.js'
+import type { Journal, JournalTurn } from '../../workflow/types.js'
 import { divergence } from './divergence.js'
 import { Execution, type Fault, type FunctionCall, faultError } from './execution.js'
 
@@ -31,6 +31,18 @@ export async function replay(call: FunctionCall, turns: readonly JournalTurn[], 
   const execution = new Execution(call)
   await replayTurns(execution, turns, pause)
   return execution
+}
+
+/** Returns the fault with which the code fails to replay a journal, or null if it can continue the run. */
+export async function replayJournal(
+  code: Pick<FunctionCall, 'handler' | 'logger' | 'loadOutcome'>,
+  { workflow, id, input, turns }: Journal,
+  pause: Pause,
+): Promise<Fault | null> {
+  // The run's `onFailure` matters only for a turn that has ended with a failure.
+  const failsOnUncaught = turns.at(-1)?.ending === 'failed'
+  const execution = await replay({ ...code, workflow, runId: id, input, failsOnUncaught }, turns, pause)
+  return execution.fault
 }
 
 /** Replays a whole round, and returns a fault unless the function ends in the same way. */

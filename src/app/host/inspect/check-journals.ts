@@ -35,7 +35,8 @@ export class JournalCheck {
     const entries = value as JournalEntry[]
     stored.rows.set(index, entries.length)
     for (const entry of entries)
-      if ('outcome' in entry && entry.outcome?.isSpilled) stored.spilled.push(entry.outcome.node)
+      if ('outcome' in entry && entry.outcome?.isSpilled && entry.outcome.entry === undefined)
+        stored.spilled.push(entry.outcome.node)
   }
 
   /** Yields the problems of one entity's journal. */

@@ -28,7 +28,7 @@ import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
 
 /** In the order of their indexes, which are adjacent. */
-const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
+export const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
 const PAGE_ROWS = { first: 16, last: 512 }
 const SCAN_CONCURRENCY = 64
 
@@ -118,7 +118,7 @@ export async function* searchRuns(
 ): AsyncGenerator<RunSummary> {
   const sinceMs = Math.ceil(Number(since))
   let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
-  if (after !== undefined && compare(after, last) < 0) last = after
+  if (after !== undefined && compareRuns(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
   const records = await readShardRecords(db, workflow)
   const buffered = records
@@ -129,13 +129,13 @@ export async function* searchRuns(
     const present = statuses.filter((status) => records[shard[2]]?.counts?.[status])
     return present.map((status) => scanIndex(db, shard, { status, sinceMs, before: last }))
   })
-  unread.push(buffered.sort((a, b) => compare(b, a)).values())
+  unread.push(buffered.sort((a, b) => compareRuns(b, a)).values())
   /** The next run of each source, oldest first. */
   const candidates: { run: RunSummary; source: (typeof unread)[number] }[] = []
   const advance = async (source: (typeof unread)[number]) => {
     const { value: run, done } = await source.next()
     if (!done)
-      candidates.splice(candidates.findLastIndex((candidate) => compare(candidate.run, run) < 0) + 1, 0, {
+      candidates.splice(candidates.findLastIndex((candidate) => compareRuns(candidate.run, run) < 0) + 1, 0, {
         run,
         source,
       })
@@ -145,7 +145,7 @@ export async function* searchRuns(
     const candidate = candidates.pop()
     if (candidate === undefined) return
     unread.push(candidate.source)
-    if (compare(candidate.run, last) >= 0) continue
+    if (compareRuns(candidate.run, last) >= 0) continue
     last = candidate.run
     remaining--
     yield candidate.run
@@ -166,7 +166,7 @@ export async function selectOpenRuns(
   if (statuses.length === 0 || untilMs <= sinceMs) return []
   const selected = new Map<string, RunSummary>()
   const consider = (run: RunSummary) => {
-    const isInPeriod = run.updatedAt >= sinceMs && run.updatedAt < untilMs && !(after && compare(run, after) >= 0)
+    const isInPeriod = run.updatedAt >= sinceMs && run.updatedAt < untilMs && !(after && compareRuns(run, after) >= 0)
     if (isInPeriod && statuses.includes(run.status)) selected.set(run.id, run)
   }
   const records = await readShardRecords(db, workflow)
@@ -182,7 +182,7 @@ export async function selectOpenRuns(
     }
   }
   await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, scanRemainingShards))
-  const newestFirst = [...selected.values()].sort((a, b) => compare(b, a))
+  const newestFirst = [...selected.values()].sort((a, b) => compareRuns(b, a))
   return newestFirst.slice(0, limit).map(({ id }) => id)
 }
 
@@ -209,11 +209,11 @@ async function* scanIndex(
 }
 
 /** Decodes a status index entry, or the key of its row. */
-function decodeIndexEntry(elements: readonly unknown[]): RunSummary {
+export function decodeIndexEntry(elements: readonly unknown[]): RunSummary {
   const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
   return { id, status, updatedAt }
 }
 
-function compare(a: Position, b: Position): number {
+export function compareRuns(a: Position, b: Position): number {
   return a.updatedAt - b.updatedAt || compareIds(a.id, b.id)
 }

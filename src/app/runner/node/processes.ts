@@ -4,13 +4,13 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock, Logger } from '../../../common/base/ports.js'
 import type { ManifestRow } from '../../deploy/rows.js'
 import { messageOf } from '../../entity/outcome.js'
-import type { HostLaunch, HostProcess, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
+import type { HostLaunch, HostProcess, InspectOptions, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
 import { BundleCache } from './bundle-cache.js'
 import { type Child, EXITED_NORMALLY } from './child-process.js'
 import { type EnvironmentDeps, environmentOf } from './environment.js'
 import { LogCollector } from './log-collector.js'
 import type { LogStore } from './log-store.js'
-import type { FromChild, LoadRequest, OutputRecord, ToChild } from './protocol.js'
+import type { FromChild, LoadedRelease, LoadRequest, OutputRecord, ToChild } from './protocol.js'
 import { SparePool } from './spare-pool.js'
 
 const TIMEOUTS = { loadMs: 10_000, heartbeatMs: 30_000 }
@@ -66,11 +66,16 @@ export class NodeProcesses implements Processes {
     this.#spares = new SparePool(deps.spares)
   }
 
-  async inspect(source: ReleaseSource, isWanted = () => true, { mayMigrate = true } = {}): Promise<ManifestRow> {
+  async inspect(
+    source: ReleaseSource,
+    isWanted = () => true,
+    options: InspectOptions = { mayMigrate: true },
+  ): Promise<ManifestRow> {
     const { loadMs } = this.#timeouts
     const hung = `did not finish loading within ${loadMs / 1_000} s; move slow top-level code into a handler`
     const controller = new AbortController()
     let loaded: ManifestRow | undefined
+    let beforeReplay: LoadedRelease | undefined
     let subject = 'the app'
     let cancelTimer = () => {}
     const job: Job = {
@@ -78,7 +83,7 @@ export class NodeProcesses implements Processes {
       controller,
       logs: this.#collectorFor(source, 'check'),
       memoryMb: this.#deps.memoryMb,
-      request: (load) => ({ kind: 'inspect', mayMigrate, ...load }),
+      request: (load) => ({ kind: 'inspect', app: source.app, ...options, ...load }),
       onMessage: (message) => {
         if (message.kind === 'loading') cancelTimer = this.#deps.clock.setTimer(loadMs, () => controller.abort(hung))
         if (message.kind === 'migrating') {
@@ -87,8 +92,13 @@ export class NodeProcesses implements Processes {
           subject = 'its migrate hook'
           if (!isWanted()) controller.abort('was interrupted, because the deploy has ended')
         }
-        if (message.kind !== 'manifest') return
-        const { kind: _, ...row } = message
+        if (message.kind !== 'replaying' && message.kind !== 'manifest') return
+        const { kind, ...row } = message
+        if (kind === 'replaying') {
+          beforeReplay = row
+          // The replay keeps to its own time limit. A process that it blocks is killed for its silence.
+          return cancelTimer()
+        }
         loaded = row
         controller.abort('was checked')
       },
@@ -98,7 +108,10 @@ export class NodeProcesses implements Processes {
     try {
       const reason = await exited
       if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
-      return loaded ?? { error: `${subject} ${reason}` }
+      if (loaded !== undefined) return loaded
+      const error = `${subject} ${reason}`
+      // The release itself has loaded, so the deployer may choose to go on without the replay.
+      return beforeReplay ? { ...beforeReplay, replay: { open: 0, checked: 0, diverged: [], error } } : { error }
     } catch (error) {
       if (!(error instanceof HoldfastError)) throw error
       const { code, message } = error

@@ -1,7 +1,9 @@
 /** The messages between a runner and its child processes, which always run the same build of the library. */
 import type { LogLevel } from '../../../common/base/ports.js'
 import type { Manifest } from '../../deploy/manifest.js'
+import type { ReplayReport } from '../../deploy/rows.js'
 import type { HostLoad } from '../../host/load.js'
+import type { InspectOptions } from '../ports.js'
 
 export interface LoadRequest {
   /** The path of the release's entry module. */
@@ -11,6 +13,16 @@ export interface LoadRequest {
   readonly env: Readonly<Record<string, string>>
   /** The secrets to hide in errors, in all their spellings. */
   readonly maskedTexts: readonly string[]
+}
+
+export interface InspectRequest extends LoadRequest, InspectOptions {
+  readonly app: string
+}
+
+export interface LoadedRelease {
+  readonly manifest: Manifest
+  readonly needsMigration?: true
+  readonly replay?: ReplayReport
 }
 
 export interface HostRequest extends LoadRequest {
@@ -32,7 +44,7 @@ export interface HostRequest extends LoadRequest {
 
 /** A child gets exactly one `inspect` or `host` message. */
 export type ToChild =
-  | ({ readonly kind: 'inspect'; readonly mayMigrate: boolean } & LoadRequest)
+  | ({ readonly kind: 'inspect' } & InspectRequest)
   | ({ readonly kind: 'host' } & HostRequest)
   | { readonly kind: 'stop' }
   | { readonly kind: 'scrape' }
@@ -42,7 +54,9 @@ export type FromChild =
   | { readonly kind: 'loading' }
   /** The bundle has loaded, and its `migrate` hook is running. Repeated as a heartbeat. */
   | { readonly kind: 'migrating' }
-  | { readonly kind: 'manifest'; readonly manifest: Manifest; readonly needsMigration?: true }
+  /** The bundle has loaded, and open runs are being replayed. */
+  | ({ readonly kind: 'replaying' } & LoadedRelease)
+  | ({ readonly kind: 'manifest' } & LoadedRelease)
   | { readonly kind: 'ready'; readonly httpAddress: string | null }
   /** Also serves as the heartbeat. */
   | { readonly kind: 'load'; readonly load: HostLoad }

@@ -28,14 +28,23 @@ export function syncIntents(ctx: RunContext, run: RunState): void {
   for (const node of nodesOf(run)) {
     const intent = requiredIntentOf(node)
     if (intent === node.intent) continue
-    const sender = HandlerContext.senderOf(ctx)
-    const id = { run: sender.key, startedAt: run.startedAt, node: node.number! }
-    const write = (row: 'intent' | 'result', value: Uint8Array | null) =>
-      sender.write({ key: intentKey(id, row), value, dedupKey: `${row} ${id.startedAt} ${id.node} ${ctx.id}` })
-    write('intent', intent === 'open' ? encode(true) : null)
-    if (intent === undefined) write('result', null)
-    ctx.emit('intentChanged', { node: id.node, ...(intent && { intent }) })
+    writeRows(ctx, run, node, intent)
+    ctx.emit('intentChanged', { node: node.number!, ...(intent && { intent }) })
   }
+}
+
+/** Deletes the rows of a step that a restart removes. It cannot commit afterwards, but may have committed before. */
+export function discardIntent(ctx: RunContext, run: RunState, node: NodeState): void {
+  if (node.intent !== undefined) writeRows(ctx, run, node, undefined)
+}
+
+function writeRows(ctx: RunContext, run: RunState, node: NodeState, intent: NodeState['intent']): void {
+  const sender = HandlerContext.senderOf(ctx)
+  const id = { run: sender.key, startedAt: run.startedAt, node: node.number! }
+  const write = (row: 'intent' | 'result', value: Uint8Array | null) =>
+    sender.write({ key: intentKey(id, row), value, dedupKey: `${row} ${id.startedAt} ${id.node} ${ctx.id}` })
+  write('intent', intent === 'open' ? encode(true) : null)
+  if (intent === undefined) write('result', null)
 }
 
 function requiredIntentOf({ isInDoubt, status }: NodeState): NodeState['intent'] {

@@ -21,8 +21,10 @@ export interface JournalId {
 export interface StoredOutcome extends JournalOutcome {
   /** The number of the step. */
   readonly node: number
-  /** The value is missing, because it has a row of its own. */
+  /** The value is missing, because it has a row of its own, or is in the turn at `entry`. */
   readonly isSpilled?: true
+  /** After a restart, the index of the withdrawn turn that has delivered the same outcome. */
+  readonly entry?: number
 }
 
 /** The short form of the commonest step: an inline step whose first attempt has succeeded. */
@@ -32,11 +34,15 @@ export interface StoredTurn extends JournalTurn {
   readonly outcome?: StoredOutcome
   /** How `run.graph()` shows the delivered step, which the run's state no longer has. It lacks the value. */
   readonly shown?: GraphNode | PlainStep
+  /** The delivered step may have added to the run's output. */
+  readonly hasOutput?: true
 }
 
 /** Takes back the turn at this index, which delivered a failure that the function did not catch. */
 export interface Withdrawal {
   readonly withdraws: number
+  /** A restart instead takes back all turns from that index up to this entry. */
+  readonly andLater?: true
 }
 
 export type JournalEntry = StoredTurn | Withdrawal
@@ -57,6 +63,15 @@ export function isWithdrawal(entry: JournalEntry): entry is Withdrawal {
 
 /** Returns the turns of a whole journal that have not been withdrawn, each with its index. */
 export function validTurns(entries: readonly JournalEntry[]): [index: number, turn: StoredTurn][] {
-  const withdrawn = new Set(entries.filter(isWithdrawal).map(({ withdraws }) => withdraws))
-  return entries.flatMap((entry, index) => (isWithdrawal(entry) || withdrawn.has(index) ? [] : [[index, entry]]))
+  let turns: [index: number, turn: StoredTurn][] = []
+  for (const [index, entry] of entries.entries()) {
+    if (isWithdrawal(entry)) turns = turns.filter(([earlier]) => !isTakenBack(earlier, entry))
+    else turns.push([index, entry])
+  }
+  return turns
+}
+
+/** Whether a withdrawal takes back the turn at `index`, which precedes it. */
+export function isTakenBack(index: number, { withdraws, andLater }: Withdrawal): boolean {
+  return andLater ? index >= withdraws : index === withdraws
 }

@@ -1,6 +1,5 @@
 /** The events that only the runs of durable functions have. */
 import { advance, stop } from '../advance.js'
-import { outcomeOf } from '../compensation.js'
 import { isAction, type NodeSpec } from '../graph.js'
 import {
   type Ending,
@@ -17,7 +16,8 @@ import {
   type SignalKey,
   setStatus,
 } from '../run.js'
-import { dropWaits, functionSteps, markDelivered } from './state.js'
+import { restarted } from './restart-reducer.js'
+import { dropWaits, functionSteps, markDelivered, noteEffect } from './state.js'
 
 /** The name of the function's own node. */
 export const FUNCTION_NAME = 'function'
@@ -58,6 +58,7 @@ export const functionReducers = {
   resumed: reducer((run, state, { at, node, steps = [], ending }: TurnEvent) => {
     const delivered = node === undefined ? undefined : run.nodes[node]!
     state.entries++
+    delete state.startsOver
     // Only failures without progress count. A run that lasts for months would otherwise add up unrelated ones.
     Object.assign(run.nodes[FUNCTION_NODE]!, { count: 0, losses: 0, crashes: 0, error: null })
     delete run.nodes[FUNCTION_NODE]!.failure
@@ -77,6 +78,7 @@ export const functionReducers = {
     run.nodes[node]!.delivery = 'uncaught'
     setStatus(run.nodes[node]!, 'sidelined', at)
   }),
+  restarted: reducer(restarted),
   /** The value of a step that is waiting to be delivered has moved to a row of its own. */
   spilled: reducer((run, _, { node }: { node: number }) => {
     const step = run.nodes[node]!
@@ -183,8 +185,4 @@ function limitRetainedSteps(run: RunState, state: FunctionState): void {
 function removeStep(run: RunState, state: FunctionState, node: NodeState): void {
   noteEffect(state, node)
   delete run.nodes[node.number!]
-}
-
-function noteEffect(state: FunctionState, node: NodeState): void {
-  if (isAction(node.spec) && outcomeOf(node).status !== 'failed') state.firstEffect ??= node.name
 }

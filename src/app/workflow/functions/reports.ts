@@ -17,6 +17,7 @@ import {
   hasCompensation,
   inputValues,
   isFinished,
+  mayHaveOutput,
   type NodeState,
   nodesOf,
   type RunState,
@@ -35,7 +36,7 @@ import type {
   TurnActions,
   TurnReport,
 } from './protocol.js'
-import { hasWork, isRunningInline } from './state.js'
+import { hasWork, isRunningInline, needsFirstTurn } from './state.js'
 
 export function functionStartOf(run: RunState, claimId: string): FunctionStart {
   const state = run.function!
@@ -148,7 +149,7 @@ function recordTurns(ctx: RunContext, report: FunctionReport, completed: Readonl
   let refusal: string | undefined
   for (const turn of report.turns) {
     const delivered = turn.node === undefined ? undefined : run.nodes[turn.node]
-    const isReady = turn.node === undefined ? state.entries === 0 : delivered?.delivery === 'ready'
+    const isReady = turn.node === undefined ? needsFirstTurn(state) : delivered?.delivery === 'ready'
     const isOpen = run.stop === undefined && isCurrentJob(run, report.jobId)
     if (!isOpen || !isReady || (turn.isEarly && !completed.has(turn.node!))) break
     refusal = limitExceededBy(run, turn, delivered)
@@ -171,17 +172,22 @@ function recordTurns(ctx: RunContext, report: FunctionReport, completed: Readonl
   return refusal
 }
 
-function deliveryOf(ctx: RunContext, run: RunState, node: NodeState): Pick<StoredTurn, 'outcome' | 'shown'> {
+function deliveryOf(
+  ctx: RunContext,
+  run: RunState,
+  node: NodeState,
+): Pick<StoredTurn, 'outcome' | 'shown' | 'hasOutput'> {
   const outcome = readyOutcomeOf(run.function!, node)
+  const output = mayHaveOutput(run, node) ? ({ hasOutput: true } as const) : undefined
   const { spec, status, count, isUncertain, hasLateResult, startedAt, updatedAt } = node
   const isPlain = spec.type === 'step' && status === 'completed' && count === 0 && !isUncertain && !hasLateResult
-  if (isPlain) return { outcome, shown: [startedAt!, updatedAt, node.askedAfter ?? null] }
+  if (isPlain) return { outcome, shown: [startedAt!, updatedAt, node.askedAfter ?? null], ...output }
   const { value: _, ...shown } = nodeOf(HandlerContext.senderOf(ctx).name, run, node.number!)
-  return { outcome, shown }
+  return { outcome, shown, ...output }
 }
 
 /** Writes the row for entries that the state already counts. */
-function appendEntries(ctx: RunContext, run: RunState, entries: readonly JournalEntry[]): void {
+export function appendEntries(ctx: RunContext, run: RunState, entries: readonly JournalEntry[]): void {
   const state = run.function!
   const key = journalKeys.entries(journalOf(ctx, run, state), state.entries - entries.length)
   HandlerContext.senderOf(ctx).write({ key, value: encode(entries) })
@@ -214,7 +220,8 @@ function limitExceededBy(run: RunState, { steps, ending }: TurnReport, delivered
 function recordFault(ctx: RunContext, report: FunctionReport, fault: FaultReport): void {
   const { uncaught, abandonsSteps, ...outcome } = fault
   const run = requireRun(ctx)
-  const step = uncaught && nodesOf(run).find(({ name }) => name === uncaught.step)
+  // The placeholder that a restart has made for a step cannot be retried.
+  const step = uncaught && nodesOf(run).find(({ name, spec }) => name === uncaught.step && isAction(spec))
   const isWithdrawn = uncaught?.withdraws !== undefined
   if (run.stop === undefined && step?.delivery === (isWithdrawn ? 'delivered' : 'ready')) {
     return withEffects(ctx, () => {
@@ -234,6 +241,7 @@ function readyOutcomes(run: RunState, state: FunctionState): StoredOutcome[] {
 function readyOutcomeOf({ signals }: FunctionState, state: NodeState): StoredOutcome {
   const { name: step, spec, status, spilledBytes } = state
   const node = state.number!
+  if (state.outcomeEntry !== undefined) return { step, node, bytes: 0, isSpilled: true, entry: state.outcomeEntry }
   if (isAction(spec) && status !== 'completed') return { step, node, bytes: 0, error: failureOf(state) }
   if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
   const isSignal = spec.type === 'signal' && status === 'triggered'

@@ -4,6 +4,7 @@
  * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
  * step is open until a turn has delivered its outcome.
  */
+import { outcomeOf } from '../compensation.js'
 import { isAction } from '../graph.js'
 import { setMayHaveStarted } from '../permit-state.js'
 import {
@@ -29,8 +30,12 @@ export function isRunningInline({ status, spec }: NodeState): boolean {
 }
 
 /** Whether the function needs a job. This is derived, so an outcome that races with a suspension cannot be lost. */
-export function hasWork(run: RunState, { entries, ready }: FunctionState): boolean {
-  return entries === 0 || ready.length > 0 || nodesOf(run).some(isRunningInline)
+export function hasWork(run: RunState, state: FunctionState): boolean {
+  return needsFirstTurn(state) || state.ready.length > 0 || nodesOf(run).some(isRunningInline)
+}
+
+export function needsFirstTurn({ entries, startsOver }: FunctionState): boolean {
+  return entries === 0 || startsOver === true
 }
 
 /** Ends a wait for a signal if one is queued. The signal stays in the queue until a turn delivers it. */
@@ -48,7 +53,7 @@ export function collectOutcome(run: RunState, state: FunctionState, node: NodeSt
   if (node.status === 'sidelined') setStatus(node, 'failed', at)
   if (node.status === 'skipped' && isAction(node.spec)) failSkipped(run, node, at)
   if (!isSettled(node)) return
-  if (state.ending !== undefined) return markDelivered(run, node)
+  if (state.ending !== undefined) return abandon(run, node)
   node.delivery = 'ready'
   state.ready.push(node.number!)
   state.wakeups++
@@ -73,8 +78,19 @@ export function dropWaits(run: RunState, state: FunctionState, at: number): void
   state.ready = []
   for (const node of functionSteps(run)) {
     if (!isAction(node.spec) && !isSettled(node)) setStatus(node, 'cancelled', at)
-    if (node.delivery === 'ready') markDelivered(run, node)
+    if (node.delivery === 'ready') abandon(run, node)
   }
+}
+
+function abandon(run: RunState, node: NodeState): void {
+  node.wasAbandoned = true
+  markDelivered(run, node)
+}
+
+/** Must be called for a step that leaves the state. */
+export function noteEffect(state: FunctionState, node: NodeState): void {
+  const hasRun = isAction(node.spec) && node.startedAt !== undefined
+  if (hasRun && (node.isInDoubt || outcomeOf(node).status !== 'failed')) state.firstEffect ??= node.name
 }
 
 /** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */

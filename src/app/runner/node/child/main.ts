@@ -42,7 +42,7 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
   captureConsole()
   send({ kind: 'loading' })
   if (request.kind === 'inspect') {
-    const loaded = await inspectRelease(request, () => send({ kind: 'migrating' }))
+    const loaded = await inspectRelease(request, send)
     return send({ kind: 'manifest', ...loaded })
   }
   if (request.hasMetrics) metrics = new LazyHostMetrics(request.app, request.name)

@@ -2,15 +2,18 @@ import { availableParallelism } from 'node:os'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../../../client/index.js'
+import { realClock } from '../../../../client/real-ports.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { isAppConfig, parseConfig } from '../../../deploy/define-app.js'
-import { type Manifest, manifestOf } from '../../../deploy/manifest.js'
+import { manifestOf } from '../../../deploy/manifest.js'
+import { hasFunctions, replayOpenRuns } from '../../../deploy/replay-check.js'
 import { isRunnable } from '../../../entity/definition.js'
 import { messageOf } from '../../../entity/outcome.js'
 import { checkHttpOptions } from '../../../http/service.js'
 import { openTracer } from '../../../monitoring/opentelemetry.js'
 import { observeTaskDefinitions, tasksIn } from '../../../workflow/task.js'
+import type { FromChild, InspectRequest, LoadedRelease } from '../protocol.js'
 
 const HEARTBEAT_INTERVAL_MS = 1_000
 
@@ -29,13 +32,13 @@ export async function loadRelease(file: string) {
 }
 
 /**
- * Describes a bundle and may run its migration, during which it calls `onMigrating` every second. It does not open
+ * Describes a bundle, and may replay open runs or run its migration, which it reports every second. It does not open
  * the app, which would claim shards for code that may yet be refused.
  */
 export async function inspectRelease(
-  { file, mayMigrate }: { file: string; mayMigrate: boolean },
-  onMigrating: () => void,
-): Promise<{ manifest: Manifest; needsMigration?: true }> {
+  { app, file, mayMigrate, replays }: InspectRequest,
+  send: (message: FromChild) => void,
+): Promise<LoadedRelease> {
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
   const { module, settings, http, tracing, migrate } = await loadRelease(file)
@@ -50,8 +53,19 @@ export async function inspectRelease(
   if (migrate === undefined && typeof module.migrate === 'function' && !isRunnable(module.migrate))
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
   const manifest = manifestOf([module], settings, warnings, availableParallelism())
+  if (!mayMigrate) {
+    const loaded: LoadedRelease = migrate === undefined ? { manifest } : { manifest, needsMigration: true }
+    if (replays === undefined || !hasFunctions([module])) return loaded
+    send({ kind: 'replaying', ...loaded })
+    // A host does not crash either if a function leaves a promise to be rejected.
+    process.on('unhandledRejection', () => {})
+    return {
+      ...loaded,
+      replay: await replayOpenRuns({ db: await connect(), clock: realClock, app }, [module], replays),
+    }
+  }
   if (migrate === undefined) return { manifest }
-  if (!mayMigrate) return { manifest, needsMigration: true }
+  const onMigrating = () => send({ kind: 'migrating' })
   onMigrating()
   // The runner kills this process once it has the outcome, which also ends the timer.
   setInterval(onMigrating, HEARTBEAT_INTERVAL_MS)

@@ -1,0 +1,26 @@
+/** The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads. */
+import { valueFromJson, valueToJson } from '../client/data/value-json.js'
+import type { Journal } from './workflow/types.js'
+
+/** It tells this form from a `Journal`, whose values may look like the tags of `valueToJson`. */
+const FORMAT = 'holdfast-journal/1'
+
+export function journalToJson(journal: Journal): unknown {
+  return valueToJson({ format: FORMAT, ...journal })
+}
+
+/** Accepts a journal, its JSON form, or the text of that. Returns null for anything else. */
+export function journalFrom(given: unknown): Journal | null {
+  const parsed = Object(typeof given === 'string' ? parseOrNull(given) : given)
+  if ('format' in parsed && parsed.format !== FORMAT) return null
+  const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
+  return typeof journal.workflow === 'string' && Array.isArray(journal.turns) ? (journal as Journal) : null
+}
+
+function parseOrNull(text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch {
+    return null
+  }
+}

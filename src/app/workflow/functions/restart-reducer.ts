@@ -1,0 +1,85 @@
+/** Takes the state of a function's run back to the moment before one of its turns. */
+import { advance, NO_VALUE } from '../advance.js'
+import { isAction } from '../graph.js'
+import {
+  FUNCTION_NODE,
+  type FunctionState,
+  type NodeState,
+  newNode,
+  nodesOf,
+  type RunState,
+  reopen,
+  setStatus,
+} from '../run.js'
+import { functionSteps, noteEffect } from './state.js'
+
+/** What a node takes in the run's state, apart from its name. */
+const PLACEHOLDER_BYTES = 200
+
+/** A withdrawn turn has delivered the outcome of a step that is not withdrawn, so the function must receive it again. */
+export interface Redelivery {
+  readonly name: string
+  readonly number: number
+  readonly status: NodeState['status']
+  /** The index of that turn. */
+  readonly entry: number
+}
+
+export interface RestartedEvent {
+  readonly at: number
+  /** The step that the operator has named. */
+  readonly name?: string
+  /** The steps from this number on are withdrawn. */
+  readonly firstNumber: number
+  readonly redeliveries: readonly Redelivery[]
+}
+
+export function restarted(
+  run: RunState,
+  state: FunctionState,
+  { at, firstNumber, redeliveries }: RestartedEvent,
+): void {
+  for (const node of nodesOf(run).filter(({ number }) => number! >= firstNumber)) {
+    if (node.spec.compensates === undefined) noteEffect(state, node)
+    delete run.nodes[node.number!]
+  }
+  for (const redelivery of redeliveries) makeReady(run, redelivery, at)
+  state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
+  for (const node of functionSteps(run)) if (node.wasAbandoned) resume(node, at)
+  state.entries++
+  // Every turn but the first has delivered an outcome.
+  if (redeliveries.length === 0) state.startsOver = true
+  delete state.ending
+  const own = run.nodes[FUNCTION_NODE]!
+  setStatus(own, 'pending', at, NO_VALUE)
+  Object.assign(own, { count: 0, losses: 0, execution: own.execution + 1 })
+  reopen(run, at)
+  advance(run, at)
+}
+
+/**
+ * The outcome stays in the journal, because the state could not hold all of them. A step that has left the state gets a
+ * placeholder, which is a timer so that nothing can ever start it.
+ */
+function makeReady(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
+  run.nodes[number] ??= {
+    ...newNode({ type: 'timer', target: '', inputs: [] }, name, at),
+    number,
+    status,
+    specBytes: PLACEHOLDER_BYTES + name.length,
+  }
+  const node = run.nodes[number]
+  node.delivery = 'ready'
+  // A step that still has its failure may be retried, and then gets another outcome.
+  if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
+}
+
+/** Reopens a step whose outcome the function has never received, because it returned first. */
+function resume(node: NodeState, at: number): void {
+  const { spec, startedAt = at } = node
+  delete node.wasAbandoned
+  delete node.delivery
+  if (isAction(spec) || node.outcomeEntry !== undefined) return
+  setStatus(node, 'pending', at)
+  if (spec.ms !== undefined) node.dueAt = Math.max(at, startedAt + spec.ms)
+}

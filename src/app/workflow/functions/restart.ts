@@ -1,0 +1,103 @@
+/** The command that makes a durable function take a turn again, and all that follow it. See decision 0083. */
+import { HandlerContext } from '../../entity/context.js'
+import { expectActive, type RunContext, rejection, requireRun } from '../commands.js'
+import { outcomeOf } from '../compensation.js'
+import { isAction } from '../graph.js'
+import { outputNameOf } from '../output-events.js'
+import {
+  FUNCTION_NODE,
+  type FunctionState,
+  hasCompensation,
+  isRunningTask,
+  mayHaveOutput,
+  type NodeState,
+  type RunState,
+} from '../run.js'
+import { discardIntent } from './intents.js'
+import { appendEntries } from './reports.js'
+import { needsForce, type RestartPlan } from './restart-plan.js'
+import { functionSteps } from './state.js'
+
+/** Withdrawn turns stay in the journal, so each restart can add the size of a whole round to it. */
+const RESTARTS_MAX = 10
+const NAMES_SHOWN = 5
+
+export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): void {
+  const run = requireRun(ctx)
+  expectRestartable(ctx, run, plan)
+  const { step, firstEntry, firstNumber, redeliveries } = plan
+  const withdrawn = functionSteps(run).filter(({ number }) => number! >= firstNumber)
+  const kept = functionSteps(run).filter(({ number }) => number! < firstNumber)
+  for (const node of withdrawn) expectWithdrawable(run, node)
+  for (const node of kept) expectOutcomeKept(run, node)
+  if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
+  for (const node of withdrawn) discardIntent(ctx, run, node)
+  // The names are used again, so readers must first discard what they have under them.
+  const writers = withdrawn.filter((node) => mayHaveOutput(run, node)).map(({ name }) => name)
+  for (const name of new Set([...plan.writers, ...writers]))
+    ctx.emit('outputReset', { step: outputNameOf(run, { name }) })
+  ctx.emit('restarted', { at: ctx.nowMs, ...(step !== undefined && { name: step }), firstNumber, redeliveries })
+  appendEntries(ctx, run, [{ withdraws: firstEntry, andLater: true }])
+}
+
+/** @throws RejectedError `INVALID_STATE` if the run is that of a graph. */
+export function requireFunction(id: string, run: RunState): FunctionState {
+  if (run.function !== undefined) return run.function
+  throw rejection('INVALID_STATE', `${id} is a run of a graph, which cannot be restarted; use rerun or override`)
+}
+
+function expectRestartable(ctx: RunContext, run: RunState, { basis }: RestartPlan): void {
+  const { round, entries, job } = requireFunction(ctx.id, run)
+  // The parent of a completed child has already used its result.
+  if (run.status !== 'completed' || run.parent) expectActive(ctx, run, 'it cannot be restarted')
+  // Retention may have begun to erase the journal.
+  else if (ctx.nowMs - run.updatedAt >= HandlerContext.senderOf(ctx).definition.retentionMs)
+    throw rejection('FINISHED', `the retention period of ${ctx.id} is over, so it cannot be restarted`)
+  if (run.nodes[FUNCTION_NODE]!.execution >= RESTARTS_MAX)
+    throw rejection('TOO_MANY_RERUNS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
+  const isSameJournal = basis.startedAt === run.startedAt && basis.round === round && basis.entries === entries
+  if (job !== undefined || !isSameJournal)
+    throw rejection(
+      'INVALID_STATE',
+      `the function of ${ctx.id} is running; restart it once it waits, or cancel the run`,
+    )
+}
+
+/** A restart forgets the step, so the run must have nothing left to await or undo for it. */
+function expectWithdrawable(run: RunState, node: NodeState): void {
+  const { name, status, spec, hasNoWorker } = node
+  // Only the function's job runs inline steps, and there is none.
+  const isWorking = status === 'running' && spec.type !== 'step' && !(spec.type === 'task' && hasNoWorker)
+  if (isWorking) {
+    const advice = node.children ? ', or cancel its child runs' : ''
+    throw rejection('INVALID_STATE', `${name} is running; wait until it has ended${advice}`)
+  }
+  if (mayHaveHadEffect(node) && hasCompensation(run, node)) {
+    const advice = 'restart from a later step, or cancel the run'
+    throw rejection('INVALID_STATE', `${name} would run twice, but be compensated only once; ${advice}`)
+  }
+}
+
+/** A result that arrives after the function has returned is dropped, unless a compensation needs it. */
+function expectOutcomeKept(run: RunState, node: NodeState): void {
+  if (!node.wasAbandoned || node.status !== 'completed' || hasCompensation(run, node)) return
+  if (node.spilledBytes !== undefined || node.outcomeEntry !== undefined) return
+  const problem = `the function has returned without the result of ${node.name}, which was not kept`
+  throw rejection('INVALID_STATE', `${problem}; restart from ${node.name}`)
+}
+
+function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
+  const isBesideStep = (node: NodeState) => step !== undefined && node.name !== step && node.askedAfter === askedAfter
+  const held = withdrawn.filter((node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)))
+  const names = [...new Set([...repeated, ...held.map(({ name }) => name)])]
+  if (names.length === 0) return
+  const list = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ' and more' : '')
+  const problem = `the restart would repeat ${list}, which may have taken effect and was not undone`
+  throw rejection('INVALID_STATE', `${problem}; restart from a later step, or confirm with { force: true } or --force`)
+}
+
+function mayHaveHadEffect(node: NodeState): boolean {
+  if (!isAction(node.spec) || node.startedAt === undefined) return false
+  // A task that has no worker now may have had one.
+  return isRunningTask(node) || node.isInDoubt === true || outcomeOf(node).status !== 'failed'
+}

@@ -1,0 +1,52 @@
+import { differenceIn } from '../app/host/functions/divergence.js'
+import { faultError } from '../app/host/functions/execution.js'
+import { replayJournal } from '../app/host/functions/replay.js'
+import { journalFrom } from '../app/journal-file.js'
+import { isTask } from '../app/workflow/task.js'
+import type { Journal, Workflow } from '../app/workflow/types.js'
+import { workflowOf } from '../app/workflow/workflow.js'
+import { invalidArgument } from '../common/base/arguments.js'
+import { HoldfastError } from '../common/base/errors.js'
+import { silentLogger } from '../common/base/ports.js'
+
+/**
+ * Checks that a durable function can continue a recorded run. It needs no cluster, and runs no step.
+ *
+ * `journal` is the result of `run.journal()`, or the output of `holdfast workflow journal`, as text or as parsed JSON.
+ *
+ * @example
+ * ```ts
+ * import { readFile } from 'node:fs/promises'
+ *
+ * const remind = durable('remind', (ctx) => ctx.sleep('wait', '3d'))
+ * await checkReplay(remind, await readFile('test/fixtures/remind.json', 'utf8'))
+ * ```
+ * @throws Error with the name `DivergenceError` if the code asks for other steps than the journal has. The message shows
+ * the difference. HoldfastError `INVALID_ARGUMENT` if the journal is of another function or version.
+ */
+export async function checkReplay<Input, Result, Signals>(
+  definition: Workflow<Input, Result, Signals>,
+  journal: Journal | string | { readonly format: string },
+): Promise<void> {
+  if (!isTask(definition) || !definition.isDurable)
+    throw invalidArgument('the definition', definition, 'a durable function, since graphs are never replayed')
+  const recorded = journalFrom(journal)
+  if (recorded === null)
+    throw invalidArgument(
+      'the journal',
+      journal,
+      'the result of run.journal() or the output of holdfast workflow journal',
+    )
+  expectSameFunction(definition, recorded)
+  const fault = await replayJournal({ handler: definition.handler, logger: silentLogger }, recorded, async () => {})
+  if (fault === null) return
+  const advice = "guard the change with ctx.patched, or raise the function's version"
+  throw faultError('DivergenceError', `${recorded.workflow}/${recorded.id}: ${differenceIn(fault)}; ${advice}`)
+}
+
+function expectSameFunction(definition: unknown, { workflow, version }: Journal): void {
+  const { type, workflowVersion } = workflowOf(definition)
+  if (type === workflow && workflowVersion === version) return
+  const problem = `the journal is of version ${version} of ${workflow}, but the function is version ${workflowVersion} of ${type}`
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; a run uses only its own version, so record a new journal`)
+}
