@@ -97,6 +97,10 @@ const tasks = {
         about: 'random workflows and a consumer under faults of hosts and nodes',
         program: 'test/sim/workflows/run.js',
       },
+      functions: {
+        about: 'random durable functions under faults and code changes, against an oracle',
+        program: 'test/sim/functions/run.js',
+      },
       serverless: {
         about: 'deploys, sleeping apps and scaling under faults of runners',
         program: 'test/sim/serverless/run.js',

@@ -11,6 +11,7 @@ const SIMULATIONS = [
   ['buckets', /^src\/client\/buckets\b/],
   ['tables', /^src\/client\/tables\b/],
   ['serverless', /^src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/],
+  ['functions', /^src\/app\/(workflow|host)\/functions\b/],
   [
     'workflows',
     /^src\/app\/(workflow|consumer|limit|host\/limits|host\/runs|host\/values|host\/consumers|entity\/shard-summary)\b/,

@@ -12,7 +12,16 @@ import { schema, schemaOverHttp } from './places/schema.js'
 import { stopHook } from './places/stop-hook.js'
 import { tableMigration, tableUpdate, transactionCallback } from './places/store.js'
 import { transactionStep } from './places/transaction-step.js'
-import { builder, compensation, durableFunction, isolatedTask, limitFunction, taskHandler } from './places/workflow.js'
+import {
+  builder,
+  compensation,
+  durableFunction,
+  inlineStep,
+  isolatedTask,
+  limitFunction,
+  singleTaskFunction,
+  taskHandler,
+} from './places/workflow.js'
 
 export const TABLE: readonly Place[] = [
   command,
@@ -31,7 +40,9 @@ export const TABLE: readonly Place[] = [
   taskHandler,
   isolatedTask,
   compensation,
+  singleTaskFunction,
   durableFunction,
+  inlineStep,
   consumerHandler,
   authenticate,
   authorize,

@@ -34,6 +34,8 @@ export class Fleet {
   readonly #model: SimulatedWorkload
   readonly #random: SeededRandom
   readonly #limits: Partial<AppLimits>
+  readonly #hosts: SimHost[] = []
+  /** The hosts that are scaled and redeployed. */
   readonly #members: SimHost[] = []
   #modules: readonly object[]
   #untilMs = 0
@@ -114,7 +116,7 @@ export class Fleet {
 
   /** Adds a host with other definitions during `run`. It gets faults, but is not scaled down or redeployed. */
   async addExtraHost(modules: readonly object[]): Promise<void> {
-    this.#injectFaults(await this.#world.hosts.add('host', { name: APP, modules, limits: this.#limits }))
+    this.#injectFaults(await this.#addHost(modules))
   }
 
   /** Stops some hosts after the last call, so that their pending work can be found only through the timer index. */
@@ -128,8 +130,24 @@ export class Fleet {
     if (this.#random.chance(0.2)) await first!.restart()
   }
 
+  /** Shuts down all hosts, as for an app that is scaled to zero, and then starts them with the given version. */
+  async restartFromZero(version: 1 | 2): Promise<void> {
+    this.#world.count('restarts from zero')
+    this.#modules = this.#definitions(version)
+    await Promise.all(this.#hosts.map((host) => host.close()))
+    await this.#world.sleep(this.#random.between(0, 1_500))
+    await Promise.all(this.#members.map((host) => host.restart({ modules: this.#modules })))
+  }
+
+  async #addHost(modules: readonly object[]): Promise<SimHost> {
+    const { hosts, plan } = this.#world
+    const host = await hosts.add('host', { name: APP, modules, limits: this.#limits, checkReplay: plan.checkReplay })
+    this.#hosts.push(host)
+    return host
+  }
+
   async #join(): Promise<SimHost> {
-    const host = await this.#world.hosts.add('host', { name: APP, modules: this.#modules, limits: this.#limits })
+    const host = await this.#addHost(this.#modules)
     this.#members.push(host)
     return host
   }
@@ -157,7 +175,7 @@ export class Fleet {
   async #runCanary(): Promise<void> {
     const world = this.#world
     world.count('canaries')
-    const canary = await world.hosts.add('host', { name: APP, modules: this.#modules, limits: this.#limits })
+    const canary = await this.#addHost(this.#modules)
     await world.sleep(this.#random.between(0, CANARY_MS))
     await canary.close()
     await world.sleep(Math.max(0, Math.min(CANARY_MS, this.#untilMs - world.cluster.nowMs)))

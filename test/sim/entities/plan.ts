@@ -20,6 +20,8 @@ export interface EntityPlan {
   readonly raisesVersion: boolean
   /** Whether the run continues until all entities should be evicted and the timer index empty, to check for leaks. */
   readonly checksForLeaks: boolean
+  /** See `SimulatedAppOptions.checkReplay`. */
+  readonly checkReplay?: boolean
   readonly shards: number
   readonly retentionMs: number
   /** Mean time between two actions of callers. */

@@ -213,7 +213,11 @@ async function run(world: World, fleet: Fleet, workloads: Workloads): Promise<vo
 }
 
 /** Waits until the workloads have finished. Reports a violation and returns false if they take too long. */
-async function settles(world: World, app: App, workloads: Pick<GraphWorkload, 'unfinishedWork'>[]): Promise<boolean> {
+export async function settles(
+  world: World,
+  app: App,
+  workloads: Pick<GraphWorkload, 'unfinishedWork'>[],
+): Promise<boolean> {
   const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
     workload.unfinishedWork(app).catch((error) => {
       ignoreExpectedError(error)

@@ -1,6 +1,6 @@
 /** The code of workflows: the function that builds a graph, and the tasks in it. */
 import assert from 'node:assert/strict'
-import { fn, limit, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
+import { durable, fn, limit, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
 import { andThen, type Code, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { type Client, cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'
 import { ENTITY_CELLS } from './entity-handlers.js'
@@ -120,11 +120,61 @@ export const isolatedTask: Place = {
   },
 }
 
-export const durableFunction: Place = {
+export const singleTaskFunction: Place = {
   name: 'a function from fn()',
   isAsync: true,
   define: (code) => returningTags(fn('job', { ...ONCE, ...ONE_SHARD }, (_, input: Input) => code(input))),
   cells: TASK_CELLS,
+}
+
+export const inlineStep: Place = {
+  name: 'an inline step',
+  isAsync: true,
+  define(code) {
+    const job = durable('job', ONE_SHARD, async (ctx, input: Input) => {
+      const output = await ctx.step('step', ONCE, () => code(input))
+      return ctx.run(confirm, output, input)
+    })
+    return returningTags(job, confirm)
+  },
+  cells: {
+    ...TASK_CELLS,
+    'mutates its input': outcome('a replay lacks the change, so the function diverges', /has diverged/, 'nothing'),
+  },
+}
+
+export const durableFunction: Place = {
+  name: 'a durable function',
+  // It may await only steps, so its code is given no timer to await.
+  isAsync: false,
+  define(code) {
+    const job = durable('job', ONE_SHARD, async (ctx, input: Input) => {
+      const output = await code(input, () => ctx.sleep('nap', 1))
+      return ctx.run(confirm, output, inputOf(input.user))
+    })
+    return returningTags(job, confirm)
+  },
+  cells: {
+    'throws a non-error': outcome('the attempt fails', SEES.nonError, 'nothing'),
+    'never returns': outcome('the attempt fails at once', /waits for something that is not a step/, 'nothing'),
+    blocks: outcome('the host is killed, and the attempt fails', SEES.killed, 'nothing'),
+    'leaves a rejection unawaited': outcome('the turn stands, and the host logs it', SEES.strayRejection, 'own data'),
+    'acts after its timeout': outcome(
+      'its context ignores the call, and the host logs it',
+      /used ctx\.sleep.* after awaiting/,
+      'own data',
+    ),
+    'mutates its input': outcome('it changes only its own copy', SEES.ok, 'own data'),
+    'mutates a module constant': outcome('the attempt of the next user fails', SEES.sharedObject, 'nothing'),
+    'changes a built-in prototype': outcome('the change is undone, and the attempt fails', SEES.pollution, 'nothing'),
+    'returns something unstorable': outcome('the attempt fails', SEES.unstorable, 'nothing'),
+    'returns something huge': outcome(
+      'it may pass on 128 MiB, but the step that returns it fails',
+      /TOO_LARGE/,
+      'nothing',
+    ),
+    'is changed by a deploy': outcome('recorded turns stay, and new ones use the new code', SEES.ok, 'own data'),
+  },
 }
 
 /** The user's tags count as stored once the compensation has succeeded, and the run has therefore ended. */

@@ -1,0 +1,10 @@
+breaks: only a deliberate error fails a run
+standsFor: a bad deploy that refunds every open order
+edits:
+  - file: src/app/workflow/functions/reports.ts
+    text: |-
+      if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
+    replacement: |-
+      if (uncaught === undefined && run.stop === undefined) withEffects(ctx, () => ctx.emit('timedOut', { at: ctx.nowMs }))
+      if (!isCurrentJob(run, report.jobId)) return
+      if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })

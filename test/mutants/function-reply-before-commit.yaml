@@ -1,0 +1,9 @@
+breaks: no inline step starts before the turn that asked for it is committed
+standsFor: a charge that a cancellation does not know of
+simulation: functions
+edits:
+  - file: src/app/host/runs/driver.ts
+    text: |-
+      this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
+    replacement: |-
+      respond({ type: 'outcomes', outcomes })

@@ -1,0 +1,8 @@
+breaks: the rounds before the previous one are erased
+standsFor: an endless function that fills the disk
+edits:
+  - file: src/app/host/functions/journal-cleaner.ts
+    text: |-
+      if (round < 2) return
+    replacement: |-
+      if (round < 2_000_000) return

@@ -1,0 +1,8 @@
+breaks: a replay compares the arguments of steps
+standsFor: a step that gets the result of another call of its task
+edits:
+  - file: src/app/host/functions/divergence.ts
+    text: |-
+      return `${describe(step)} ${step.hash}`
+    replacement: |-
+      return describe(step)

@@ -1,0 +1,9 @@
+breaks: a replay delivers outcomes in the order of the journal
+standsFor: a Promise.race that has another winner after a crash
+edits:
+  - file: src/app/host/functions/journaled-execution.ts
+    text: |-
+      const turns = validTurns(missed).map(([, turn]) => turn)
+    replacement: |-
+      const turns = validTurns(missed).map(([, turn]) => turn)
+      turns.sort((a, b) => (a.outcome?.node ?? 0) - (b.outcome?.node ?? 0))

@@ -1,0 +1,8 @@
+breaks: a replayed turn has the time of the recorded one
+standsFor: a deadline that moves with every replay
+edits:
+  - file: src/app/host/functions/execution.ts
+    text: |-
+      this.#runTurn(recorded.at, recorded.outcome, recorded)
+    replacement: |-
+      this.#runTurn(this.nowMs || recorded.at, recorded.outcome, recorded)

@@ -1,0 +1,9 @@
+breaks: continueAsNew keeps the unread signals
+standsFor: a chat that loses a message at the end of each round
+edits:
+  - file: src/app/workflow/functions/reducers.ts
+    text: |-
+      state.entries = 0
+    replacement: |-
+      state.entries = 0
+      state.signals = []

@@ -1,0 +1,9 @@
+breaks: the steps of a run never share a number
+standsFor: two charges with one idempotency key
+edits:
+  - file: src/app/workflow/functions/reducers.ts
+    text: |-
+      state.round++
+    replacement: |-
+      state.round++
+      state.nextNumber = FUNCTION_NODE + 1

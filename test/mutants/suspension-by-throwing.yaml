@@ -1,0 +1,18 @@
+breaks: suspending a function never rejects its promises
+standsFor: catch and finally blocks that run whenever a function waits
+edits:
+  - file: src/app/host/functions/execution.ts
+    text: |-
+      isOpen(step: string): boolean {
+    replacement: |-
+      suspend(): void {
+        for (const { reject } of this.#open.values()) reject(new Error('suspended'))
+      }
+
+      isOpen(step: string): boolean {
+  - file: src/app/host/functions/function-job.ts
+    text: |-
+      this.#host.drop(this)
+    replacement: |-
+      if (this.#host.ports.checksReplay) this.#function.execution.suspend()
+      this.#host.drop(this)

@@ -1,0 +1,10 @@
+breaks: a turn ends when the microtask queue is empty
+standsFor: a function that fails once it has a few more layers of async helpers
+edits:
+  - file: src/app/host/functions/microtasks.ts
+    text: |-
+      void Promise.resolve().then(() => process.nextTick(action))
+    replacement: |-
+      let chain = Promise.resolve()
+      for (let count = 0; count < 10; count++) chain = chain.then(() => {})
+      void chain.then(action)

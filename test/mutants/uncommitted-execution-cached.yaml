@@ -1,0 +1,8 @@
+breaks: the cache holds only executions whose turns are all committed
+standsFor: a function that continues from a turn that its run has refused
+edits:
+  - file: src/app/host/functions/function-job.ts
+    text: |-
+      this.#end(isInStep && reply.isSuspended === true)
+    replacement: |-
+      this.#end(!isInStep || reply.isSuspended === true)

@@ -1,0 +1,195 @@
+/** Compares the finished runs, and all that their steps have done, with the oracle. */
+import { isDeepStrictEqual as isEqual } from 'node:util'
+import type { App, HistoryEvent, Run, RunGraph } from '../../../src/app/index.js'
+import type { World } from '../entities/world.js'
+import { type Attempt, type Bank, itemOf, takesItem, writesOutput } from './bank.js'
+import type { Code, Version } from './code.js'
+import type { Input, Receipt } from './interpreter.js'
+import type { IndexedTurn, Journals } from './journals.js'
+import type { Operator, Requested } from './operator.js'
+import { type AskedWork, callPlainly, type Expected } from './oracle.js'
+import { SIGNALS } from './programs.js'
+
+interface Sources {
+  readonly world: World
+  readonly bank: Bank
+  readonly code: Code
+  readonly journals: Journals
+  readonly operator: Operator
+}
+
+interface Round extends Expected {
+  /** What the round had done before each of its restarts. */
+  readonly withdrawn: readonly Expected[]
+}
+
+export class Audit {
+  readonly #sources: Sources
+  /** The attempts of steps. A child run counts as an attempt of its parent's step. */
+  readonly #attempts: Attempt[]
+  #holdings = new Map<string, number>()
+
+  constructor(sources: Sources) {
+    this.#sources = sources
+    this.#attempts = [...sources.bank.attempts]
+  }
+
+  async run(app: App): Promise<void> {
+    const { world, bank, journals } = this.#sources
+    this.#holdings = await bank.holdings(app, world.cluster.client())
+    for (const workflow of ['child', 'main'])
+      for await (const { id } of app.listRuns({ workflow })) await this.#auditRun(app.getRun(workflow, id))
+    world.report(journals.rewrittenRows())
+  }
+
+  async #auditRun(run: Run): Promise<void> {
+    const { world, operator } = this.#sources
+    const [graph, history] = await Promise.all([run.graph(), run.history()])
+    const { parent } = graph.input as Input
+    const number = (graph.result as Receipt | undefined)?.number ?? Number.NaN
+    if (parent !== undefined) this.#attempts.push({ request: parent, number, entries: Number.POSITIVE_INFINITY })
+    world.count(`${run.workflow} ${graph.status}`)
+    for (const { type } of history) world.count(type)
+    const rounds = await this.#callRounds(graph)
+    const requested = operator.requested.get(run.id)
+    const problems = [
+      ...rounds.flatMap((round, at) => round.problems.map((problem) => `round ${at}, ${problem}`)),
+      ...rounds.flatMap((round, at) => [...this.#attemptProblems(run.id, at, round)]),
+      ...rounds.flatMap((round, at) => [...this.#balanceProblems(graph, at, round)]),
+      ...endingProblems(graph, rounds.at(-1)!, requested),
+      ...signalProblems(graph, rounds, requested),
+      ...historyProblems(history),
+      ...(await outputProblems(run, rounds)),
+    ]
+    world.report(problems.map((problem) => `in the ${graph.status} run ${run.workflow}/${run.id}, ${problem}`))
+  }
+
+  /** Each round gets the input that the oracle has computed in the round before. */
+  async #callRounds({ id, input, round: lastRound = 0 }: RunGraph): Promise<Round[]> {
+    const rounds = [await this.#callRound(id, input as Input)]
+    while (rounds.length <= lastRound) {
+      const { ending, problems } = rounds.at(-1)!
+      if (ending !== undefined && 'next' in ending) rounds.push(await this.#callRound(id, ending.next))
+      else {
+        problems.push('a round follows, although a plain call does not continue')
+        break
+      }
+    }
+    return rounds
+  }
+
+  async #callRound(runId: string, input: Input): Promise<Round> {
+    const { world, journals } = this.#sources
+    const histories = journals.historiesOf(runId, input.round)
+    const turns = histories.at(-1)!
+    const entries = journals.entriesOf(runId, input.round)
+    world.count('turns', turns.length)
+    world.count('patched turns', turns.filter(({ patches }) => patches !== undefined).length)
+    world.count('spilled results', turns.filter(({ outcome }) => outcome?.isSpilled).length)
+    world.count('withdrawals', entries.filter((entry) => 'withdraws' in entry && !entry.andLater).length)
+    const calls: Expected[] = []
+    for (const history of histories) calls.push(await this.#callHistory(runId, input, history))
+    return { ...calls.at(-1)!, problems: calls.flatMap(({ problems }) => problems), withdrawn: calls.slice(0, -1) }
+  }
+
+  /** After a deploy, the old or the new code must explain all the turns. */
+  async #callHistory(runId: string, input: Input, turns: readonly IndexedTurn[]): Promise<Expected> {
+    const { world, code } = this.#sources
+    const call = (version: Version) => callPlainly((steps) => code.run(steps, input, version), { runId, turns })
+    const old = await call(1)
+    if (!world.plan.deploys) return old
+    const distance = (expected: Expected) =>
+      expected.problems.length + [...this.#attemptProblems(runId, input.round, { ...expected, withdrawn: [] })].length
+    const changed = await call(2)
+    return distance(changed) < distance(old) ? changed : old
+  }
+
+  *#attemptProblems(runId: string, round: number, { work, withdrawn }: Round): Generator<string> {
+    const attempts = this.#attempts.filter(({ request }) => request.runId === runId && request.round === round)
+    const allWork = [...withdrawn.flatMap((each) => each.work), ...work]
+    for (const { request, entries } of attempts) {
+      const asked = allWork.find((each) => isEqual(each.request, request))
+      if (asked === undefined) yield `an attempt got ${JSON.stringify(request)}, which a plain call does not ask for`
+      else if (entries <= asked.askedIn) yield `${request.site} started before its step was committed`
+    }
+    for (const { request, outcome } of work) {
+      const receipt = outcome?.value as Receipt | undefined
+      const isSource = (attempt: Attempt) => attempt.request.site === request.site && attempt.number === receipt?.number
+      if (outcome !== undefined && outcome.error === undefined && !attempts.some(isSource))
+        yield `no attempt of ${request.site} has returned ${receipt?.number}`
+    }
+  }
+
+  *#balanceProblems(
+    { status, round: lastRound = 0 }: RunGraph,
+    round: number,
+    { work, withdrawn }: Round,
+  ): Generator<string> {
+    const sites = new Set(work.map(({ request }) => request.site))
+    for (const { request } of withdrawn.flatMap((each) => each.work))
+      if (!sites.has(request.site) && this.#holdings.get(itemOf(request)))
+        yield `a restart has forgotten the item of ${request.site}`
+    const isStopped = round === lastRound && status !== 'completed'
+    for (const step of work.filter(({ request }) => takesItem(request))) {
+      const held = this.#holdings.get(itemOf(step.request)) ?? 0
+      const allowed = !isStopped ? holdingsAfter(step) : status === 'terminated' ? [0, 1] : [0]
+      if (!allowed.includes(held))
+        yield `the item of the ${step.request.type} ${step.request.site} is held ${held} times`
+    }
+  }
+}
+
+/** How often a step of a round that has ended by itself may hold its item. Steps that nobody awaits run too. */
+function holdingsAfter({ request, outcome }: AskedWork): number[] {
+  if (outcome?.error !== undefined)
+    return outcome.error.mayHaveBeenApplied && request.type !== 'transaction' ? [0, 1] : [0]
+  if (outcome === undefined && request.isImpatient) return [0, 1]
+  if (outcome !== undefined || request.declines === 'never') return [1]
+  return request.declines === 'once' ? [0, 1] : [0]
+}
+
+function* endingProblems(graph: RunGraph, { ending }: Expected, requested: Requested | undefined): Generator<string> {
+  const { status, result, error, parent } = graph
+  if (status === 'completed') {
+    if (!isEqual(ending, { result })) yield `the result is ${JSON.stringify(result)}, not ${JSON.stringify(ending)}`
+  } else if (status === 'failed') {
+    if (ending === undefined || !('error' in ending)) yield `a plain call does not fail (${error?.message})`
+  } else if (parent === undefined && requested?.stop !== status) yield 'nobody has stopped it'
+}
+
+/** Each acknowledged signal must have been received once and in order, or else be listed as unread. */
+function* signalProblems(graph: RunGraph, rounds: readonly Round[], requested?: Requested): Generator<string> {
+  const received = rounds.flatMap((round) => [...round.withdrawn, round]).flatMap(({ signals }) => signals)
+  // A restart repeats the outcomes of the waits that it does not withdraw.
+  const distinct = new Map(received.map((signal) => [`${signal.node} ${signal.value}`, signal]))
+  const all = [...distinct.values(), ...(graph.unreadSignals ?? [])]
+  for (const signal of SIGNALS) {
+    const values = all.filter(({ name }) => name === signal).map(({ value }) => value)
+    const acknowledged = requested?.signals.get(signal) ?? 0
+    const isComplete = values.length === acknowledged || values.length === acknowledged + 1
+    if (!isComplete || values.some((value, at) => value !== at + 1))
+      yield `${acknowledged} signals ${signal} were acknowledged, but [${values}] were received or are unread`
+  }
+}
+
+function* historyProblems(history: readonly HistoryEvent[]): Generator<string> {
+  const types = history.map(({ type }) => type)
+  const stop = types.indexOf('cancelRequested')
+  if (stop >= 0 && types.includes('resumed', stop)) yield 'the function took a turn after the cancellation'
+}
+
+/** After its last reset, the output of a step must be that of the attempt whose result the function has received. */
+async function outputProblems(run: Run, rounds: readonly Expected[]): Promise<string[]> {
+  const writers = rounds
+    .flatMap(({ work }) => work)
+    .filter(({ request, outcome }) => writesOutput(request) && outcome?.value)
+  if (writers.length === 0) return []
+  const chunks = new Map<string, unknown[]>()
+  for await (const event of run.output())
+    chunks.set(event.step, event.type === 'chunk' ? [...(chunks.get(event.step) ?? []), event.chunk] : [])
+  return writers.flatMap(({ name, request, outcome }) => {
+    const written = chunks.get(request.round === 0 ? name : `${name}@${request.round}`)
+    const { number } = outcome!.value as Receipt
+    return isEqual(written, [number]) ? [] : `${name} has the result ${number}, but the output [${written}]`
+  })
+}

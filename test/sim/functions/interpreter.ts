@@ -1,0 +1,194 @@
+/** Executes a random program as ordinary async code. Both the durable function and its oracle call it. */
+import { StepFailedError } from '../../../src/app/index.js'
+import { type Compound, type Program, SIGNALS, type Statement, type Wait, type Work } from './programs.js'
+
+/** The input of a round. */
+export interface Input {
+  /** Selects the program, and is the prefix of its sites. */
+  readonly name: string
+  readonly round: number
+  /** What the earlier rounds have computed. */
+  readonly carry: number
+  /** The step that has started this run, if it is a child. */
+  readonly parent?: Request
+}
+
+/** What the function asks of a step. */
+export interface Request extends Pick<Work, 'declines' | 'padding' | 'isLimited' | 'isImpatient' | 'argument'> {
+  /** The two halves of a rendezvous are inline steps without an effect. */
+  readonly type: Work['type'] | 'wait for gate' | 'open gate'
+  readonly runId: string
+  readonly round: number
+  /** Identifies the piece of work, in all versions of the program. */
+  readonly site: string
+  /** A hash of all that the function has seen so far, in order. */
+  readonly hash: number
+}
+
+/** The result of a step or of a run. */
+export interface Receipt {
+  readonly site: string
+  /** Differs between the attempts of a step. */
+  number: number
+  readonly padding?: string
+}
+
+/** What a program needs of its `ctx`. */
+export interface Steps {
+  readonly runId: string
+  nowMs(): number
+  /** Only inline steps use `name`. */
+  work(name: string, request: Request): Promise<Receipt>
+  sleep(name: string, ms: number): Promise<void>
+  waitForSignal(name: string, timeoutMs: number): Promise<number | undefined>
+  patched(name: string): boolean
+  continueAsNew(input: Input): Receipt
+  report(problem: string): void
+}
+
+/**
+ * If a program is *sensitive*, its branches share a hash of everything that has happened so far. Its conditions and
+ * requests depend on that hash, so any difference between two executions spreads. Programs that a deploy changes are not
+ * sensitive, or no run would survive a change.
+ */
+export class Interpreter {
+  readonly #steps: Steps
+  readonly #input: Input
+  readonly #isSensitive: boolean
+  /** Only one wait for a signal can be open, so branches share it. */
+  readonly #waits = new Map<string, Promise<number | undefined>>()
+  #hash: number
+
+  constructor(steps: Steps, input: Input, { isSensitive }: { isSensitive: boolean }) {
+    this.#steps = steps
+    this.#input = input
+    this.#isSensitive = isSensitive
+    this.#hash = input.carry
+  }
+
+  async run({ body, rounds, catches, hasRendezvous }: Program): Promise<Receipt> {
+    const { name, round } = this.#input
+    if (hasRendezvous) await this.#rendezvous()
+    const evaluated = this.#evaluate(body, '')
+    const sum = await (catches ? evaluated.catch(() => -1) : evaluated)
+    if (round + 1 === rounds) return { site: name, number: (sum + this.#hash) | 0 }
+    return this.#steps.continueAsNew({ ...this.#input, round: round + 1, carry: this.#hash })
+  }
+
+  /** This never ends unless the job that runs the first step is told about the timer. */
+  async #rendezvous(): Promise<void> {
+    const half = (type: Request['type']) => this.#steps.work(type, this.#requestOf({ type, declines: 'never' }, type))
+    await Promise.all([half('wait for gate'), this.#steps.sleep('gate', 700).then(() => half('open gate'))])
+  }
+
+  #evaluate(statement: Statement, path: string): Promise<number> {
+    if ('parts' in statement) return this.#compound(statement, path)
+    return 'ms' in statement ? this.#wait(statement, path) : this.#work(statement, path)
+  }
+
+  async #compound({ type, parts, items }: Compound, path: string): Promise<number> {
+    const start = (part: Statement) => this.#evaluate(part, path)
+    let sum = 0
+    switch (type) {
+      case 'sequence':
+        for (const part of parts) sum += await start(part)
+        return sum
+      case 'early':
+        for (const promise of parts.map(start).map(withoutUnhandledRejection)) sum += await promise
+        return sum
+      case 'loop':
+        for (const item of items) sum += await this.#evaluate(parts[0]!, `${path}.${item}`)
+        return sum
+      case 'if':
+        sum = await start(parts[0]!)
+        return start(parts[1 + ((sum + this.#hash) & 1)]!)
+      case 'try':
+        return this.#try(parts, path)
+      case 'all':
+        return sumOf(await Promise.all(parts.map(start)))
+      case 'allSettled':
+        return sumOf((await Promise.allSettled(parts.map(start))).map((each) => ('value' in each ? each.value : 0)))
+      case 'race':
+        return Promise.race(parts.map(start))
+      case 'any':
+        return Promise.any(parts.map(start))
+    }
+  }
+
+  async #try([body, handler, finalizer]: readonly Statement[], path: string): Promise<number> {
+    try {
+      return await this.#evaluate(body!, path)
+    } catch {
+      this.#note('caught')
+      return await this.#evaluate(handler!, path)
+    } finally {
+      await this.#evaluate(finalizer!, path)
+    }
+  }
+
+  async #work({ id, hops, patch, suffix = '', ...work }: Work, path: string): Promise<number> {
+    if (patch !== undefined && this.#steps.patched(`patch ${id}`)) await this.#work(patch, path)
+    const request = this.#requestOf(work, `${id}${path}`)
+    const name = this.#nameOf(work.type, id, path) + suffix
+    const receipt = await this.#watched(this.#steps.work(name, request))
+    if (receipt.site !== request.site) this.#steps.report(`${request.site} got the result of ${receipt.site}`)
+    for (let hop = 0; hop < hops; hop++) await Promise.resolve()
+    this.#note(`${id} ${receipt.number} ${receipt.padding?.length}`)
+    // This changes the result, which must not reach the journal.
+    return receipt.number++
+  }
+
+  async #wait({ type, id, ms }: Wait, path: string): Promise<number> {
+    const waiting =
+      type === 'sleep'
+        ? this.#steps.sleep(this.#nameOf(type, id, path), ms).then(() => 0)
+        : this.#signal(SIGNALS[id % SIGNALS.length]!, ms)
+    const value = await this.#watched(waiting)
+    this.#note(`${id} ${value}`)
+    return value ?? 0
+  }
+
+  #signal(name: string, timeoutMs: number): Promise<number | undefined> {
+    const wait =
+      this.#waits.get(name) ?? this.#steps.waitForSignal(name, timeoutMs).finally(() => this.#waits.delete(name))
+    this.#waits.set(name, wait)
+    return wait
+  }
+
+  #watched<T>(step: Promise<T>): Promise<T> {
+    return step.catch((error) => {
+      if (!(error instanceof StepFailedError)) this.#steps.report(`a step was rejected with ${error}`)
+      throw error
+    })
+  }
+
+  /** Sensitive programs repeat names, so that the number in `name#2` depends on the order too. */
+  #nameOf(type: string, id: number, path: string): string {
+    return this.#isSensitive ? `${type} ${id % 2}` : `${type} ${id}${path}`
+  }
+
+  #requestOf(work: Omit<Request, 'runId' | 'round' | 'site' | 'hash'>, place: string): Request {
+    const { name, round } = this.#input
+    return { ...work, runId: this.#steps.runId, round, site: `${name}/${round}:${place}`, hash: this.#hash }
+  }
+
+  #note(event: string): void {
+    if (!this.#isSensitive) return
+    for (const character of `${event} ${this.#steps.nowMs()}`)
+      this.#hash = (Math.imul(this.#hash, 31) + character.charCodeAt(0)) | 0
+  }
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0)
+}
+
+function withoutUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}
+
+/** The result of a request with padding. It is the same in all attempts, so that the oracle need not load it. */
+export function paddedReceiptOf({ site, padding }: Request): Receipt {
+  return { site, number: 0, padding: 'x'.repeat(padding!) }
+}

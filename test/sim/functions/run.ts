@@ -1,0 +1,29 @@
+import { HOST_FAULTS } from '../../../src/testing/simulator/hosts/host-faults.js'
+import { runSuite } from '../entities/suite.js'
+import { randomFunctionPlan, smallLimits } from './simulation.js'
+
+await runSuite({
+  name: 'functions',
+  planOf: randomFunctionPlan,
+  limits: Object.keys(smallLimits),
+  printedCounts: ['started', 'turns', 'attempts'],
+  requiredEvents: [
+    ...HOST_FAULTS.map((type) => `fault: ${type}`),
+    ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'restarts from zero'],
+    ...['seeds with a cache', 'seeds without a cache', 'checks for old rounds'],
+    ...['main completed', 'main failed', 'main cancelled', 'child completed', 'child failed', 'child cancelled'],
+    ...['compensated: completed', 'compensated: unknown', 'failures beyond repair', 'withdrawals'],
+    ...['patched turns', 'runs rolled back', 'spilled results'],
+    ...[
+      'continued',
+      'restarted',
+      'rolledBack',
+      'uncaught',
+      'signalQueued',
+      'signalsDiscarded',
+      'reassigned',
+      'discarded',
+      'admitted',
+    ],
+  ],
+})

@@ -1,0 +1,122 @@
+import { readLimits } from '../../../src/app/host/inspect/limits.js'
+import type { Holdfast } from '../../../src/client/index.js'
+import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import type { Fleet } from '../entities/fleet.js'
+import { APP } from '../entities/model.js'
+import { type EntityPlan, randomEntityPlan } from '../entities/plan.js'
+import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
+import type { World } from '../entities/world.js'
+import { LargeValueWorkload } from '../workflows/large-values.js'
+import { settles } from '../workflows/simulation.js'
+import { Audit } from './audit.js'
+import { Bank } from './bank.js'
+import { CleanupWorkload } from './cleanup.js'
+import { Code } from './code.js'
+import { Journals } from './journals.js'
+import { Operator } from './operator.js'
+
+export const smallLimits = {
+  executionBytesMax: [16 * 1024],
+  bufferedIndexEntriesMax: [0, 2],
+  reportsMax: [0, 1],
+  noWorkerMs: [300],
+}
+
+const EXPECTED_LINES = [
+  /^(info|warn): .* failed, attempt \d/,
+  /^warn: task .*(ignores ctx.signal|after its host had closed)/,
+  /^warn: task .* when it had timed out/,
+  /^warn: a task of .* succeeded, but (the|its) result/,
+  /^warn: .* the run has ended with \d+ unread signals/,
+  LargeValueWorkload.expectedLine,
+]
+/** Unchanged code must never diverge. */
+const EXPECTED_AFTER_DEPLOY = /^error: main\(\)@1 of .* the function has diverged/
+
+/** Every third seed deploys changed programs, every fifth uses a limit, and every fourth checks that rows are erased. */
+const deploys = (seed: number) => seed % 3 === 0
+const hasLimits = (seed: number) => seed % 5 === 0
+const checksCleanup = (seed: number) => seed % 4 === 1
+
+/** The row size keeps its default, because a run's size limit depends on it. */
+export function randomFunctionPlan(seed: number): EntityPlan {
+  const random = new SeededRandom(seed).fork('function plan')
+  const plan = randomEntityPlan(seed)
+  const { rowBytesMax: _rowBytes, executionBytesMax: _executionBytes, ...shared } = plan.limits
+  const own = Object.entries(smallLimits).flatMap(([name, values]) =>
+    random.chance(0.25) ? [[name, random.pick(values)]] : [],
+  )
+  // Retention needs scans within the run, but more frequent ones by the limiters' shards can saturate a slow store.
+  if (hasLimits(seed) || checksCleanup(seed)) own.push(['timerIndexPeriodMs', 2_000])
+  const limits = { ...shared, ...Object.fromEntries(own) }
+  const hosts = Math.min(2, plan.hosts)
+  return { ...plan, hosts, deploys: deploys(seed), checkReplay: random.chance(0.3), limits }
+}
+
+/** Runs random durable functions under faults, and compares them with an oracle. */
+export function simulateFunctions(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, randomFunctionPlan(job.seed), (world) => new Simulation(world, job.seed))
+}
+
+class Simulation {
+  readonly #world: World
+  readonly #db: Holdfast
+  readonly #journals: Journals
+  readonly #bank: Bank
+  readonly #code: Code
+  readonly #operator: Operator
+  readonly #cleanup: CleanupWorkload | null
+  readonly #hasLimits: boolean
+
+  constructor(world: World, seed: number) {
+    this.#world = world
+    this.#db = world.cluster.client()
+    this.#hasLimits = hasLimits(seed)
+    this.#journals = new Journals(world)
+    this.#bank = new Bank(world, this.#journals)
+    this.#code = new Code(world, this.#bank, { seed, hasLimits: this.#hasLimits })
+    this.#operator = new Operator(world, this.#code)
+    this.#cleanup = checksCleanup(seed) ? new CleanupWorkload(world) : null
+  }
+
+  definitions(version: 1 | 2): object[] {
+    return [...this.#code.definitions(version), ...(this.#cleanup ? [this.#cleanup.definition] : [])]
+  }
+
+  randomEntity(random: SeededRandom): { type: string; id: string } {
+    return { type: random.pick(['main', 'child']), id: 'r1' }
+  }
+
+  async run(fleet: Fleet): Promise<void> {
+    const world = this.#world
+    const operator = this.#operator
+    const cleanup = this.#cleanup
+    const app = await fleet.start()
+    world.count(world.plan.checkReplay ? 'seeds without a cache' : 'seeds with a cache')
+    await Promise.all([fleet.run(this.#db), operator.drive(app), cleanup?.drive(app)])
+    if (world.plan.deploys) await fleet.restartFromZero(2)
+    else if (world.cluster.random.fork('scaling').chance(0.3)) await fleet.restartFromZero(1)
+    else await fleet.stopSomeHosts()
+    if (world.plan.deploys && !(await settles(world, app, [operator]))) return
+    if (operator.diverged.size > 0) {
+      world.count('runs rolled back', operator.diverged.size)
+      await fleet.restartFromZero(1)
+      operator.onRollback()
+    }
+    if (cleanup !== null) {
+      if (!(await settles(world, app, [operator]))) return
+      await cleanup.startCalmRun(app)
+    }
+    const limits = { unfinishedWork: () => this.#permitsLeft() }
+    if (!(await settles(world, app, [operator, limits, ...(cleanup ? [cleanup] : [])]))) return
+    await new Audit({ world, operator, bank: this.#bank, code: this.#code, journals: this.#journals }).run(app)
+    await fleet.finish(this.#db, [...EXPECTED_LINES, ...(world.plan.deploys ? [EXPECTED_AFTER_DEPLOY] : [])])
+  }
+
+  async #permitsLeft(): Promise<string[]> {
+    const left: string[] = []
+    if (!this.#hasLimits) return left
+    for await (const status of readLimits(this.#db, APP)) left.push(`a limit is left: ${JSON.stringify(status)}`)
+    return left
+  }
+}
