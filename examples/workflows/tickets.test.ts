@@ -36,3 +36,15 @@ it('adds up repeated signals', async () => {
     expect(await run.result()).toBe(5)
   })
 })
+
+it('keeps only the seats that are paid for', async () => {
+  const cluster = simulate({ seed: 1, nodes: 1 })
+  await cluster.run(async () => {
+    await cluster.db.put('free seats', 5)
+    const app = await cluster.host({ name: 'shop', modules: [tickets] })
+    await app.invoke(tickets.reserve, 2)
+    await expect(app.invoke(tickets.reserve, 3)).rejects.toThrow('card declined')
+    await expect(app.invoke(tickets.reserve, 4)).rejects.toThrow('sold out')
+    expect(await cluster.db.get('free seats')).toBe(3)
+  })
+})

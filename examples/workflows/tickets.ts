@@ -1,4 +1,4 @@
-import { durable } from 'holdfast/app'
+import { durable, NonRetryableError } from 'holdfast/app'
 import { z } from 'zod'
 import { charge, refund, Seats } from './booking.js'
 
@@ -30,4 +30,18 @@ export const tally = durable('tally', async (ctx, total: number) => {
     total += amount
   }
   return ctx.continueAsNew(total)
+})
+
+export const release = durable('release', (ctx, seats: number) =>
+  ctx.transaction('release', (tx) => tx.increment('free seats', seats)),
+)
+
+export const reserve = durable('reserve', { onFailure: 'fail' }, async (ctx, seats: number) => {
+  const reserved = ctx.transaction('reserve', async (tx) => {
+    const free = (await tx.get<number>('free seats')) ?? 0
+    if (free < seats) throw new NonRetryableError('sold out')
+    tx.put('free seats', free - seats)
+  })
+  await reserved.compensate((undo) => undo.child(release, seats))
+  await ctx.run(charge, 4_000 * seats).compensate((undo) => undo.run(refund))
 })
