@@ -57,7 +57,9 @@ export function describeActivation(app: string, { release, manifest, replayed }:
   const types = manifest.types
     .filter(({ category }) => category !== 'scheduler' && category !== 'limiter')
     .map(({ type }) => type)
-  const names = new Set([...types, ...manifest.tasks.map(({ id }) => id.replace(/@1$/, ''))])
+  // The task of a durable function has the id `name()@version`.
+  const tasks = manifest.tasks.map(({ id }) => id.replace(/\(\)(?=@\d+$)/, '').replace(/@1$/, ''))
+  const names = new Set([...types, ...tasks])
   const replay = replayed === undefined ? '' : ` (replayed ${replayed.checked} of ${replayed.open} open runs)`
   return `release ${release} of ${app} is active: ${[...names].join(', ')}${replay}`
 }

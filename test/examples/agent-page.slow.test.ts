@@ -87,6 +87,10 @@ describe.skipIf(executablePath === undefined)("the agent's page (needs Chromium)
     project.remove()
   })
 
+  it('is deployed with each definition listed once', () => {
+    expect(dev.out).toMatch(/is active: conversation, turn\s/)
+  })
+
   it('streams a reply, and shows the same words after a reload', async () => {
     hold()
     await page.click('#send')
