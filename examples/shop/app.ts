@@ -6,9 +6,8 @@ import { orders } from './orders.js'
 
 export { Account } from './account.js'
 export { Cart } from './cart.js'
-export { checkout } from './checkout.js'
-export { advanceOrder, placeOrder, undoOrder } from './orders.js'
-export { bookLabel, cancelLabel, pack, recallParcel, shipParcel } from './shipping.js'
+export { checkout, undoOrder } from './checkout.js'
+export { bookLabel, cancelLabel, recallParcel, shipParcel } from './shipping.js'
 export { Stock } from './stock.js'
 
 /** Creates the tables, and builds new indexes. `holdfast deploy` calls it, and so does main.ts. */

@@ -1,13 +1,13 @@
-import { workflow } from 'holdfast/app'
+import { durable, NonRetryableError } from 'holdfast/app'
 import { z } from 'zod'
 import { Account, REVENUE } from './account.js'
 import { Order, totalCents } from './catalog.js'
-import { advanceOrder, placeOrder, undoOrder } from './orders.js'
+import { placeOrder, updateOrder } from './orders.js'
 import { pack, recallParcel, shipParcel } from './shipping.js'
 import { Stock } from './stock.js'
 
 /** Returns the tracking numbers. An order that fails, is cancelled or is not confirmed in time is undone. */
-export const checkout = workflow(
+export const checkout = durable(
   'checkout',
   {
     input: Order,
@@ -15,36 +15,46 @@ export const checkout = workflow(
     onFailure: 'fail',
     shards: 4,
   },
-  (w, order) => {
-    const { customer, lines } = order
-    const cents = totalCents(lines)
+  async (ctx, order) => {
+    const { runId, nowMs } = ctx
+    const id = `${runId}@${nowMs}`
+    const cents = totalCents(order.lines)
 
-    const orderId = w.run(placeOrder, order)
-    w.compensate(orderId).run(undoOrder, order)
+    await ctx
+      .transaction('place-order', (tx) => placeOrder(tx, { ...order, id, runId, cents, placedAt: new Date(nowMs) }))
+      .compensate((undo) => undo.child(undoOrder, id))
 
-    const reservations = lines.map(({ sku, quantity }) => {
-      const reserved = w.after(orderId).call(Stock, sku).reserve(quantity)
-      w.compensate(reserved).call(Stock, sku).release(quantity)
-      return reserved
-    })
+    const reservations = order.lines.map(({ sku, quantity }) =>
+      ctx
+        .call(Stock, sku)
+        .reserve(quantity)
+        .compensate((undo) => undo.call(Stock, sku).release(quantity)),
+    )
+    await Promise.all(reservations)
 
-    const paid = w
-      .after(...reservations)
-      .call(Account, customer)
+    await ctx
+      .call(Account, order.customer)
       .debit(cents)
-    w.compensate(paid).call(Account, customer).credit(cents)
+      .compensate((undo) => undo.call(Account, order.customer).credit(cents))
 
-    const labels = w.map(shipParcel, w.after(paid).run(pack, order))
-    w.compensate(labels).each(recallParcel)
+    const trackingNumbers = await ctx.map(shipParcel, pack(id, order)).compensate((undo) => undo.each(recallParcel))
+    await ctx.transaction('mark-ready', (tx) => updateOrder(tx, id, { status: 'ready', trackingNumbers }))
 
-    const ready = w.run(advanceOrder, orderId, 'ready', labels)
-    const confirmed = w.after(ready).waitForSignal('confirm', { timeout: '15m', onTimeout: 'fail' })
+    const confirmation = await ctx.waitForSignal('confirm', { timeout: '15m' })
+    if (confirmation === undefined) throw new NonRetryableError('the order was not confirmed', { code: 'NOT_CONFIRMED' })
 
     // A cancel can arrive until the run has completed, so even this step needs a compensation.
-    const earned = w.after(confirmed).call(Account, REVENUE).credit(cents)
-    w.compensate(earned).call(Account, REVENUE).debit(cents)
+    await ctx
+      .call(Account, REVENUE)
+      .credit(cents)
+      .compensate((undo) => undo.call(Account, REVENUE).debit(cents))
 
-    w.after(earned).run(advanceOrder, orderId, 'confirmed', labels)
-    return labels
+    await ctx.transaction('mark-confirmed', (tx) => updateOrder(tx, id, { status: 'confirmed', trackingNumbers }))
+    return trackingNumbers
   },
+)
+
+/** Starts only if the order was placed, and only once no other transaction of its checkout can commit. */
+export const undoOrder = durable('undo-order', { shards: 4 }, (ctx, id: string) =>
+  ctx.transaction('mark-undone', (tx) => updateOrder(tx, id, { status: 'undone', trackingNumbers: [] })),
 )

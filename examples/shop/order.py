@@ -12,10 +12,11 @@ run = f"{shop}/api/-/runs/checkout/{quote(f'ann/{number}', safe='')}"
 client = build_opener(HTTPCookieProcessor())
 
 
-def call(method, url, body=None):
+def call(method, url, body=None, headers=None):
     data = None if body is None else json.dumps(body).encode()
+    headers = {"Content-Type": "application/json", **(headers or {})}
     try:
-        with client.open(Request(url, data, {"Content-Type": "application/json"}, method=method)) as response:
+        with client.open(Request(url, data, headers, method=method)) as response:
             return response.status, json.loads(response.read() or "null")
     except HTTPError as error:
         sys.exit(f"{error.code} {error.read().decode()}")
@@ -25,7 +26,7 @@ call("POST", f"{shop}/api/session", {"email": "ann@example.com", "password": "de
 
 lines = [{"sku": "notebook", "quantity": 2}, {"sku": "mug", "quantity": 1}]
 call("PUT", run, {"customer": "ann", "address": "1 Main Street", "lines": lines})
-call("POST", f"{run}/signals/confirm", {"acceptTerms": True})
+call("POST", f"{run}/signals/confirm", {"acceptTerms": True}, {"Idempotency-Key": number})
 
 status = 202
 while status == 202:

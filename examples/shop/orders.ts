@@ -1,12 +1,9 @@
-import type { Holdfast } from 'holdfast'
-import { type TaskContext, task } from 'holdfast/app'
+import type { Holdfast, Transaction } from 'holdfast'
 import { type RowPage, table } from 'holdfast/tables'
 import { z } from 'zod'
-import { Order, totalCents } from './catalog.js'
+import { Order } from './catalog.js'
 
-/** An order moves only forward in this list. */
 const Status = z.enum(['placed', 'ready', 'confirmed', 'undone'])
-type Status = z.infer<typeof Status>
 
 const OrderRow = Order.extend({
   id: z.string(),
@@ -18,6 +15,7 @@ const OrderRow = Order.extend({
   trackingNumbers: z.array(z.string()),
 })
 type OrderRow = z.infer<typeof OrderRow>
+type Progress = Pick<OrderRow, 'status' | 'trackingNumbers'>
 
 export const orders = table('orders', {
   schema: OrderRow,
@@ -46,35 +44,10 @@ export function listOrders(
     : byCustomerAndStatus.scanPage({ ...page, prefix: [customer, status], reverse: true })
 }
 
-// A task can run twice, and an attempt that was given up can still finish after later steps. These three tolerate both.
+export async function placeOrder(tx: Transaction, order: Omit<OrderRow, keyof Progress>): Promise<void> {
+  await orders.in(tx).insert({ ...order, status: 'placed', trackingNumbers: [] })
+}
 
-/** Returns the id of the order. */
-export const placeOrder = task('place-order', async (ctx, order: Order) => {
-  const id = ctx.idempotencyKey
-  await ctx.db.transaction(async (tx) => {
-    if ((await orders.in(tx).get([id])) === undefined) await orders.in(tx).insert(newRow(ctx, id, order))
-  })
-  return id
-})
-
-export const advanceOrder = task(
-  'advance-order',
-  async (ctx, id: string, status: Status, trackingNumbers: string[]) => {
-    const isBehind = (row: OrderRow) => Status.options.indexOf(row.status) < Status.options.indexOf(status)
-    await orders.in(ctx.db).update([id], (row) => (isBehind(row) ? { ...row, status, trackingNumbers } : row))
-  },
-)
-
-/** Compensates `placeOrder`, even if that has not written its row yet. */
-export const undoOrder = task('undo-order', (ctx, order: Order) => {
-  const id = ctx.compensates!
-  return ctx.db.transaction(async (tx) => {
-    const row = (await orders.in(tx).get([id])) ?? newRow(ctx, id, order)
-    await orders.in(tx).put({ ...row, status: 'undone', trackingNumbers: [] })
-  })
-})
-
-function newRow({ app, runId }: TaskContext, id: string, order: Order): OrderRow {
-  const placedAt = new Date(app.nowMs())
-  return { ...order, id, runId, cents: totalCents(order.lines), placedAt, status: 'placed', trackingNumbers: [] }
+export async function updateOrder(tx: Transaction, id: string, progress: Progress): Promise<void> {
+  await orders.in(tx).update([id], (row) => ({ ...row, ...progress }))
 }

@@ -3,15 +3,15 @@ import { carrier, type Parcel } from './carrier.js'
 import { CATALOG, type Order } from './catalog.js'
 
 /** Makes one parcel per warehouse. */
-export const pack = task('pack', (ctx, { address, lines }: Order): Parcel[] => {
+export function pack(orderId: string, { address, lines }: Order): Parcel[] {
   const warehouses = new Set(lines.map(({ sku }) => CATALOG[sku].warehouse))
   return [...warehouses].map((warehouse) => ({
-    reference: `${ctx.idempotencyKey}/${warehouse}`,
+    reference: `${orderId}/${warehouse}`,
     warehouse,
     address,
     lines: lines.filter(({ sku }) => CATALOG[sku].warehouse === warehouse),
   }))
-})
+}
 
 export const bookLabel = task('book-label', { timeout: '5s', maxAttempts: 3 }, async (ctx, parcel: Parcel) => {
   const trackingNumber = await carrier.book(parcel, ctx.signal)

@@ -1,10 +1,9 @@
-import type { TaskContext } from 'holdfast/app'
 import { type SimulatedCluster, simulate } from 'holdfast-server/testing'
 import { expect, it } from 'vitest'
 import { migrate } from '../../examples/shop/app.js'
 import type { Order } from '../../examples/shop/catalog.js'
 import { customers, signUp } from '../../examples/shop/customers.js'
-import { advanceOrder, listOrders, placeOrder, undoOrder } from '../../examples/shop/orders.js'
+import { listOrders, placeOrder, updateOrder } from '../../examples/shop/orders.js'
 import { admitAttempt } from '../../examples/shop/rate-limit.js'
 import { findSession, startSession } from '../../examples/shop/sessions.js'
 
@@ -17,12 +16,6 @@ function scenario(title: string, body: (cluster: SimulatedCluster) => Promise<vo
     await cluster.run(() => migrate(cluster.db).then(() => body(cluster)), { timeout: '5m' })
     await cluster.verify()
   })
-}
-
-/** The context of any task of the order `id`. */
-async function taskContexts(cluster: SimulatedCluster) {
-  const app = await cluster.app({ name: 'shop' })
-  return (id: string) => ({ db: cluster.db, app, runId: id, idempotencyKey: id, compensates: id }) as TaskContext
 }
 
 for (const when of ['without', 'during', 'after']) {
@@ -72,27 +65,24 @@ scenario('the rate limits count over all servers, and start again after a minute
 })
 
 scenario('orders are listed by customer and status, and a new order does not shift the pages', async (cluster) => {
-  const ctx = await taskContexts(cluster)
-  for (const id of 'dbeac') await placeOrder.handler(ctx(id), ORDER)
-  await placeOrder.handler(ctx('x'), { ...ORDER, customer: 'anna' })
-  for (const id of 'bax') await advanceOrder.handler(ctx(id), id, 'confirmed', [])
+  const { db } = cluster
+  let placed = 0
+  const place = (id: string, customer = 'ann') => {
+    placed++
+    const placedAt = new Date(placed)
+    return db.transaction((tx) => placeOrder(tx, { ...ORDER, customer, id, runId: id, cents: 1_800, placedAt }))
+  }
+  for (const id of 'dbeac') await place(id)
+  await place('x', 'anna')
+  for (const id of 'bax') await db.transaction((tx) => updateOrder(tx, id, { status: 'confirmed', trackingNumbers: [] }))
   const list = async (query: object) => {
     const { rows, cursor } = await listOrders(cluster.db, 'ann', { limit: 3, ...query })
     return { ids: rows.map(({ id }) => id).join(''), cursor }
   }
   const { ids, cursor } = await list({})
   expect(ids).toBe('cae')
-  await placeOrder.handler(ctx('f'), ORDER)
+  await place('f')
   expect(await list({ cursor })).toEqual({ ids: 'bd', cursor: null })
   expect(await list({ status: 'confirmed' })).toEqual({ ids: 'ab', cursor: null })
   expect(await list({ status: 'placed' })).toMatchObject({ ids: 'fce' })
-})
-
-scenario('late attempts of earlier steps do not revive an undone order', async (cluster) => {
-  const ctx = (await taskContexts(cluster))('a')
-  await undoOrder.handler(ctx, ORDER)
-  await placeOrder.handler(ctx, ORDER)
-  await advanceOrder.handler(ctx, 'a', 'confirmed', ['late'])
-  const { rows } = await listOrders(cluster.db, 'ann', { limit: 2 })
-  expect(rows).toMatchObject([{ status: 'undone', trackingNumbers: [] }])
 })

@@ -7,6 +7,7 @@ import { carrier, type Parcel } from '../../examples/shop/carrier.js'
 import { type Line, type Order, Sku, totalCents } from '../../examples/shop/catalog.js'
 import { listOrders } from '../../examples/shop/orders.js'
 import { INITIAL_STOCK } from '../../examples/shop/stock.js'
+import { ownerOf, workerOf } from '../app/durable/fixtures.js'
 import { isFullVolume } from '../support/volume.js'
 
 const { Account, Cart, checkout, migrate, Stock } = definitions
@@ -45,12 +46,12 @@ function installCarrier({ clock }: SimulatedCluster) {
 }
 
 async function nodeOf(run: Checkout, step: string) {
-  return (await run.graph()).nodes.find(({ name }) => name === step)!
+  return (await run.graph()).nodes.find(({ name }) => name === step)
 }
 
 async function hasReached(run: Checkout, step: string): Promise<boolean> {
-  const { startedAt, status } = await nodeOf(run, step)
-  return startedAt !== undefined || status !== 'pending'
+  const node = await nodeOf(run, step)
+  return node !== undefined && (node.startedAt !== undefined || node.status !== 'pending')
 }
 
 async function openShop(cluster: SimulatedCluster, seed: number) {
@@ -125,14 +126,14 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
   })
 
   scenario('when a payment or a reservation is declined', async ({ app, kill, reach, expectSold }) => {
-    for (const [code, quantity] of [
-      ['NO_FUNDS', 1],
-      ['OUT_OF_STOCK', INITIAL_STOCK + 1],
+    for (const [step, code, quantity] of [
+      ['account.debit', 'NO_FUNDS', 1],
+      ['stock.reserve#3', 'OUT_OF_STOCK', INITIAL_STOCK + 1],
     ] as const) {
       const run = await app.start(checkout, { ...ORDER, lines: [...LINES, { sku: 'lamp', quantity }] })
-      await reach(run, 'account.debit')
+      await reach(run, step)
       await kill()
-      await expect(run.result(WAIT)).rejects.toMatchObject({ code: 'FAILED', details: { code } })
+      await expect(run.result(WAIT)).rejects.toMatchObject({ code: 'FAILED', details: { step, code } })
       await expectSold([])
     }
   })
@@ -161,7 +162,7 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
     await reach(run, 'confirm')
     await kill()
     await skip('20m')
-    await expect(run.result(WAIT)).rejects.toMatchObject({ code: 'FAILED', details: { step: 'confirm' } })
+    await expect(run.result(WAIT)).rejects.toMatchObject({ code: 'FAILED', details: { code: 'NOT_CONFIRMED' } })
     await expectSold([])
   })
 
@@ -169,11 +170,12 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
     const first = await app.start(checkout, ORDER)
     await first.signal('confirm', TERMS)
     await first.result(WAIT)
-    const steps = (await first.graph()).nodes.filter((node) => node.compensates === undefined).map(({ name }) => name)
-    expect(steps).toHaveLength(10)
+    const [, ...nodes] = (await first.graph()).nodes
+    const steps = nodes.filter((node) => node.compensates === undefined).map(({ name }) => name)
+    expect(steps).toHaveLength(9)
     const [owner, worker] = [hosts[0]!, hosts[1]!]
-    await owner.restart({ modules: [checkout] })
-    await worker.restart({ modules: [{ ...definitions, checkout: undefined }] })
+    await owner.restart({ modules: [ownerOf(checkout)] })
+    await worker.restart({ modules: [{ ...definitions, checkout: workerOf(checkout) }] })
     for (const step of steps) {
       worker.pause()
       const run = await app.start(checkout, ORDER)
@@ -185,10 +187,10 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
         worker.pause()
         await cluster.clock.sleep(30)
       }
-      if (step !== 'confirm') expect((await nodeOf(run, step)).status, step).toBe('running')
+      if (step !== 'confirm') expect((await nodeOf(run, step))!.status, step).toBe('running')
       await run.cancel()
-      // A signal, or a task that is still queued, is cancelled at once.
-      expect(['running', 'cancelled'], step).toContain((await nodeOf(run, step)).status)
+      // A signal, or a step that no worker has, is cancelled at once.
+      expect(['running', 'cancelled'], step).toContain((await nodeOf(run, step))!.status)
       worker.resume()
       await kill()
       await expect(run.result(WAIT), step).rejects.toMatchObject({ code: 'CANCELLED' })
@@ -201,7 +203,7 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
     async ({ app, carrier, cluster, kill, reach, skip, expectSold }) => {
       const buy = async (id: string, lines: Line[]) => {
         const run = await app.start(checkout, { ...ORDER, lines }, { id })
-        await run.signal('confirm', TERMS)
+        await run.signal('confirm', TERMS, { idempotencyKey: id })
         await kill()
         return run.result(WAIT)
       }

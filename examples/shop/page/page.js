@@ -10,6 +10,7 @@ const REASONS = {
   NO_DELIVERY: 'There is no delivery to this address.',
   CANCELLED: 'The order was cancelled.',
   DEADLINE_EXCEEDED: 'The order timed out.',
+  NOT_CONFIRMED: 'The order was not confirmed in time.',
 }
 const ORDERS_PER_PAGE = 4
 const POLL_MS = 1_000
@@ -35,9 +36,9 @@ async function request(path, init) {
   return body
 }
 
-function post(path, body) {
+function post(path, body, headers) {
   byId('error').textContent = ''
-  return request(path, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) })
+  return request(path, { method: 'POST', headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(body) })
 }
 
 function element(tag, properties, ...children) {
@@ -78,7 +79,7 @@ function orderRow({ runId, cents, status, trackingNumbers }) {
   const title = element('span', {}, `${runId} · ${money(cents)}`)
   const row = element('li', {}, title, element('b', { className: status }, status), note)
   if (status === 'placed' || status === 'ready') {
-    const confirm = () => post(`${runPath(runId)}/signals/confirm`, { acceptTerms: true })
+    const confirm = () => post(`${runPath(runId)}/signals/confirm`, { acceptTerms: true }, { 'Idempotency-Key': 'confirm' })
     row.append(
       element('button', { onclick: confirm }, 'Accept terms and confirm'),
       element('button', { onclick: () => post(`${runPath(runId)}/cancel`) }, 'Cancel'),

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { durable, type Run, type StepOutcome, task } from '../../../src/app/index.js'
+import { durable, limit, type Run, type StepOutcome, type TransactionStepOptions, task } from '../../../src/app/index.js'
 import type { SimulatedHost } from '../../../src/testing/index.js'
 import { errorOf } from '../host/fixtures.js'
 import { ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
@@ -24,13 +24,14 @@ async function interruptAt(
   moment: 'before the commit' | 'after the commit',
   interrupt: (interruption: Interruption) => Promise<void>,
   fault: 'crash' | 'pause',
+  options: TransactionStepOptions,
 ): Promise<void> {
   const outcomes: StepOutcome[] = []
   const note = task('note', (_, outcome: StepOutcome) => void outcomes.push(outcome))
   let onBodyEnd = () => {}
   const job = durable('job', { shards: 1 }, (ctx) =>
     ctx
-      .transaction('pay', { timeout: '10m', maxAttempts: 1 }, (tx) => transfer(tx).finally(() => onBodyEnd()))
+      .transaction('pay', { timeout: '10m', maxAttempts: 1, ...options }, (tx) => transfer(tx).finally(() => onBodyEnd()))
       .compensate((undo) => undo.child(reverse, undefined))
       .compensate((undo) => undo.run(note)),
   )
@@ -79,19 +80,22 @@ describe.each([
   ['pause', 'before the commit', { status: 'failed' }],
   ['pause', 'after the commit', { status: 'completed', value: 1 }],
 ] as const)('a transaction across ranges whose worker suffers a %s %s', (fault, moment, outcome) => {
-  const check = (interrupt: (interruption: Interruption) => Promise<void>) => interruptAt(moment, interrupt, fault)
+  const check = (interrupt: (interruption: Interruption) => Promise<void>, options: TransactionStepOptions = {}) => interruptAt(moment, interrupt, fault, options)
   const countAfterResume = async ({ cluster, worker }: Interruption) => {
     if (fault === 'pause') worker.resume()
     await cluster.clock.sleep('20s')
     return transferred(cluster)
   }
 
-  it('is written once, with a new worker', () =>
+  it.each([
+    ['without', {}],
+    ['with', { limit: limit('payments', { concurrency: 1 }) }],
+  ])('is written once by a new worker, %s a limit', (_, options) =>
     check(async (interruption) => {
       await interruption.addWorker()
       expect(await interruption.run.result({ timeout: '2m' })).toBe(1)
       expect(await countAfterResume(interruption)).toBe(1)
-    }))
+    }, options))
 
   it.each([false, true])('is undone exactly if it has committed, without a worker (owner crashes: %s)', (crashes) =>
     check(async (interruption) => {
