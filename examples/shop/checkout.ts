@@ -41,7 +41,8 @@ export const checkout = durable(
     await ctx.transaction('mark-ready', (tx) => updateOrder(tx, id, { status: 'ready', trackingNumbers }))
 
     const confirmation = await ctx.waitForSignal('confirm', { timeout: '15m' })
-    if (confirmation === undefined) throw new NonRetryableError('the order was not confirmed', { code: 'NOT_CONFIRMED' })
+    if (confirmation === undefined)
+      throw new NonRetryableError('the order was not confirmed', { code: 'NOT_CONFIRMED' })
 
     // A cancel can arrive until the run has completed, so even this step needs a compensation.
     await ctx

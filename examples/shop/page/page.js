@@ -38,7 +38,11 @@ async function request(path, init) {
 
 function post(path, body, headers) {
   byId('error').textContent = ''
-  return request(path, { method: 'POST', headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(body) })
+  return request(path, {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json', ...headers },
+    body: JSON.stringify(body),
+  })
 }
 
 function element(tag, properties, ...children) {
@@ -79,7 +83,8 @@ function orderRow({ runId, cents, status, trackingNumbers }) {
   const title = element('span', {}, `${runId} · ${money(cents)}`)
   const row = element('li', {}, title, element('b', { className: status }, status), note)
   if (status === 'placed' || status === 'ready') {
-    const confirm = () => post(`${runPath(runId)}/signals/confirm`, { acceptTerms: true }, { 'Idempotency-Key': 'confirm' })
+    const confirm = () =>
+      post(`${runPath(runId)}/signals/confirm`, { acceptTerms: true }, { 'Idempotency-Key': 'confirm' })
     row.append(
       element('button', { onclick: confirm }, 'Accept terms and confirm'),
       element('button', { onclick: () => post(`${runPath(runId)}/cancel`) }, 'Cancel'),

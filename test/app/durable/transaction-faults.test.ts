@@ -1,5 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { durable, limit, type Run, type StepOutcome, type TransactionStepOptions, task } from '../../../src/app/index.js'
+import {
+  durable,
+  limit,
+  type Run,
+  type StepOutcome,
+  type TransactionStepOptions,
+  task,
+} from '../../../src/app/index.js'
 import type { SimulatedHost } from '../../../src/testing/index.js'
 import { errorOf } from '../host/fixtures.js'
 import { ownerOf, PRODUCTION, type Scenario, withHost, workerOf } from './fixtures.js'
@@ -31,7 +38,9 @@ async function interruptAt(
   let onBodyEnd = () => {}
   const job = durable('job', { shards: 1 }, (ctx) =>
     ctx
-      .transaction('pay', { timeout: '10m', maxAttempts: 1, ...options }, (tx) => transfer(tx).finally(() => onBodyEnd()))
+      .transaction('pay', { timeout: '10m', maxAttempts: 1, ...options }, (tx) =>
+        transfer(tx).finally(() => onBodyEnd()),
+      )
       .compensate((undo) => undo.child(reverse, undefined))
       .compensate((undo) => undo.run(note)),
   )
@@ -80,7 +89,8 @@ describe.each([
   ['pause', 'before the commit', { status: 'failed' }],
   ['pause', 'after the commit', { status: 'completed', value: 1 }],
 ] as const)('a transaction across ranges whose worker suffers a %s %s', (fault, moment, outcome) => {
-  const check = (interrupt: (interruption: Interruption) => Promise<void>, options: TransactionStepOptions = {}) => interruptAt(moment, interrupt, fault, options)
+  const check = (interrupt: (interruption: Interruption) => Promise<void>, options: TransactionStepOptions = {}) =>
+    interruptAt(moment, interrupt, fault, options)
   const countAfterResume = async ({ cluster, worker }: Interruption) => {
     if (fault === 'pause') worker.resume()
     await cluster.clock.sleep('20s')
@@ -95,7 +105,8 @@ describe.each([
       await interruption.addWorker()
       expect(await interruption.run.result({ timeout: '2m' })).toBe(1)
       expect(await countAfterResume(interruption)).toBe(1)
-    }, options))
+    }, options),
+  )
 
   it.each([false, true])('is undone exactly if it has committed, without a worker (owner crashes: %s)', (crashes) =>
     check(async (interruption) => {

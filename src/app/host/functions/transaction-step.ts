@@ -3,7 +3,7 @@ import { outsideTransaction } from '../../../client/transactions/callback-scope.
 import type { Transaction } from '../../../client/transactions/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Handler } from '../../entity/definition.js'
-import { protectBuiltIns } from '../../entity/isolation/built-ins.js'
+import { BuiltInGuard } from '../../entity/isolation/built-ins.js'
 import { encode } from '../../entity/values.js'
 import { intentKey } from '../../workflow/functions/intents.js'
 import { cloneRunValue } from '../../workflow/large-values.js'
@@ -27,7 +27,7 @@ export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: 
     const [intent, earlier] = await tx.getMany([intentKey(intentId, 'intent'), resultKey])
     if (earlier !== undefined) return earlier as SizedValue
     if (intent === undefined) throw new HoldfastError('CANCELLED', 'the step has ended, so nothing was written')
-    const value = await protectBuiltIns(() => step.handler(tx))
+    const value = await callBody(step.handler, tx)
     const { pending, ...result } = storableResult(value, context, job)
     if (pending !== undefined) await outsideTransaction(() => host.values.store(pending, () => !context.signal.aborted))
     tx.put(resultKey, encode(result), { codec: 'msgpack', raw: true })
@@ -40,6 +40,18 @@ export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: 
   }
 
   return { ...step, handler: handler as Handler }
+}
+
+/** The guard around the whole attempt would notice prototype pollution only after the commit. */
+async function callBody(body: Handler, tx: Transaction): Promise<unknown> {
+  const guard = new BuiltInGuard()
+  try {
+    const result = body(tx)
+    guard.check()
+    return await result
+  } finally {
+    guard.close()
+  }
 }
 
 /** Copies the value, so that the function receives what was committed even if the body's code changes it later. */
