@@ -10,11 +10,11 @@ import { startHost } from '../lib/host-process.js'
 import { forEachConcurrently, type Load, type Measurement, measureLoad } from '../lib/load.js'
 import { MemorySampler } from '../lib/process-stats.js'
 import { medianBy, printTable } from '../lib/report.js'
-import { compareFunctions } from '../lib/workflows/comparison.js'
+import { compareFunctions, compareGraphs } from '../lib/workflows/comparison.js'
 
 const LATENCY_SAMPLES = 1_000
 const PHASES = 5
-const PARTS = ['functions', 'graphs', 'map', 'waiting', 'fairness']
+const PARTS = ['functions', 'baseline', 'graphs', 'map', 'waiting', 'fairness']
 
 await runCommand(
   {
@@ -28,7 +28,7 @@ await runCommand(
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
       steps: { value: 10_000, min: 0, max: 10_000, about: 'steps of the long function; 0 skips this' },
       connections: { value: 20, min: 0, max: 128, about: "size of DBOS's connection pool; 0 skips DBOS" },
-      baseline: { value: '', about: 'an older build whose graphs join the comparison: a commit or a built checkout' },
+      baseline: { value: '', about: 'an older build to compare graphs with: a commit or a built checkout' },
       items: { value: 10_000, min: 0, max: 10_000, about: 'items of the map; 0 skips this' },
       waiting: { value: 1_000_000, min: 0, max: 5_000_000, about: 'runs that wait for a signal; 0 skips this' },
       queued: { value: 100_000, min: 0, max: 400_000, about: 'tasks queued by the large tenant; 0 skips this' },
@@ -38,16 +38,16 @@ await runCommand(
   async ({ only, rounds, seconds, steps, connections, baseline, items, waiting, queued }, scope) => {
     if (only && !PARTS.includes(only)) throw new UsageError(`--only: expected one of ${PARTS.join(', ')}, got ${only}`)
     const isSelected = (part: string, size: number) => size > 0 && (only || part) === part
-    if (isSelected('functions', rounds)) {
+    if (only === 'baseline' && !baseline) throw new UsageError('--only baseline: name the older build with --baseline')
+    if (isSelected('functions', rounds))
+      await withSystems(scope, (systems) => compareFunctions({ rounds, seconds, steps, connections }, systems))
+    if (isSelected('baseline', rounds) && baseline) {
       // ProcessCluster would set this only for the current build.
       process.env.HOLDFAST_CACHE_SIZE ??= '128MiB'
-      const older = baseline ? await findBuild(baseline, scope) : null
-      const systems = new Scope()
-      scope.defer('the compared systems', () => systems.close())
-      await compareFunctions({ rounds, seconds, steps, connections, baseline: older }, systems)
-      await systems.close()
+      const older = await findBuild(baseline, scope)
+      await withSystems(scope, (systems) => compareGraphs(older, { rounds, seconds }, systems))
     }
-    if (only === 'functions') return null
+    if (only === 'functions' || only === 'baseline') return null
 
     const cluster = await ProcessCluster.start()
     scope.defer('the cluster', () => cluster.stop())
@@ -66,6 +66,14 @@ await runCommand(
     return violations
   },
 )
+
+/** Stops the processes of a comparison afterwards, so that they do not disturb the next part. */
+async function withSystems(scope: Scope, compare: (systems: Scope) => Promise<void>): Promise<void> {
+  const systems = new Scope()
+  scope.defer('the compared systems', () => systems.close())
+  await compare(systems)
+  await systems.close()
+}
 
 async function expectResult(run: Run<number> | Promise<Run<number>>, expected: number): Promise<void> {
   const result = await (await run).result()

@@ -1,4 +1,4 @@
-/** Compares durable functions with graphs, with DBOS, and with the graphs of an older build. */
+/** Compares durable functions with graphs and DBOS, and graphs with those of an older build. */
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,12 +8,14 @@ import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
 import { messageOf, type Scope } from '../../../jepsen-like-tests/runner/command.js'
 import { findPostgres, startPostgres } from '../postgres-server.js'
 import { median, printTable } from '../report.js'
-import { measureInRounds, type RemoteWorkload, type WorkloadResult } from '../rounds.js'
+import { measureInRounds, type RemoteWorkload, type RoundOptions, type WorkloadResult } from '../rounds.js'
 import { type Driver, startDriver } from './driver.js'
 
 const DBOS = { name: '@dbos-inc/dbos-sdk', version: '5.3.0' }
 /** The heavy load comes first, because a lone caller would take minutes to warm up the JIT compiler. */
 const CALLERS = [128, 1]
+/** Before the rounds, each system runs for as long as this many measurements. */
+const WARM_UP_FACTOR = 5
 /** The last steps of such a run are those around step 10. */
 const SHORT_RUN = { steps: 20, samples: 21 }
 const DURABILITY = `Holdfast writes each commit to three nodes, and waits until two have synced it.
@@ -24,29 +26,41 @@ interface ComparisonOptions {
   readonly rounds: number
   readonly seconds: number
   readonly steps: number
-  readonly baseline: Build | null
   /** The size of DBOS's connection pool, or 0 to leave DBOS out. */
   readonly connections: number
 }
 
 export async function compareFunctions(options: ComparisonOptions, scope: Scope): Promise<void> {
-  const { rounds, seconds, steps, baseline, connections } = options
+  const { rounds, seconds, steps, connections } = options
   const peers = connections === 0 ? [] : await startDbos(connections, scope)
   const holdfast = await startHoldfast(THIS_BUILD, scope)
-  const older = baseline && workloadOf(await startHoldfast(baseline, scope), 'graph', `graph, ${baseline.name}`)
   const inline = workloadOf(holdfast, 'inline', 'function, inline steps')
   const workloads = [
     inline,
     { ...workloadOf(holdfast, 'chosenIds', 'the same, caller-chosen ids'), reference: inline },
     workloadOf(holdfast, 'tasks', 'function, tasks'),
-    { ...workloadOf(holdfast, 'graph', 'graph'), reference: older ?? undefined },
-    ...(older ? [older] : []),
+    workloadOf(holdfast, 'graph', 'graph'),
     ...peers,
   ]
   console.log(DURABILITY)
+  await warmUp([inline, ...peers], seconds)
   for (const concurrency of CALLERS)
     printResults(concurrency, await measureInRounds(workloads, { concurrency, rounds, seconds }), peers)
   if (steps > 0) await measureLongRun(holdfast, steps)
+}
+
+/** Both builds get new clusters and the same load, because the one that has done more work has faster code. */
+export async function compareGraphs(baseline: Build, { rounds, seconds }: Omit<RoundOptions, 'concurrency'>, scope: Scope): Promise<void> {
+  const older = workloadOf(await startHoldfast(baseline, scope), 'graph', `graph, ${baseline.name}`)
+  const current = workloadOf(await startHoldfast(THIS_BUILD, scope), 'graph', `graph, ${THIS_BUILD.name}`)
+  const workloads = [{ ...current, reference: older }, older]
+  await warmUp(workloads, seconds)
+  for (const concurrency of CALLERS)
+    printResults(concurrency, await measureInRounds(workloads, { concurrency, rounds, seconds }), [])
+}
+
+async function warmUp(workloads: readonly RemoteWorkload[], seconds: number): Promise<void> {
+  for (const { sample } of workloads) await sample({ concurrency: CALLERS[0]!, rounds: 1, seconds: WARM_UP_FACTOR * seconds })
 }
 
 function workloadOf(driver: Driver, program: string, name: string): RemoteWorkload {
