@@ -171,7 +171,7 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('<value>', 'its value, as JSON')
       .action(withValue((run, input, value) => run.rerun(input, value))),
     runCommand('restart', 'make a durable function run a step, and all that follow it, again', 'check')
-      .argument('[step]', 'the name of the step (default: the start of the current round)')
+      .argument('[step]', 'the name of the step (default: all steps since the function last continued as new)')
       .option('--force', 'also repeat entity commands, transactions, child runs, and steps started with this one')
       .action((name: EntityName, step: string | undefined, options: ChangeOptions & { force?: true }) =>
         showRun(context, name, options, (run) => run.restart(step, { force: options.force })),

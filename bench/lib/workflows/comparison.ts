@@ -50,7 +50,11 @@ export async function compareFunctions(options: ComparisonOptions, scope: Scope)
 }
 
 /** Both builds get new clusters and the same load, because the one that has done more work has faster code. */
-export async function compareGraphs(baseline: Build, { rounds, seconds }: Omit<RoundOptions, 'concurrency'>, scope: Scope): Promise<void> {
+export async function compareGraphs(
+  baseline: Build,
+  { rounds, seconds }: Omit<RoundOptions, 'concurrency'>,
+  scope: Scope,
+): Promise<void> {
   const older = workloadOf(await startHoldfast(baseline, scope), 'graph', `graph, ${baseline.name}`)
   const current = workloadOf(await startHoldfast(THIS_BUILD, scope), 'graph', `graph, ${THIS_BUILD.name}`)
   const workloads = [{ ...current, reference: older }, older]
@@ -60,7 +64,8 @@ export async function compareGraphs(baseline: Build, { rounds, seconds }: Omit<R
 }
 
 async function warmUp(workloads: readonly RemoteWorkload[], seconds: number): Promise<void> {
-  for (const { sample } of workloads) await sample({ concurrency: CALLERS[0]!, rounds: 1, seconds: WARM_UP_FACTOR * seconds })
+  for (const { sample } of workloads)
+    await sample({ concurrency: CALLERS[0]!, rounds: 1, seconds: WARM_UP_FACTOR * seconds })
 }
 
 function workloadOf(driver: Driver, program: string, name: string): RemoteWorkload {

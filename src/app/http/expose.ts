@@ -20,6 +20,7 @@ export type RunOperation =
   | 'override'
   | 'complete'
   | 'rerun'
+  | 'restart'
 
 /** The permission that each operation requires at the gateway of a cluster with TLS. */
 export const RUN_PERMISSIONS = {
@@ -36,6 +37,7 @@ export const RUN_PERMISSIONS = {
   override: 'repair',
   complete: 'repair',
   rerun: 'repair',
+  restart: 'repair',
 } as const satisfies Record<RunOperation, string>
 
 /**

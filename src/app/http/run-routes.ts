@@ -8,6 +8,7 @@ import { RejectedError } from '../entity/outcome.js'
 import { validate } from '../entity/schema.js'
 import { RunHandle } from '../host/caller/run.js'
 import type { Run, RunSummary } from '../host/run-types.js'
+import { journalToJson } from '../journal-file.js'
 import type { RunStatus } from '../workflow/types.js'
 import type { WorkflowDefinition } from '../workflow/workflow.js'
 import { toErrorResponse } from './errors.js'
@@ -105,26 +106,27 @@ function repairRoute(
   operation: Exclude<RunOperation, 'start' | 'result' | 'output' | 'list' | 'graph' | 'history' | 'journal'>,
 ): RunRoute {
   const endsRun = operation === 'cancel' || operation === 'terminate'
+  const takesForce = operation === 'retry' || operation === 'restart'
   return {
     method: 'POST',
     path: `/:id/${operation}`,
     operationId: operation,
     summary: `Call run.${operation}()`,
-    ...(!endsRun && { body: operation === 'retry' ? RETRY_BODY : STEP_BODY }),
+    ...(!endsRun && { body: takesForce ? RETRY_BODY : STEP_BODY }),
     statuses: [200],
     async serve({ app, exchange, access, workflow, id }) {
       const input = parseValue('the body', await access.admit()) ?? {}
       // Destructuring a long string or array would create a property for each element.
       if (Object.getPrototypeOf(input) !== Object.prototype) throw invalidArgument('the body', input, 'a JSON object')
       const { value, ...named } = input as { step: string; value?: unknown; force?: boolean }
-      if (operation === 'retry')
-        expectOptions(named, { step: 'a string or undefined', force: 'true or false or undefined' })
+      if (takesForce) expectOptions(named, { step: 'a string or undefined', force: 'true or false or undefined' })
       else expectOptions(named, { step: endsRun ? 'a string or undefined' : 'a string' })
       const run = app.getRun(workflow.type, id)
       const call = () => {
         if (endsRun) return run[operation]()
         const method = currentNameOf(operation)
-        return method === 'retry' ? run.retry(named.step, { force: named.force }) : run[method](named.step, value)
+        if (method === 'retry' || method === 'restart') return run[method](named.step, { force: named.force })
+        return run[method](named.step, value)
       }
       await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)
     },
@@ -213,7 +215,9 @@ async function serveRead(
 ) {
   await access.admit()
   await access.authorize({ operation, id })
-  await exchange.sendJson(200, valueToJson(await app.getRun(workflow.type, id)[operation]()))
+  const run = app.getRun(workflow.type, id)
+  const body = operation === 'journal' ? journalToJson(await run.journal()) : valueToJson(await run[operation]())
+  await exchange.sendJson(200, body)
 }
 
 async function serveList({ app, exchange, access, workflow, query }: RunContext): Promise<void> {

@@ -134,4 +134,19 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     expect(await text('#section-actions')).toMatch(/^Actions\s+Retry the function\s+Queue signal/)
     await screenshot('divergence')
   })
+
+  it('restarts the diverged run with the new code', async () => {
+    // A run cannot be restarted during one of its automatic attempts, which are soon seconds apart.
+    const failures = async () => (await app.getRun('order', 'old').graph()).nodes[0]!.failures
+    await page.getByText('Restart…').click()
+    await page.getByLabel('Step to restart from').fill('charge')
+    await page.locator('#restart').getByLabel("This can't be undone").check()
+    await screenshot('restart')
+    await expect.poll(failures, LONG_WAIT).toBeGreaterThan(Math.max(1, await failures()))
+    await click('button', 'Restart run')
+    expect(await text()).toContain('Restarted from charge.')
+    await live('#status').toBe('completed')
+    expect(await text('#section-steps')).toMatch(/reserve.*"bill 12.50"\s+shipped/s)
+    expect(await text('#section-steps')).not.toContain('charge')
+  })
 })

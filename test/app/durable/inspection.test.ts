@@ -27,11 +27,26 @@ it.each([1, 7])('the pages of a function list each step once and in order, with 
         pages.unshift(steps.map(({ name }) => name))
         end = from
       }
-      expect(pages.map(({ length }) => length)).toEqual([10, 100, 101])
+      expect(pages.map(({ length }) => length)).toEqual([11, 100, 100])
       expect(pages.flat()).toEqual([...names, 'paid'])
     },
     PRODUCTION,
   )
+})
+
+it('a page leaves out the steps that a restart has withdrawn', () => {
+  let calls = 0
+  const order = durable('order', { shards: 1 }, async (ctx) => {
+    for (const name of ['a', 'b', 'c']) await ctx.step(name, () => ++calls)
+  })
+  return withHost([order], async ({ app, cluster }) => {
+    await app.invoke(order, undefined, { id: 'a' })
+    await app.getRun(order, 'a').restart('b')
+    await app.getRun(order, 'a').result()
+    const run = await readRun(cluster.db, key)
+    const { steps } = await readStepPage(cluster.db, { key, run, graph: graphOf('order', 'a', run) })
+    expect(steps.map(({ name, value }) => `${name} ${value}`)).toEqual(['a 1', 'b 4', 'c 5'])
+  })
 })
 
 it('the recent output leaves out what a failed attempt has written', () => {

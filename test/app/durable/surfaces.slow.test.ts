@@ -29,6 +29,7 @@ const operations = [
   'history',
   'journal',
   'retry',
+  'restart',
   'complete',
   'cancel',
   'terminate',
@@ -80,6 +81,7 @@ describe('over HTTP', () => {
   it.each([
     ['retry', { step: 'charge' }, 'stuck'],
     ['complete', { step: 'charge', value: 0 }, 'completed'],
+    ['restart', {}, 'running'],
     ['cancel', {}, 'cancelled'],
     ['terminate', {}, 'terminated'],
   ])('POST %s', async (operation, body, status) => {

@@ -27,7 +27,7 @@ const SIGNALS_SHOWN = 50
 const DIVERGENCE_REPAIRS = [
   'Roll the code back, or guard the change with `ctx.patched`. Then retry the function.',
   'If the code has not changed, move clocks, random values and I/O into steps.',
-  'To go on with the new code, restart the run from a step before the difference. Later steps run again.',
+  'To go on with the new code, restart the run from the step that it recorded there.',
 ]
 
 export function hasDiverged({ type, status, failure }: GraphNode): boolean {
@@ -36,15 +36,19 @@ export function hasDiverged({ type, status, failure }: GraphNode): boolean {
 
 /** Shows how the code differs from the run's journal, and what an operator can do about it. */
 export function divergenceNote({ nodes }: RunGraph): Content {
-  const message = nodes.find(hasDiverged)?.failure?.message
-  if (message === undefined) return null
+  const own = nodes.find(hasDiverged)
+  if (own === undefined) return null
+  const { message } = own.failure!
   const parts = parseDivergence(message)
   const difference = parts && [
     html`<b>The code no longer matches what this run has done ${parts.where}.</b>`,
     table(['The run recorded', 'The code now asks for'], [[parts.recorded, parts.replayed]]),
   ]
+  const retry =
+    own.dueAt !== undefined &&
+    html`<p>The run tries again at ${time(own.dueAt)}, and is stuck once its attempts are used up.</p>`
   const repairs = DIVERGENCE_REPAIRS.map((text) => html`<li>${withCode(text)}</li>`)
-  return note('bad', [difference ?? message, html`<ul>${repairs}</ul>`])
+  return note('bad', [difference ?? message, html`<ul>${repairs}</ul>`, retry])
 }
 
 /** Says what a running function is waiting for. */
@@ -85,6 +89,21 @@ export function signalForm(params: Params, name?: string): Html {
 <button>${name === undefined ? 'Queue signal' : `Send signal ${name}`}</button></form>`
 }
 
+export function restartMenu({ status, endingAs, parent }: RunGraph, params: Params, { steps }: StepPage): Content {
+  const isAllowed = status === 'completed' ? parent === undefined : !isFinished(status) && endingAs === undefined
+  if (!isAllowed) return null
+  const names = steps
+    .filter(({ compensates }) => compensates === undefined)
+    .map(({ name }) => html`<option value="${name}">`)
+  return html`<details class="menu" name="stop" id="restart"><summary class="button">Restart…</summary>
+<div class="card">Runs a step and all later ones again, with the current code. Earlier steps keep their results.
+<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'restart' })}">
+<input name="name" list="step-names" aria-label="Step to restart from" placeholder="Step, or empty for all">
+<datalist id="step-names">${names}</datalist>
+<label><input type="checkbox" name="force"> Also repeat entity commands, transactions, child runs, and steps that started together with it</label>
+<label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
+}
+
 export function unreadSignalsSection({ status, unreadSignals = [] }: RunGraph): Content {
   if (unreadSignals.length === 0) return null
   const [title, explanation] = isFinished(status)
@@ -99,8 +118,8 @@ export function stepPager(params: Params, { from, to, total }: StepPage): Conten
   if (from === 0 && to === total) return null
   const page = (label: string, end?: number) => [' · ', link(PATHS.run, { ...params, steps: end }, label)]
   const later = to + PAGE_STEPS < total ? to + PAGE_STEPS : undefined
-  return html`<p id="pager">Steps ${count(Math.max(1, from))} to ${count(to - 1)} of ${count(total - 1)}${[
-    from > 0 && [page('First', PAGE_STEPS + 1), page('Earlier', from)],
+  return html`<p id="pager">Steps ${count(from + 1)} to ${count(to)} of ${count(total)}${[
+    from > 0 && [page('First', PAGE_STEPS), page('Earlier', from)],
     to < total && [page('Later', later), page('Latest')],
   ]}</p>`
 }

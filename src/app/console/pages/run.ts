@@ -33,7 +33,15 @@ import {
 import type { ConsoleRequest } from '../request.js'
 import { runDurationMs, timeline } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
-import { divergenceNote, hasDiverged, signalForm, stepPager, unreadSignalsSection, waitsNote } from './run-function.js'
+import {
+  divergenceNote,
+  hasDiverged,
+  restartMenu,
+  signalForm,
+  stepPager,
+  unreadSignalsSection,
+  waitsNote,
+} from './run-function.js'
 import { outputSection } from './run-output.js'
 import { historyTable, stackTrace, stepsTable } from './run-tables.js'
 
@@ -52,6 +60,10 @@ const repairs: Readonly<Record<string, Repair>> = {
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
   forceRetry: (run, name) => run.retry(name, { force: true }).then(() => `Retrying ${name}.`),
   complete: (run, name, data) => run.complete(name, data).then(() => `Completed ${name}.`),
+  restart: (run, name, _, request) =>
+    run
+      .restart(name || undefined, { force: request.optional('force') !== undefined })
+      .then(() => `Restarted from ${name || 'the beginning'}.`),
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
   terminate: (run) => run.terminate().then(() => 'Run terminated.'),
 }
@@ -136,6 +148,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     trail: [link(PATHS.allRuns, { app }, app), link(PATHS.runs, { app, type }, type)],
     tools: [
       deployment && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
+      page && restartMenu(graph, params, page),
       isOpen && stopMenus(graph, params),
     ],
     isStatic: !isOpen,

@@ -86,5 +86,5 @@ function stepsOf({ steps }: StoredTurn): JournalStep[] {
 function unknownStep(turns: ReturnType<typeof validTurns>, step: string): Error {
   const names = turns.flatMap(([, turn]) => stepsOf(turn)).map(({ name }) => name)
   const last = names.slice(-NAMES_SHOWN).join(', ') || 'none'
-  return rejection('UNKNOWN_NAME', `the current round has no step ${formatArgument(step)}; its last steps are ${last}`)
+  return rejection('UNKNOWN_NAME', `the function has no step ${formatArgument(step)}; its last steps are ${last}`)
 }
