@@ -26,6 +26,7 @@ export interface FileIndex {
   /** The working directory of hosts. It is empty for the release's folder itself. */
   readonly cwd: string
   readonly files: readonly IndexedFile[]
+  readonly emptyFolders: readonly string[]
   readonly links: readonly { readonly path: string; readonly target: string }[]
   readonly native: readonly NativePackage[]
 }
@@ -53,8 +54,8 @@ export function corruptRelease(problem: string): HoldfastError {
   return new HoldfastError('DATA_LOSS', `the stored release is corrupt (${problem}); deploy it again`)
 }
 
-function checkIndex({ entry, cwd, files, links }: FileIndex): void {
-  const folders = [cwd, ...links.map(({ target }) => target)].filter((path) => path !== '')
+function checkIndex({ entry, cwd, files, emptyFolders, links }: FileIndex): void {
+  const folders = [cwd, ...emptyFolders, ...links.map(({ target }) => target)].filter((path) => path !== '')
   for (const path of [entry, ...folders, ...[...files, ...links].map((each) => each.path)]) {
     const escapes = path.split('/').some((name) => name === '' || name === '.' || name === '..')
     if (escapes || path.includes('\0')) throw new Error(`${JSON.stringify(path)} is not a path inside the release`)
@@ -64,5 +65,6 @@ function checkIndex({ entry, cwd, files, links }: FileIndex): void {
     if (!(bytes >= 0) || chunks.length !== Math.ceil(bytes / CHUNK_BYTES)) throw new Error(`${path} has a wrong size`)
     totalBytes += bytes
   }
-  if (totalBytes > RELEASE_BYTES_MAX || files.length + links.length > RELEASE_FILES_MAX) throw new Error('too large')
+  const count = files.length + emptyFolders.length + links.length
+  if (totalBytes > RELEASE_BYTES_MAX || count > RELEASE_FILES_MAX) throw new Error('too large')
 }

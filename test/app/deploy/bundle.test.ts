@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
@@ -68,6 +69,16 @@ describe('a release', () => {
     ['hidden files and folders', { '.git/config': '', '.npmrc': '', '.holdfast/secrets.key': '' }],
     ['private keys under any name', { 'tls.pem': key, deploy: key, 'account.json': JSON.stringify({ key }) }],
     ['key stores', { 'a.key': '', 'a.p12': '', 'terraform.tfstate': '' }],
+    ['copies of secrets', { 'prod.env.bak': '', 'prod.env~': '', 'CERT.PFX': '', 'prod.tfvars.json': '' }],
+    [
+      'the credentials of other tools',
+      {
+        credentials: `[default]\naws_secret_access_key = ${'a'.repeat(40)}`,
+        'cluster.yaml': `users:\n- user:\n    client-key-data: ${'a'.repeat(64)}`,
+        'server.ppk': 'PuTTY-User-Key-File-3: ssh-ed25519',
+        'keys.txt': `AGE-SECRET-KEY-1${'A'.repeat(58)}`,
+      },
+    ],
     ['the data of nodes', { 'data/FORMAT': '', 'data/node.json': '', 'dev/dev.json': '', 'dev/node-1/x': '' }],
     ['other databases, and logs', { 'pg/PG_VERSION': '', 'app.sqlite': '', 'app.db-wal': '', 'out.log': '' }],
     ['what Git ignores', { '.gitignore': 'uploads/', 'uploads/a': '', 'web/.gitignore': '*.tmp', 'web/a.tmp': '' }],
@@ -83,6 +94,7 @@ describe('a release', () => {
   it.each<[string, Files, string[]]>([
     ['files that the code never names', { 'views/a.ejs': '', empty: '' }, ['views/a.ejs', 'empty']],
     ['certificates', { 'ca.pem': '-----BEGIN CERTIFICATE-----' }, ['ca.pem']],
+    ['code with the name of a secret', { 'a.env.js': '', 'credentials.json': '{}' }, ['a.env.js', 'credentials.json']],
     ['what .holdfastignore asks for', { '.holdfastignore': '!geo.db', 'geo.db': '' }, ['geo.db']],
     [
       'a folder that .holdfastignore asks for, but not its secrets',
@@ -118,6 +130,15 @@ describe('a release', () => {
     const project = projectWith({ '.git/HEAD': '', '.gitignore': '*', ...own })
     const { files } = decodeIndex((await bundleApp(project.write('shop/app.ts', ''))).code)
     expect(files.map(({ path }) => path)).toEqual([...BASE, 'public'])
+  })
+
+  it('leaves out what Git ignores only on this machine', async () => {
+    const project = projectWith({ 'package.json': '{}', 'notes.txt': '', 'passwords.txt': '' })
+    const git = (...args: string[]) => execFileSync('git', args, { cwd: project.path, stdio: 'pipe' })
+    git('init')
+    git('config', 'core.excludesFile', project.write('.global-ignore', 'notes.txt'))
+    project.write('.git/info/exclude', '/passwords.txt')
+    expect((await bundle(project)).paths).toEqual(BASE)
   })
 
   it('does not follow a link out of the project', async () => {

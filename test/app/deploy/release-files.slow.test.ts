@@ -68,6 +68,39 @@ const CASES: Record<string, Case> = {
     cwd: 'shop',
   },
   'a link within the project': { files: { 'app.ts': print("'current/a'"), 'v2/a': 'ok' }, links: { current: 'v2' } },
+  'a script that CommonJS code reads as text': {
+    files: { 'index.js': "console.log(require('fs').readFileSync('schema.js').toString())", 'schema.js': 'ok' },
+    entry: 'index.js',
+  },
+  'a package that is loaded through createRequire': {
+    files: {
+      'package.json': '{"dependencies":{"a":"1"}}',
+      'app.ts': "import { createRequire } from 'node:module'\nconsole.log(createRequire(import.meta.url)('a'))",
+      'node_modules/a/index.js': OK,
+    },
+  },
+  'a linked package that links to another': {
+    files: {
+      'shop/package.json': '{"dependencies":{"a":"1"}}',
+      'shop/app.ts': PRINT_A,
+      'a/package.json': '{"dependencies":{"b":"1"}}',
+      'a/index.js': "module.exports = require('b')",
+      'b/package.json': '{"name":"b"}',
+      'b/index.js': OK,
+      'node_modules/a/index.js': "module.exports = 'the published version'",
+    },
+    links: { 'shop/node_modules/a': '../../a', 'a/node_modules/b': '../../b' },
+    entry: 'shop/app.ts',
+    cwd: 'shop',
+  },
+  'a folder that has no files yet': {
+    files: {
+      'app.ts': `import { writeFileSync } from 'node:fs'
+        writeFileSync('var/uploads/a', '')
+        console.log('ok')`,
+      'var/uploads/.gitkeep': '',
+    },
+  },
   'text and JSON imports': {
     files: {
       'app.ts': "import o from './o.txt?raw'\nimport { k } from './k.json'\nconsole.log(o + k)",

@@ -30,7 +30,7 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
         chunks: parts.map((part) => hashChunk(Buffer.from(part))),
       }
     })
-    const code = encodeIndex({ entry: 'app.mjs', cwd: '', files, links: [], native: [], ...changes })
+    const code = encodeIndex({ entry: 'app.mjs', cwd: '', files, emptyFolders: [], links: [], native: [], ...changes })
     const readChunks = async (hashes: readonly string[]) => {
       const parts = hashes.map((hash) => stored.get(hash)!)
       downloaded.push(...parts)
@@ -84,6 +84,7 @@ const emptyFile = (path: string) => ({ path, bytes: 0, isExecutable: false, chun
 it.each<[string, Partial<FileIndex>]>([
   ['a file above its folder', { files: [emptyFile('a/../../escaped')] }],
   ['an absolute path', { files: [emptyFile('/escaped')] }],
+  ['a folder above its folder', { emptyFolders: ['../escaped'] }],
   ['a link above its folder', { links: [{ path: '../escaped', target: 'app.mjs' }] }],
   ['a link to the outside', { links: [{ path: 'a', target: '..' }] }],
   ['a link to an absolute path', { links: [{ path: 'a', target: '/etc' }] }],

@@ -1,14 +1,22 @@
 /** Decides which of the user's own files stay out of a release. */
+import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { homedir } from 'node:os'
+import { basename, dirname, join, relative, resolve } from 'node:path'
 import ignore, { type Ignore } from 'ignore'
 import { ancestorsOf, isWithin, locate } from './paths.js'
 
 export const IGNORE_FILE = '.holdfastignore'
-const SECRET_NAME = /\.(env|key|p12|pfx|jks|keystore|tfvars|tfstate(\.backup)?)$/
+const SECRET_NAME = /\.(env|key|p12|pfx|jks|keystore|tfvars(\.json)?|tfstate)(~|\.(bak|backup|old|orig|local))?$/i
 const DATA_NAME = /\.(log|rdb|(db|sqlite3?)(-wal|-shm|-journal)?)$/
-/** A key in PEM format, also inside JSON. Code that merely mentions the header has no key after it. */
-const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY( BLOCK)?-----(\s|\\[rn])+([\w+/]{32}|[\w-]+: )/
+/** Keys in the formats of PEM (also inside JSON), PuTTY, age, AWS and Kubernetes. A mere mention has no key after it. */
+const SECRET_CONTENTS = [
+  /-----BEGIN [A-Z ]*PRIVATE KEY( BLOCK)?-----(\s|\\[rn])+([\w+/]{32}|[\w-]+: )/,
+  /^PuTTY-User-Key-File-\d/,
+  /AGE-SECRET-KEY-1[A-Z\d]{58}/,
+  /^aws_secret_access_key *= *[\w+/]{40}/m,
+  /client-key-data: [\w+/]{32}/,
+]
 const KEY_SEARCH_BYTES = 64 * 1024
 /** The files that identify the folders of a node, `holdfast dev`, LevelDB, PostgreSQL, MySQL and MongoDB. */
 const DATA_MARKERS = [
@@ -36,6 +44,8 @@ export class Exclusions {
   readonly #codeFolders: ReadonlySet<string>
   /** The highest folder whose ignore files count: the root of the repository, or else of the project. */
   readonly #top: string
+  /** The ignore files that Git applies to the whole repository, on this machine only. */
+  readonly #localIgnoreFiles: readonly string[]
   readonly #verdicts = new Map<string, Verdict>()
   readonly #matchers = new Map<string, Ignore | null>()
 
@@ -44,8 +54,12 @@ export class Exclusions {
     this.#root = root
     this.#codeFolders = codeFolders
     this.#top = ancestorsOf(root).find((folder) => existsSync(join(folder, '.git'))) ?? root
+    this.#localIgnoreFiles = localIgnoreFilesOf(this.#top)
     // A repository that ignores the whole project has no say about its files.
-    if (this.#isListed('.gitignore', root, true)) this.#top = root
+    if (this.#isIgnoredByGit(root, true)) {
+      this.#top = root
+      this.#localIgnoreFiles = []
+    }
   }
 
   /** Returns the exclusion of a path or of a folder above it, or null if it may be deployed. */
@@ -69,8 +83,16 @@ export class Exclusions {
     if (isListed !== undefined) return isListed ? { path, reason: `is in ${IGNORE_FILE}`, isExplicit: true } : 'forced'
     const reason = isFolder ? folderRisk(path) : fileRisk(path)
     if (reason !== null) return { path, reason, isExplicit: false }
-    if (inherited === 'forced' || !this.#isListed('.gitignore', path, isFolder)) return inherited
-    return this.#codeFolders.has(path) ? 'forced' : { path, reason: 'is in .gitignore', isExplicit: false }
+    if (inherited === 'forced' || !this.#isIgnoredByGit(path, isFolder)) return inherited
+    return this.#codeFolders.has(path) ? 'forced' : { path, reason: 'is in .gitignore or excluded by Git', isExplicit: false }
+  }
+
+  #isIgnoredByGit(path: string, isFolder: boolean): boolean {
+    const isListed = this.#isListed('.gitignore', path, isFolder)
+    if (isListed !== undefined || !isWithin(dirname(path), this.#top)) return isListed ?? false
+    const name = relative(this.#top, path) + (isFolder ? '/' : '')
+    const results = this.#localIgnoreFiles.map((file) => this.#matcherOf(file)?.test(name))
+    return results.find((result) => result?.ignored || result?.unignored)?.ignored ?? false
   }
 
   /** Asks the ignore files of that name, nearest first. Returns false for a rule with `!`, and undefined without a rule. */
@@ -92,6 +114,16 @@ export class Exclusions {
   }
 }
 
+/** Asks Git for a repository's `info/exclude` and the user's global ignore file, in order of precedence. */
+function localIgnoreFilesOf(repository: string): string[] {
+  if (!existsSync(join(repository, '.git'))) return []
+  const git = (...args: string[]) => spawnSync('git', args, { cwd: repository, encoding: 'utf8' }).stdout?.trim()
+  const configFolder = process.env.XDG_CONFIG_HOME || join(homedir(), '.config')
+  const exclude = git('rev-parse', '--git-path', 'info/exclude') || '.git/info/exclude'
+  const global = git('config', '--path', 'core.excludesFile') || join(configFolder, 'git/ignore')
+  return [exclude, global].map((file) => resolve(repository, file))
+}
+
 function folderRisk(path: string): string | null {
   if (isHidden(path)) return 'is hidden'
   const holdsData = DATA_MARKERS.some((names) => names.every((name) => existsSync(join(path, name))))
@@ -101,7 +133,9 @@ function folderRisk(path: string): string | null {
 function fileRisk(path: string): string | null {
   if (isHidden(path)) return 'is hidden'
   if (DATA_NAME.test(path)) return 'looks like a database or a log'
-  return SECRET_NAME.test(path) || PRIVATE_KEY.test(readStart(path)) ? 'looks like a secret' : null
+  const start = readStart(path)
+  const isSecret = SECRET_NAME.test(path) || SECRET_CONTENTS.some((pattern) => pattern.test(start))
+  return isSecret ? 'looks like a secret' : null
 }
 
 function isHidden(path: string): boolean {

@@ -32,7 +32,7 @@ export async function indexFiles(selection: Selection, { entry, outputs }: Compi
   const paths = [...new Set([...selection.files, ...outputs.keys()])].sort()
   const sources = paths.map((path) => describeFile(path, outputs.get(path)))
   checkSize(sources)
-  const all = [...paths, ...selection.links.keys()].map((path) => dirname(path))
+  const all = [...paths, ...selection.emptyFolders, ...selection.links.keys()].map((path) => dirname(path))
   const base = ancestorsOf(selection.cwd).find((folder) => all.every((path) => isWithin(path, folder)))!
 
   const chunks = new Map<string, Chunk>()
@@ -48,6 +48,7 @@ export async function indexFiles(selection: Selection, { entry, outputs }: Compi
     entry: relative(base, entry),
     cwd: relative(base, selection.cwd),
     files,
+    emptyFolders: [...selection.emptyFolders].sort().map((path) => relative(base, path)),
     links: [...selection.links].map(([path, target]) => ({
       path: relative(base, path),
       target: relative(base, target),

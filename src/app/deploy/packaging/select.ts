@@ -33,6 +33,8 @@ const PATH_LENGTH_MAX = 256
 export interface Selection {
   readonly cwd: string
   readonly files: ReadonlySet<string>
+  /** The user's own folders that have no file in the release. The app may list them, or write to them. */
+  readonly emptyFolders: ReadonlySet<string>
   /** The targets of symbolic links, by their paths. */
   readonly links: ReadonlyMap<string, string>
   /** The folders of the selected packages. */
@@ -65,6 +67,7 @@ class Selector {
   /** The paths that strings in the code name, each with a module that does so. */
   readonly #named = new Map<string, string>()
   readonly #files = new Set<string>()
+  readonly #emptyFolders = new Set<string>()
   readonly #links = new Set<string>()
   readonly #warnings = new Map<string, string>()
   #cwd: string
@@ -86,7 +89,7 @@ class Selector {
     for (const [path, module] of this.#named) this.#addNamed(path, module)
     const links = this.#resolveLinks()
     const warnings = [...this.#warnings.values()]
-    return { cwd: this.#cwd, files: this.#files, links, packages: this.#packages, warnings }
+    return { cwd: this.#cwd, files: this.#files, emptyFolders: this.#emptyFolders, links, packages: this.#packages, warnings }
   }
 
   /** A module that the app imports is always deployed, with the package or project around it. */
@@ -205,13 +208,15 @@ class Selector {
 
   /** Adds the files below a folder that are not excluded, and returns them. */
   #addOwnFolder(folder: string): string[] {
-    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const files = readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
       const path = join(folder, entry.name)
       if (entry.name === 'node_modules' || this.#exclusions.of(path) !== null) return []
       if (entry.isSymbolicLink()) this.#links.add(path)
       if (entry.isDirectory()) return this.#addOwnFolder(path)
       return entry.isFile() ? this.#addOwnFile(path) : []
     })
+    if (files.length === 0) this.#emptyFolders.add(folder)
+    return files
   }
 
   #addOwnFile(path: string): string[] {
@@ -243,7 +248,7 @@ class Selector {
     for (const folder of new Set([...this.#packages].flatMap(searchPathsOf)))
       for (const path of linkedPackagesIn(folder)) this.#links.add(path)
     const folders = new Set([...this.#files].map((file) => dirname(file)))
-    const present = new Set([...folders].flatMap(ancestorsOf))
+    const present = new Set([...folders, ...this.#emptyFolders].flatMap(ancestorsOf))
     const links = new Map<string, string>()
     for (const path of this.#links) {
       const target = locate(path)?.path
