@@ -95,6 +95,19 @@ describe('a blocked receiver', () => {
       for (const item of accepted) expect(await itemsOf(app, ['analytics', `${item}`])).toEqual([item])
     }))
 
+  it('leaves room for a healthy sibling, although many are blocked, and loses nothing', () =>
+    scenario({ modules, limits: { ...limits, outboxBytesTarget: 20_000 } }, async ({ app, cluster }) => {
+      const ids = upTo(100).map(String)
+      for (const id of ids) await suspend(cluster, sinks.billing, id)
+      await Promise.all(ids.map((id) => app.entity(Shop, 's').send(['billing', id], 1)))
+      await app.entity(Shop, 's').send(HEALTHY, 2)
+      await cluster.clock.sleep(1_000)
+      expect(await itemsOf(app, HEALTHY)).toEqual([2])
+      for (const id of ids) await app.resumeEntity('billing', id)
+      await cluster.clock.sleep(5_000)
+      for (const id of ids) expect(await itemsOf(app, ['billing', id])).toEqual([1])
+    }))
+
   it('delays only the timers that send to it', () =>
     scenario({ modules, limits }, async (fixture) => {
       const { app, cluster } = fixture

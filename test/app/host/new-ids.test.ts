@@ -1,7 +1,8 @@
 import { describe, expect, it, vi } from 'vitest'
 import { BloomFilter } from '../../../src/app/host/owner/bloom-filter.js'
 import { type App, task, workflow } from '../../../src/app/index.js'
-import { errorOf, listEntity, scenario, suspend, upTo } from './fixtures.js'
+import { HoldfastError } from '../../../src/common/base/errors.js'
+import { errorOf, listEntity, scenario, suspend, take, upTo } from './fixtures.js'
 
 const List = listEntity({ shards: 1 })
 const double = task('double', (_, value: number) => 2 * value)
@@ -61,6 +62,64 @@ describe('an id that has rows is loaded', () => {
       expect(await addToEach(app, '', 40)).toEqual(Array(40).fill(2))
     }),
   )
+
+  it.each([3, 12, 40])('if it sorts differently as bytes, or extends another id, after %i new ids', (newIds) =>
+    scenario({ modules, limits }, async ({ app, cluster, hosts }) => {
+      const prefixes = ['a', 'a1', '\uffee', '\u{1f600}', 'é']
+      for (const prefix of prefixes) await addToEach(app, prefix, 2)
+      await hosts[0]!.close()
+      await cluster.host({ name: 'test', modules, limits })
+      await addToEach(app, '\u{10ffff}', newIds)
+      for (const prefix of prefixes) expect(await addToEach(app, prefix, 2)).toEqual([2, 2])
+    }),
+  )
+
+  it('if another host wrote them while the shard was away', () =>
+    scenario({ modules, limits }, async ({ app, cluster, hosts }) => {
+      await addToEach(app, 'first-', 5)
+      hosts[0]!.pause()
+      const other = await cluster.host({ name: 'test', modules, limits })
+      await addToEach(app, 'meanwhile-', 5)
+      other.crash()
+      hosts[0]!.resume()
+      expect(await addToEach(app, 'meanwhile-', 5)).toEqual(Array(5).fill(2))
+    }))
+
+  it.each(['UNAVAILABLE', 'DATA_LOSS'] as const)('if the scan of the ids fails midway with %s', (code) =>
+    scenario({ modules, limits }, async ({ app, cluster, hosts }) => {
+      await addToEach(app, 'old-', 20)
+      await hosts[0]!.close()
+      const { db } = await cluster.host({ name: 'test', modules, limits })
+      const scan = db.scan.bind(db)
+      let pages = 0
+      vi.spyOn(db, 'scan').mockImplementation((options) => {
+        if (!options?.keysOnly || options.limit !== limits.idScanRows) return scan(options)
+        pages++
+        if (pages === 3) throw new HoldfastError(code, 'injected')
+        return scan(options)
+      })
+      await addToEach(app, 'z-', 40)
+      expect(pages).toBeGreaterThanOrEqual(3)
+      expect(await addToEach(app, 'old-', 20)).toEqual(Array(20).fill(2))
+    }),
+  )
+
+  it('if they were written, and their entity evicted, while a page of the scan was on its way', () =>
+    scenario({ modules, limits }, async ({ app, cluster, hosts }) => {
+      const { db } = hosts[0]!
+      const scan = db.scan.bind(db)
+      async function* delayed(options: Parameters<typeof scan>[0]) {
+        const rows = await take(limits.idScanRows, scan(options))
+        await cluster.clock.sleep(20_000)
+        yield* rows
+      }
+      vi.spyOn(db, 'scan').mockImplementation((options) =>
+        options?.keysOnly && options.limit === limits.idScanRows ? (delayed(options) as never) : scan(options),
+      )
+      await addToEach(app, '', 10)
+      await cluster.clock.sleep(21_000)
+      expect(await addToEach(app, '', 10)).toEqual(Array(10).fill(2))
+    }))
 
   it('if its only row is a suspension', () =>
     scenario({ modules }, async ({ app, cluster }) => {

@@ -155,6 +155,19 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
+  it('can be cancelled before its child has started, and leaves no child running', () => {
+    const waiting = workflow('waiting', ONE_SHARD, (w, _: unknown) => w.waitForSignal('never'))
+    const parent = workflow('parent', ONE_SHARD, (w) => w.child(waiting, 0))
+    return scenario({ modules: [parent] }, async ({ app, cluster }) => {
+      const run = await app.start(parent)
+      await cluster.clock.sleep(1_000)
+      await run.cancel()
+      await cluster.host({ name: 'test', modules: [waiting] })
+      await expectStatus(cluster, run, 'cancelled', 5_000)
+      expect(await take(1, app.listRuns({ workflow: waiting, status: 'running' }))).toEqual([])
+    })
+  })
+
   it('says which run needs a decision', () => {
     const { top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {

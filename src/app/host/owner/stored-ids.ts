@@ -11,7 +11,8 @@ const REBUILD_IDS_MIN = 65_536
  *
  * Invariant: an id that has rows is in the owner's memory, in the filter, or beyond the part of the shard that has been
  * scanned. It holds because the scan starts after the claim, only entities in memory write rows, and each of them is
- * added when it is evicted.
+ * added when it is evicted. The one exception is a quarantine that the watchdog of an earlier owner writes late. The call
+ * that caused it is older than the claim, and such calls always load their entity.
  *
  * The scan advances by one page after several loads that found nothing. Its cost is thus proportional to what those
  * loads have wasted, and a shard that gets no new ids is never scanned.
