@@ -72,7 +72,7 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
   const failures: unknown[] = []
   let isDone = false
   const loops = calls.map(async (call) => {
-    for (; !isDone; await sleep(50)) await call().catch((error) => failures.push(error))
+    for (; !isDone; await sleep(50)) await call().catch((error) => failures.push(error.cause ?? error))
   })
   await action().finally(() => {
     isDone = true
@@ -113,6 +113,16 @@ describe.sequential('an app on two runners', { timeout: 200_000 }, () => {
       process.kill(runners[1]!.pid, 'SIGCONT')
       expect(await answers()).toEqual(['v2'])
     })
+  })
+
+  it('takes another deploy after one was interrupted while it waited for its canary', async () => {
+    const file = project.write('app.ts', source('v5'))
+    const argv = ['deploy', file, '--app', 'shop', '--min-healthy-time', '1h', '-e', cluster.endpoints.join()]
+    const waiting = new CliProcess(argv, { cwd: project.path })
+    await eventually(async () => /Release: +5/.test((await cli('app status shop')).out) || sleep(200, false))
+    await waiting.stop('SIGINT')
+    expect(await deploy(source('v6'))).toMatchObject({ exit: 0 })
+    expect(await answers()).toEqual(['v6'])
   })
 
   it('refuses a release that would break an open run, whose journal shows the same in a test', async () => {

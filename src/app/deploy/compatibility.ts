@@ -25,11 +25,13 @@ export function incompatibilities(manifest: Manifest, baseline: Baseline, option
     .filter((name) => name !== SCHEDULER.type && name !== LIMITER.type)
     .filter((name) => !manifest.types.some(({ type }) => type === name) && drop !== 'any' && !drop.includes(name))
   const changed = manifest.types.flatMap((next) => {
-    const known = [registered.get(next.type), active?.types.find(({ type }) => type === next.type)].filter(
-      (row) => row !== undefined,
-    )
+    const running = active?.types.find(({ type }) => type === next.type)
+    const known = [registered.get(next.type), running].filter((row) => row !== undefined)
     const activatedVersion = new Map(baseline.schemaVersions).get(next.type) ?? 0
-    return layoutProblem(next, known[0] ?? next) ?? versionProblem(next, known, activatedVersion, options) ?? []
+    const seenVersion = Math.max(activatedVersion, ...known.map((row) => row.schemaVersion))
+    // The active version is below an activated one only after an automatic rollback, so that one has written nothing.
+    const highest = running !== undefined && seenVersion === activatedVersion ? running.schemaVersion : seenVersion
+    return layoutProblem(next, known[0] ?? next) ?? versionProblem(next, known, highest, options) ?? []
   })
   return [...omissionProblems(omitted), ...changed, ...memoryProblems(manifest, baseline)]
 }
@@ -43,8 +45,10 @@ function memoryProblems({ settings: { memoryMb } }: Manifest, { runners }: Basel
 
 /** Returns the highest activated versions after a compatible release has been activated. */
 export function schemaVersionsAfter({ schemaVersions }: AppSpec, { types }: Manifest): AppSpec['schemaVersions'] {
-  const entities = types.filter(({ category }) => category === 'entity')
-  return [...new Map([...schemaVersions, ...entities.map((each) => [each.type, each.schemaVersion] as const)])]
+  const highest = new Map(schemaVersions)
+  for (const { type, category, schemaVersion } of types)
+    if (category === 'entity') highest.set(type, Math.max(schemaVersion, highest.get(type) ?? 0))
+  return [...highest]
 }
 
 function omissionProblems(names: readonly string[]): string[] {
@@ -66,11 +70,10 @@ function layoutProblem(next: ManifestType, stored: EntityTypeRow): string | null
 function versionProblem(
   next: ManifestType,
   known: readonly EntityTypeRow[],
-  activatedVersion: number,
+  highest: number,
   { raiseVersion }: ActivateOptions,
 ): string | null {
   const { type, category, schemaVersion, members } = next
-  const highest = Math.max(activatedVersion, ...known.map((row) => row.schemaVersion))
   // The stored format of workflows and consumers depends on the runner's library, not on the release.
   if (category !== 'entity' || highest === 0) return null
   if (schemaVersion < highest)

@@ -31,6 +31,7 @@ import {
   type EnvValue,
   type ManifestRow,
   MIN_HEALTHY_MS,
+  type Plan,
   type ReleaseRow,
 } from './rows.js'
 import { readSpec, tryBatch, updateSpec } from './spec.js'
@@ -65,8 +66,12 @@ export async function deploy(context: DeployContext, bundle: Bundle, options: De
     await abandon(context, release).catch(() => {})
     throw error
   }
-  const warnings = [...prepared.warnings, ...(await waitForRollout(context, spec, { isActivation: true }))]
-  await collectGarbage(context).catch((error) => warnings.push(`old releases were not deleted: ${messageOf(error)}`))
+  const warnings = [...prepared.warnings]
+  try {
+    warnings.push(...(await waitForRollout(context, spec, { isActivation: true })))
+  } finally {
+    await collectGarbage(context).catch((error) => warnings.push(`old releases were not deleted: ${messageOf(error)}`))
+  }
   return { ...prepared, release, generation: spec.generation, warnings }
 }
 
@@ -89,7 +94,8 @@ export async function rollback(context: DeployContext, to?: number, options: Act
   if (manifest === undefined) throw noSuchRelease(app, release)
   const spec = await activate(context, { release, manifest }, options, (current) => {
     if (!current.history.includes(release)) throw noSuchRelease(app, release)
-    return { cancelled: current.lastReserved }
+    // A long canary phase was meant for new code, and would now keep the rejected release serving.
+    return { cancelled: current.lastReserved, minHealthyMs: Math.min(current.minHealthyMs, MIN_HEALTHY_MS) }
   })
   const warnings = await waitForRollout(context, spec, { isActivation: true })
   warnings.push(...(await uncheckedRunsWarnings(context, manifest).catch(() => [])))
@@ -257,20 +263,26 @@ function activate(
   alsoChange: (spec: AppSpec) => Partial<AppSpec>,
 ): Promise<AppSpec> {
   const { app } = context
-  const change = async (spec: AppSpec): Promise<Partial<AppSpec>> => {
+  const change = async (spec: AppSpec, plan: Plan): Promise<Partial<AppSpec>> => {
     const further = alsoChange(spec)
     const manifests = await expectCompatible(context, { release, manifest }, spec, options)
     return {
       generation: spec.generation + 1,
       release,
       candidate: null,
-      history: releasesToKeep(new Map([[release, manifest], ...manifests])),
+      history: releasesToKeep(new Map([[release, manifest], ...withUnprovenLast(manifests, spec, plan)])),
       schemaVersions: schemaVersionsAfter(spec, manifest),
       ...further,
     }
   }
   const markers = [deployKeys.deployed(app), deployKeys.wake(app)].map((put) => ({ put, value: null }))
   return updateSpec(context, change, () => markers)
+}
+
+/** Treats an active release that never got past its canary like one that was rolled back, which later rollbacks skip. */
+function withUnprovenLast(manifests: Manifests, { release, isStopped }: AppSpec, { healthyRelease }: Plan): Manifests {
+  if (isStopped || healthyRelease === null || healthyRelease === release) return manifests
+  return new Map([...manifests].sort(([a], [b]) => Number(a === release) - Number(b === release)))
 }
 
 /** Erases the release of a failed deploy. Rewriting the spec first settles an activation whose outcome is unknown. */

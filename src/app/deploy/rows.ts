@@ -140,8 +140,15 @@ export interface Plan {
   /** The highest generation of which a host has proved healthy, and the release of that generation. */
   readonly served: number
   readonly healthyRelease: number | null
-  /** Set while repeated crashes would still roll a new release back to `fallback`. `untilMs` is a cluster time. */
-  readonly bake: { readonly fallback: number; readonly crashes: number; readonly untilMs: number } | null
+  /** Set while repeated crashes would still roll the healthy release back to `fallback`. */
+  readonly bake: {
+    readonly fallback: number
+    readonly crashes: number
+    /** How long its hosts that were stopped have run in all. */
+    readonly uptimeMs: number
+    /** The cluster time at which baking ends at the latest. */
+    readonly untilMs: number
+  } | null
   /** The failure of this generation, or the one whose rollback is still in effect. */
   readonly failure: RolloutFailure | null
   readonly hosts: readonly PlannedHost[]

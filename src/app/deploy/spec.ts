@@ -32,12 +32,12 @@ export async function readSpec(store: AppStore): Promise<AppSpec> {
  */
 export async function updateSpec(
   { db, app }: DeployContext,
-  change: (spec: AppSpec) => Partial<AppSpec> | Promise<Partial<AppSpec>>,
+  change: (spec: AppSpec, plan: Plan) => Partial<AppSpec> | Promise<Partial<AppSpec>>,
   alsoWrite: (spec: AppSpec) => BatchOperation[] = () => [],
 ): Promise<AppSpec> {
   for (;;) {
-    const { spec: current, specVersion, planVersion } = await readVersionedRows({ db, app })
-    const spec = { ...current, ...(await change(current)) }
+    const { spec: current, plan, specVersion, planVersion } = await readVersionedRows({ db, app })
+    const spec = { ...current, ...(await change(current, plan)) }
     const put = { put: deployKeys.spec(app), value: spec, ifVersion: specVersion }
     // A newer plan may hold a rollback, which has taken the next generation.
     const check = { check: deployKeys.plan(app), ifVersion: planVersion }

@@ -1,3 +1,4 @@
+import type { Manifest } from '../deploy/manifest.js'
 import type { Manifests } from '../deploy/releases.js'
 import type { AppSpec, Plan, RolloutFailure } from '../deploy/rows.js'
 import type { DeployContext } from '../deploy/types.js'
@@ -34,12 +35,15 @@ async function findObstacle({ db, app }: AppStore, failed: FailedRollout, fallba
   const { spec, plan, failure, manifests } = failed
   const manifest = manifests.get(fallback)
   if (manifest === undefined) return `release ${fallback} has been deleted`
-  const hasNewerHost = plan.hosts.some(({ release, tasks }) => release > fallback && tasks === null)
-  const mayStillWrite = hasNewerHost || (plan.lostAt !== null && failure.at - plan.lostAt < LOST_HOST_MS)
+  const hasLostHost = plan.lostAt !== null && failure.at - plan.lostAt < LOST_HOST_MS
+  const running = plan.hosts.filter(({ tasks }) => tasks === null).map(({ release }) => manifests.get(release))
   const activated = new Map(spec.schemaVersions)
   for (const { type, shards, schemaVersion } of manifest.types) {
     const highest = activated.get(type) ?? 0
     if (highest <= schemaVersion) continue
+    const mayBeNewer = (other: Manifest | undefined) =>
+      other?.types.some((each) => each.type === type && each.schemaVersion > schemaVersion) ?? true
+    const mayStillWrite = hasLostHost || running.some(mayBeNewer)
     const records = await readShardRecords(db, { app, type, shards })
     if (mayStillWrite || records.some((record) => (record?.schemaVersion ?? 0) > schemaVersion))
       return `version ${highest} of ${type} may have written data, which release ${fallback} cannot read`

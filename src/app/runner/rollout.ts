@@ -4,13 +4,13 @@
  * A generation starts with one *canary* host beside the old ones, which stay until the canary has been up for the spec's
  * `minHealthyMs`. A new release then *bakes*: for a while, repeated crashes still count as a failure of its rollout.
  */
-import type { AppSpec, Plan, PlannedHost, RolloutFailure } from '../deploy/rows.js'
+import { type AppSpec, isActive, type Plan, type PlannedHost, type RolloutFailure } from '../deploy/rows.js'
 import type { HostLoad } from '../host/load.js'
 import { type RunnerViews, reportOn } from './plan.js'
 
 /** One crash after the canary phase may have any cause, but this many are blamed on the release. */
 const CRASHES_MAX = 3
-/** Baking ends when a host has been up for `uptimeMs`. It ends after `totalMs` in an app that is rarely awake. */
+/** Baking ends when hosts have run for `uptimeMs` without a crash, or after `totalMs` in an app that hardly runs. */
 const BAKE = { uptimeMs: 600_000, totalMs: 86_400_000 }
 /** A host reports every second. One that has been silent for longer than this is probably blocked. */
 const SILENT_MS_MAX = 2_500
@@ -30,7 +30,9 @@ export function observeRollout(observation: Observation): Plan {
   let next = plan
   if (before.generation !== plan.generation) {
     const isStillRolledBack = plan.failure?.rolledBackTo === spec.release
-    next = { ...plan, bake: null, failure: isStillRolledBack ? plan.failure : null }
+    // The release keeps baking if only a variable has changed, but that change may have cured its crashes.
+    const bake = plan.bake && { ...plan.bake, crashes: 0 }
+    next = { ...plan, bake, failure: isStillRolledBack ? plan.failure : null }
   }
   if (spec.release === null || spec.isStopped) return next
   const isCanaryPhase = next.served < next.generation
@@ -38,8 +40,8 @@ export function observeRollout(observation: Observation): Plan {
 }
 
 /** Returns the release to go back to if the active one fails, or null if there is none. */
-export function fallbackOf({ bake, healthyRelease }: Plan, active: number): number | null {
-  const fallback = bake?.fallback ?? healthyRelease
+export function fallbackOf({ served, generation, bake, healthyRelease }: Plan, active: number): number | null {
+  const fallback = served < generation ? healthyRelease : (bake?.fallback ?? null)
   return fallback === active ? null : fallback
 }
 
@@ -49,43 +51,57 @@ export function fallbackOf({ bake, healthyRelease }: Plan, active: number): numb
  */
 export function preferredForHttp(spec: AppSpec, plan: Plan, runners: RunnerViews): PlannedHost[] {
   const ready = plan.hosts.filter(({ phase, httpAddress }) => phase === 'ready' && httpAddress !== null)
-  const preferred = ready.filter((host) => {
-    const report = reportOn(host, runners)
-    const isUntested = host.generation > plan.served && !hasBeenUp(report?.load, spec.minHealthyMs / 2)
-    return !isUntested && (report?.silentMs ?? 0) <= SILENT_MS_MAX
-  })
-  return preferred.length > 0 ? preferred : ready
+  const tested = ready.filter(
+    (host) => host.generation <= plan.served || hasBeenUp(reportOn(host, runners)?.load, spec.minHealthyMs / 2),
+  )
+  const responsive = tested.filter((host) => (reportOn(host, runners)?.silentMs ?? 0) <= SILENT_MS_MAX)
+  // A host that is merely busy answers late, whereas an untested one may not answer at all.
+  return [responsive, tested].find((hosts) => hosts.length > 0) ?? ready
 }
 
 function observeCanary(observation: Observation, release: number): Plan {
   const { spec, plan, runners, nowMs } = observation
-  // A canary that was ready has run the app's code, whereas one that did not start may be on a misconfigured runner.
-  if (hasServingHostCrashed(observation) || cannotStart(observation, release)) return fail(observation, release)
   const isRollback = plan.failure?.rolledBackTo === release && plan.failure.generation === plan.generation - 1
+  // A canary that was ready has run the app's code, whereas one that did not start may be on a misconfigured runner.
+  const hasFailed = hasServingHostCrashed(observation) || cannotStart(observation, release)
+  // The generation of a rollback may exist only through the earlier failure, which must therefore not be replaced.
+  if (hasFailed) return isRollback ? plan : fail(observation, release)
   const minHealthyMs = isRollback ? 0 : spec.minHealthyMs
   if (!readyHosts(plan).some((host) => hasBeenUp(reportOn(host, runners)?.load, minHealthyMs))) return plan
-  const previous = plan.healthyRelease
-  // After a rollback by hand there is nothing to go back to: the operator has rejected the previous release.
-  const isUpgrade = previous !== null && previous < release
   return {
     ...plan,
     served: plan.generation,
     healthyRelease: release,
-    bake: isUpgrade ? { fallback: previous, crashes: 0, untilMs: nowMs + BAKE.totalMs } : null,
+    bake: bakeAfterCanary(plan, release, nowMs),
     failure: plan.failure?.generation === plan.generation ? null : plan.failure,
   }
+}
+
+function bakeAfterCanary({ healthyRelease: previous, bake }: Plan, release: number, nowMs: number): Plan['bake'] {
+  if (previous === release) return bake
+  // After a rollback by hand there is nothing to go back to: the operator has rejected the previous release.
+  if (previous === null || previous > release) return null
+  return { fallback: previous, crashes: 0, uptimeMs: 0, untilMs: nowMs + BAKE.totalMs }
 }
 
 function observeBake(observation: Observation, release: number): Plan {
   const { plan, runners, nowMs } = observation
   // Plans of Holdfast 0.2.0 do not name the healthy release.
   if (plan.bake === null) return { ...plan, healthyRelease: release }
-  const isBaked = readyHosts(plan).some((host) => (reportOn(host, runners)?.load?.uptimeMs ?? 0) >= BAKE.uptimeMs)
-  if (isBaked || nowMs >= plan.bake.untilMs) return { ...plan, bake: null }
+  const uptimeMs = plan.bake.uptimeMs + uptimeOfStoppedHosts(observation, release)
+  const runningMs = Math.max(0, ...readyHosts(plan).map((host) => reportOn(host, runners)?.load?.uptimeMs ?? 0))
+  if (uptimeMs + runningMs >= BAKE.uptimeMs || nowMs >= plan.bake.untilMs) return { ...plan, bake: null }
   const crashes = plan.bake.crashes + Number(hasServingHostCrashed(observation))
-  const counted = { ...plan, bake: { ...plan.bake, crashes } }
+  const counted = { ...plan, bake: { ...plan.bake, crashes, uptimeMs } }
   const hasFailed = crashes >= CRASHES_MAX || cannotStart(observation, release)
   return hasFailed ? fail({ ...observation, plan: counted }, release) : counted
+}
+
+/** Returns how long the hosts have lived that have just left the plan after they were told to stop. */
+function uptimeOfStoppedHosts({ before, plan, nowMs }: Observation, release: number): number {
+  return before.hosts
+    .filter((host) => host.release === release && !isActive(host) && !plan.hosts.some(({ id }) => id === host.id))
+    .reduce((sum, { createdAt }) => sum + nowMs - createdAt, 0)
 }
 
 function fail(observation: Observation, release: number): Plan {

@@ -119,6 +119,16 @@ describe('a release that crashes', () => {
       expect(await addresses()).toEqual(['shop:1', 'shop:2'])
       await deployed
     }))
+
+  it('gets none in that time even if the old host is too busy to report', () =>
+    withRunner(async (platform, machine) => {
+      await platform.deploy(program())
+      platform.children()[0]!.hang()
+      void platform.deploy(program(), { minHealthyTime: 20_000 })
+      await platform.sleep(6_000)
+      const addresses = await (await machine.started).httpAddresses(APP, new AbortController().signal)
+      expect([await hostsOf(platform), addresses]).toEqual([[1, 2], ['shop:1']])
+    }))
 })
 
 it('a variable that crashes the hosts fails its command, leaves the old hosts, and rolls no release back', () =>

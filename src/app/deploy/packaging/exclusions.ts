@@ -84,7 +84,9 @@ export class Exclusions {
     const reason = isFolder ? folderRisk(path) : fileRisk(path)
     if (reason !== null) return { path, reason, isExplicit: false }
     if (inherited === 'forced' || !this.#isIgnoredByGit(path, isFolder)) return inherited
-    return this.#codeFolders.has(path) ? 'forced' : { path, reason: 'is in .gitignore or excluded by Git', isExplicit: false }
+    return this.#codeFolders.has(path)
+      ? 'forced'
+      : { path, reason: 'is in .gitignore or excluded by Git', isExplicit: false }
   }
 
   #isIgnoredByGit(path: string, isFolder: boolean): boolean {

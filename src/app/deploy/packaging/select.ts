@@ -89,7 +89,14 @@ class Selector {
     for (const [path, module] of this.#named) this.#addNamed(path, module)
     const links = this.#resolveLinks()
     const warnings = [...this.#warnings.values()]
-    return { cwd: this.#cwd, files: this.#files, emptyFolders: this.#emptyFolders, links, packages: this.#packages, warnings }
+    return {
+      cwd: this.#cwd,
+      files: this.#files,
+      emptyFolders: this.#emptyFolders,
+      links,
+      packages: this.#packages,
+      warnings,
+    }
   }
 
   /** A module that the app imports is always deployed, with the package or project around it. */

@@ -4,6 +4,7 @@
  * finds the marker finishes the purge.
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import { deployKeys } from '../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { commitAt } from '../../consumer/partition.js'
 import { type EntityTypeRow, keys, type RowKey, type ShardKey, type ShardRecord } from '../../entity/rows.js'
@@ -15,12 +16,20 @@ import { registryChange } from '../routing/registry.js'
 const PAGE_ROWS = 500
 const ATTEMPTS_MAX = 10
 
+/** The parts of the rows in deploy/rows.ts that say what a sleeping app would run. That folder lies above this one. */
+interface DeployRows {
+  readonly spec: { readonly release: number | null; readonly isStopped: boolean }
+  readonly plan: { readonly healthyRelease?: number | null }
+  readonly manifest: { readonly manifest?: { readonly types: readonly { readonly type: string }[] } }
+}
+
 /** Returns false if there is no such consumer. `nowMs` is the cluster time. */
 export async function deleteConsumer(db: Holdfast, app: string, name: string, nowMs: number): Promise<boolean> {
   const key = keys.entityTypes(app, name)
   const stored = await db.getEntry<EntityTypeRow>(key)
   if (stored?.value.category !== 'consumer') return purgeDeletedConsumer(db, app, name)
   await expectNotHosted(db, app, name, nowMs)
+  await expectNotDeployed(db, app, name)
   const isDone = await tryBatch(db, [
     { check: key, ifVersion: stored.version },
     { delete: key },
@@ -61,6 +70,21 @@ async function expectNotHosted(db: Holdfast, app: string, name: string, nowMs: n
   if (running.length === 0) return
   const problem = `the consumer ${name} is still run by ${running.map(([host]) => host).join(', ')}`
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; remove it from the code and deploy, or stop those hosts`)
+}
+
+/** A sleeping app has no host. Its next one would create the consumer anew, and repeat all of its effects. */
+async function expectNotDeployed(db: Holdfast, app: string, name: string): Promise<void> {
+  if ((await db.getEntry(deployKeys.deployed(app))) === undefined) return
+  const spec = await db.get<DeployRows['spec']>(deployKeys.spec(app))
+  const plan = await db.get<DeployRows['plan']>(deployKeys.plan(app))
+  // An app sleeps only once its active release has proved healthy.
+  const release = plan?.healthyRelease ?? spec?.release ?? null
+  if (release === null || spec?.isStopped) return
+  const row = await db.get<DeployRows['manifest']>(deployKeys.manifest(app, release))
+  if (!row?.manifest?.types.some(({ type }) => type === name)) return
+  const problem = `release ${release} of ${app} still exports the consumer ${name}, and would create it anew`
+  const advice = `remove it from the code and deploy, or first run \`holdfast app stop ${app}\``
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }
 
 /**

@@ -42,7 +42,8 @@ export class ReleaseFolder {
    */
   async unpack(index: FileIndex, openChunks: () => Promise<ChunkReader>, others: readonly ReleaseFolder[]) {
     const parents = [...index.files, ...index.links].map(({ path }) => dirname(path))
-    for (const folder of new Set([index.cwd, ...index.emptyFolders, ...parents])) await mkdir(join(this.path, folder), { recursive: true })
+    for (const folder of new Set([index.cwd, ...index.emptyFolders, ...parents]))
+      await mkdir(join(this.path, folder), { recursive: true })
     const missing: IndexedFile[] = []
     await forEach(index.files, async (file) => {
       if (!(await this.#reuse(file, others))) missing.push(file)
