@@ -4,9 +4,10 @@ import { CONNECTION_OPTIONS } from '../../cli/command.js'
 const HELP_WIDTH = 110
 const CONNECTION_SECTION = new RegExp(`${CONNECTION_OPTIONS}\n(  .*\n)+`)
 
-/** The subcommands of `command`, without the hidden `complete` that shells call. */
+/** The subcommands of `command`, without hidden ones such as the one that shells call for completions. */
 function subcommandsOf(command: Command): Command[] {
-  return command.commands.filter((each) => each.name() !== 'complete')
+  const visible = command.createHelp().visibleCommands(command)
+  return command.commands.filter((each) => visible.includes(each))
 }
 
 /** All commands below `command`, each group followed by its subcommands. */
