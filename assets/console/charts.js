@@ -6,7 +6,8 @@ const SHORTEST_AXIS_SECONDS = 30
 /** Samples that are further apart are not joined by a line. */
 const GAP_MS = 60_000
 const HEIGHT = 150
-const COLORS = ['#5b63f0', '#12a594', '#e8912d', '#d6409f', '#3aa0e8', '#8e9a2c', '#9a6ae0', '#e5484d']
+const RED = '#e5484d'
+const COLORS = ['#5b63f0', '#12a594', '#e8912d', '#d6409f', '#3aa0e8', '#8e9a2c', '#9a6ae0', RED]
 const AXIS = {
   stroke: '#838ca3',
   font: `11px ${getComputedStyle(document.body).fontFamily}`,
@@ -65,7 +66,8 @@ function record({ key, samples }) {
 
 function optionsOf(labels, width) {
   const series = labels.map((label, at) => {
-    const stroke = COLORS[at % COLORS.length]
+    // By its position, the line of stuck runs would be green, which reads as healthy.
+    const stroke = label === 'stuck' ? RED : COLORS[at % COLORS.length]
     return { label, stroke, fill: `${stroke}14`, width: 1.75, points: { show: false }, value: legendValue }
   })
   const clockTime = (seconds) => new Date(seconds * 1_000).toISOString().slice(11, 19)

@@ -587,6 +587,11 @@ describe('dead-lettered messages', () => {
     expect(await (await fetch(url())).text()).toMatch(/list\/a#1.0.*reject to list\/b.*NO: w.*Resend.*Discard/s)
   })
 
+  it('are the last error on the page of their sender', async () => {
+    const response = await fetch(`${running.url}/entities/shop/list/entity?id=a`)
+    expect(await response.text()).toMatch(/Last error.*the message reject to list\/b failed: NO: z/s)
+  })
+
   it('are listed by the command line', async () => {
     expect((await holdfast('dead-letter list --limit 1 --app shop')).out).toMatch(
       /^list\/a#1.0 +\S+Z +reject to list\/b +NO: w\n$/,

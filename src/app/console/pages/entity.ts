@@ -3,7 +3,15 @@ import { applyDelta } from '../../entity/delta/format.js'
 import type { LogTail } from '../../entity/machine.js'
 import { messageOf, RejectedError } from '../../entity/outcome.js'
 import { PendingWork } from '../../entity/pending-work.js'
-import { type Commit, type EntityFailure, type EntityKey, entityName, keys, needsReducers } from '../../entity/rows.js'
+import {
+  type Commit,
+  type DeadLetterMessage,
+  type EntityFailure,
+  type EntityKey,
+  entityName,
+  keys,
+  needsReducers,
+} from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { describeEntityFailure, readFailures, timerLabel } from '../../host/inspect/failures.js'
 import { COUNTED_ROWS_MAX } from '../../host/inspect/lists.js'
@@ -43,10 +51,11 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const { db } = request
   const key = await request.entityKey('entity')
   const params = { app: key.shard[0], type: key.shard[1], id: key.id }
-  const [{ tail, suspension }, failures, deadLetters] = await Promise.all([
+  const [{ tail, suspension }, failures, deadLetters, deadLetterError] = await Promise.all([
     readEntity(db, key),
     readFailures(db, key),
     countDeadLetters(request, key),
+    readLastDeadLetterError(request, key),
   ])
   if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist`)
   const last = tail?.revision ?? 0
@@ -72,7 +81,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
     facts({
       Revision: count(last),
       'Last commit': tail && time(tail.timeMs),
-      'Last error': lastError(params, latest.rows, failures),
+      'Last error': lastError(params, latest.rows, failures) ?? deadLetterError ?? dim('none in its recent commits'),
     }),
     html`<h2>State at revision ${count(revision)} of ${count(last)}</h2>`,
     search(PATHS.entity, params, revisionControls, 'Show'),
@@ -135,6 +144,15 @@ async function countDeadLetters({ db }: ConsoleRequest, { shard, id }: EntityKey
   return found
 }
 
+async function readLastDeadLetterError({ db }: ConsoleRequest, { shard, id }: EntityKey): Promise<string | null> {
+  const prefix = keys.index(shard, 'deadLetters', id)
+  for await (const { value } of db.scan<DeadLetterMessage>({ prefix, reverse: true, limit: 1 })) {
+    const { name, type, to } = value.message
+    return `the message ${messageLabel(name)} to ${type}/${to} failed: ${value.reason}`
+  }
+  return null
+}
+
 /** A failure that is still going on is more recent than any failed command. */
 function lastError(params: EntityParams, latest: readonly HistoryRow[], failures: readonly EntityFailure[]): Content {
   if (failures.length > 0) return failures.at(-1)!.error
@@ -148,7 +166,7 @@ function lastError(params: EntityParams, latest: readonly HistoryRow[], failures
       time(commit.timeMs),
     ]
   }
-  return dim('none in its recent commits')
+  return null
 }
 
 /** `at` is a tail that has been read already, or a revision. */
