@@ -193,6 +193,18 @@ describe('a failing timer', () => {
     }))
 })
 
+it.each([
+  ['a failing timer', causes.timer, /^room\/lobby: the timer digest is overdue: TypeError/],
+  ['a blocked outbox', causes.outbox, /^room\/sales: .*analytics\/daily.* is not delivered yet/],
+])('check warns of %s while the app has no host', (_, cause, warning) =>
+  scenario({ modules }, async ({ app, cluster, hosts }) => {
+    await cause(app)
+    await cluster.clock.sleep(25_000)
+    for (const host of hosts) await host.close()
+    expect((await check(cluster.db, 'test')).warnings).toEqual([expect.stringMatching(warning)])
+  }),
+)
+
 it('reads no more with more entities', () =>
   scenario({ modules }, async ({ app, cluster }) => {
     const scan = cluster.db.scan.bind(cluster.db)

@@ -226,10 +226,15 @@ class ShardCheck {
   }
 
   #checkTimers(id: string, timers: Iterable<[name: string, dueMs: number]>): void {
-    const [name] = [...timers].find(([, dueMs]) => this.#context.nowMs - dueMs > STUCK_MS) ?? []
+    const [name] = [...timers].find(([each, dueMs]) => this.#isStuck(id, 'timer', each, dueMs)) ?? []
     if (name === undefined) return
     const cause = this.#errorOf(id, 'timer', name) ?? 'its handler fails, or no host runs the entity'
     this.#report('warnings', id, `the ${timerLabel(name)} is overdue: ${cause}`)
+  }
+
+  /** A recorded failure counts at any age, because the age is unknown while the app has no host, as when it sleeps. */
+  #isStuck(id: string, kind: EntityFailure['kind'], subject: string, sinceMs: number): boolean {
+    return this.#context.nowMs - sinceMs > STUCK_MS || this.#errorOf(id, kind, subject) !== undefined
   }
 
   #errorOf(id: string, kind: EntityFailure['kind'], subject: string): string | undefined {
@@ -299,8 +304,8 @@ class ShardCheck {
     this.#outputs.addLog(id, revision, run ?? undefined)
     for (const problem of this.#journals.finish(id, run ?? undefined)) report(problem)
     for (const problem of this.#intents.finish(id, run ?? undefined)) report(problem)
-    const [oldest] = messages
-    if (oldest !== undefined && this.#context.nowMs - oldest.issuedAt > STUCK_MS) {
+    const oldest = messages.find(({ type, to, issuedAt }) => this.#isStuck(id, 'outbox', `${type}/${to}`, issuedAt))
+    if (oldest !== undefined) {
       const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'
       this.#report('warnings', id, `${describe(oldest)} is not delivered yet; ${cause}`)
     }
