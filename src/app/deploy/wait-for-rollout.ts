@@ -1,5 +1,6 @@
 /** Follows a change of the spec until it has taken effect, so that a command reports only what is true. */
 import { HoldfastError } from '../../common/base/errors.js'
+import { hostLabel } from '../entity/host-name.js'
 import { readAppRegistry } from '../host/routing/directory.js'
 import { ASSIGNMENT_LEASE_MS } from './assignment.js'
 import { describeFailure } from './failure.js'
@@ -82,8 +83,8 @@ async function readOldHosts(context: DeployContext, changed: AppSpec, plan: Plan
     if (planned === undefined || planned.generation >= changed.generation || !mayBeAlive.has(planned.id)) continue
     // A draining host still serves the shards that no other host takes, which in a stopped app are all of them.
     if (isDraining && !changed.isStopped) continue
-    if (nowMs - writtenMs < SILENT_MS) running.push(name)
-    else silent.push(name)
+    if (nowMs - writtenMs < SILENT_MS) running.push(hostLabel(name))
+    else silent.push(hostLabel(name))
   }
   return { running, silent }
 }

@@ -7,6 +7,7 @@ import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import { deployKeys } from '../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { commitAt } from '../../consumer/partition.js'
+import { hostLabel } from '../../entity/host-name.js'
 import { type EntityTypeRow, keys, type RowKey, type ShardKey, type ShardRecord } from '../../entity/rows.js'
 import { shardsOf } from '../inspect/lists.js'
 import { readAppRegistry } from '../routing/directory.js'
@@ -68,7 +69,7 @@ async function expectNotHosted(db: Holdfast, app: string, name: string, nowMs: n
     return isAlive && entityTypes.some(({ type }) => type === name)
   })
   if (running.length === 0) return
-  const problem = `the consumer ${name} is still run by ${running.map(([host]) => host).join(', ')}`
+  const problem = `the consumer ${name} is still run by ${running.map(([host]) => hostLabel(host)).join(', ')}`
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; remove it from the code and deploy, or stop those hosts`)
 }
 
