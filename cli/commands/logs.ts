@@ -30,7 +30,7 @@ are dropped and counted.`,
     .addArgument(appArgument())
     .option('-f, --follow', 'keep printing new lines until Ctrl-C')
     .option('--since <time>', 'only lines since this time, or of the last 10m, 2h, …', pointInTime('past'))
-    .option('--run <workflow/id>', 'only the lines that the tasks of this run wrote')
+    .option('--run <workflow/id>', 'only the lines of this run; a top-level run includes its descendants')
     .option('--tail <n>', `only the last n lines (default: ${DEFAULT_TAIL}, or all with --since)`, integer({ min: 0 }))
     .action((app: string, options: LogsOptions) => printLogs(context, app, options))
 }

@@ -2,8 +2,9 @@ import type { LogLine } from '../../src/app/deploy/logs.js'
 import { printable } from './printable.js'
 
 /** Formats a line without its time. Further lines of the text are indented, so that they cannot pose as entries. */
-export function formatLogLine({ host, level, run, task, text }: LogLine): string {
-  const origin = run === undefined ? '' : ` [${run} ${task}]`
+export function formatLogLine({ host, level, run, task, root, text }: LogLine): string {
+  const runs = root === undefined ? run : `${root} > ${run}`
+  const origin = run === undefined ? '' : ` [${runs} ${task}]`
   const lines = `${host} ${level.toUpperCase()}${origin} ${text}`.replaceAll('\t', '  ').split(/\r?\n/)
   return lines.map(printable).join('\n  ')
 }

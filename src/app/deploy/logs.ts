@@ -32,11 +32,13 @@ export interface LogLine {
   /** `WORKFLOW/ID`, if a task wrote the line. */
   readonly run?: string
   readonly task?: string
+  /** If `run` is a child, its topmost ancestor as `WORKFLOW/ID`. */
+  readonly root?: string
 }
 
 export interface LogQuery {
   readonly sinceMs?: number | undefined
-  /** `WORKFLOW/ID` */
+  /** `WORKFLOW/ID`. Unless this run is a child itself, the lines of its descendants match too. */
   readonly run?: string | undefined
   /** Selects only the last so many stored lines. */
   readonly limit?: number | undefined
@@ -47,8 +49,8 @@ type BatchKey = [group: unknown, tag: 'batches', timeMs: number, id: string, byt
 const batchKey = (app: string, ...rest: (string | number)[]) => [...deployKeys.logs(app), 'batches', ...rest]
 const sizeKey = (app: string) => [...deployKeys.logs(app), 'bytes']
 
-export function sizeOfLine({ text, run = '', task = '' }: LogLine): number {
-  return LINE_OVERHEAD_BYTES + Buffer.byteLength(text) + Buffer.byteLength(run) + Buffer.byteLength(task)
+export function sizeOfLine({ text, run = '', task = '', root = '' }: LogLine): number {
+  return LINE_OVERHEAD_BYTES + Buffer.byteLength(text) + Buffer.byteLength(run + task + root)
 }
 
 /** Stores one or more lines under an `id` that is never used again. Returns the new size of the app's log. */
@@ -127,5 +129,5 @@ export async function* followLogs(db: Holdfast, app: string, query: LogQuery, si
 }
 
 function matching(lines: readonly LogLine[], { sinceMs = 0, run }: LogQuery): LogLine[] {
-  return lines.filter((line) => line.time >= sinceMs && (run === undefined || line.run === run))
+  return lines.filter((line) => line.time >= sinceMs && (run === undefined || line.run === run || line.root === run))
 }

@@ -41,8 +41,8 @@ export interface HandlerScope {
   /** Names the handler and its input in logs. */
   readonly description: string
   readonly timeoutMs: number
-  /** For a task, its run as `WORKFLOW/ID` and its id. They label the console output of a deployed app. */
-  readonly logFields?: { readonly run: string; readonly task: string }
+  /** Labels the console output of a task in a deployed app. */
+  readonly logFields?: LogFields
   /** For a task, what the watchdog needs to record a failed attempt. */
   readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
   /** Set for an HTTP hook, which needs the `AsyncLocalStorage` values of its request. */
@@ -113,4 +113,13 @@ export interface AppPorts {
   /** Undefined on a self-managed host. */
   readonly assignment?: Assignment | undefined
   readonly limits: AppLimits
+}
+
+/** Says where a line of a deployed app's log comes from. */
+export interface LogFields {
+  /** `WORKFLOW/ID` */
+  readonly run: string
+  readonly task: string
+  /** For a child run, its topmost ancestor. Users know that run's id, whereas a child's is generated. */
+  readonly root?: string
 }

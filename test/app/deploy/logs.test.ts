@@ -34,6 +34,15 @@ describe('stored logs', () => {
   )
 
   it(
+    'of a run include those of its descendants',
+    onCluster(async (db) => {
+      await appendLogs(db, 'shop', 'a', [lineAt(1), lineAt(2), { ...lineAt(3), run: 'child/$a.0', root: 'flow/1' }])
+      expect(timesOf(await readLogs(db, 'shop', { run: 'flow/1' }))).toEqual([1, 3])
+      expect(timesOf(await readLogs(db, 'shop', { run: 'child/$a.0' }))).toEqual([3])
+    }),
+  )
+
+  it(
     'are followed without a gap or a repeat while they are written',
     onCluster(async (db, append) => {
       const times = Array.from({ length: 30 }, (_, at) => at)

@@ -28,7 +28,7 @@ function setUp(beforeStore = async () => {}) {
 it('separates records from plain output however it is chunked, and masks secrets', async () => {
   const { logs, lines } = setUp()
   logs.setSecrets(['first half\nsecond half'])
-  const record = { level: 'warn', text: 'two\nlines', run: 'a/b', task: 't@1' }
+  const record = { level: 'warn', text: 'two\nlines', run: 'a/b', task: 't@1', root: 'c/d' }
   const output = `dots…${RECORD_SEPARATOR}${JSON.stringify(record)}\n${RECORD_SEPARATOR}null\nthe second half\n`
   for (const character of output) logs.write('stdout', character)
   logs.write('stderr', 'x'.repeat(1_000_000))

@@ -12,6 +12,7 @@ import type {
 import { retryDelayMs, type TaskDefinition } from '../../workflow/task.js'
 import type { HostReply, Job, Respond } from '../messages.js'
 import type { WorkerJob } from '../runs/execution.js'
+import { logFieldsOf } from '../runs/log-fields.js'
 import { valueScopeOf } from '../values/run-values.js'
 import type { PendingValue } from '../values/storage.js'
 import { type Fault, faultError } from './execution.js'
@@ -152,7 +153,7 @@ export class FunctionJob implements WorkerJob {
 
   #newExecution(): JournaledExecution {
     const { ports, app } = this.#host
-    const { type, id, shard, jobId, task } = this.job
+    const { type, id, shard, jobId } = this.job
     const { input, round, failsOnUncaught } = this.#start
     const call = {
       handler: this.#task.handler,
@@ -164,7 +165,7 @@ export class FunctionJob implements WorkerJob {
       valueScope: valueScopeOf(this.job),
     }
     const journal = { run: { shard: [app, type, shard] as const, id }, startedAt: jobId.startedAt, round }
-    return new JournaledExecution(ports, call, journal, task)
+    return new JournaledExecution(ports, call, journal, logFieldsOf(this.job))
   }
 
   async #store(values: readonly PendingValue[]): Promise<void> {
@@ -233,7 +234,7 @@ export class FunctionJob implements WorkerJob {
 
   async #faultReport(): Promise<FaultReport> {
     const { type, error, uncaughtStep } = this.#fault!
-    const { logger, random, checksReplay, metrics, clock } = this.#host.ports
+    const { random, checksReplay, metrics, clock } = this.#host.ports
     const { attempt, task, type: workflow, id } = this.job
     const repair =
       uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
@@ -242,7 +243,7 @@ export class FunctionJob implements WorkerJob {
     const maxAttempts = uncaughtStep !== undefined || checksReplay ? 1 : this.#task.maxAttempts
     if (uncaughtStep === undefined) {
       const message = `the function of ${workflow}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}`
-      logger.log('error', `${message}: ${cause}`, type === 'threw' ? { error } : {})
+      this.#function.logError(`${message}: ${cause}`, type === 'threw' ? { error } : {})
       metrics?.onTaskAttempt(task, 'failed', clock.monotonicMs() - this.#startedMs)
     }
     return {

@@ -13,7 +13,7 @@ import { isLargeValue, type LargeValue, type ValueKey } from '../../workflow/lar
 import type { JournalOutcome, JournalTurn } from '../../workflow/types.js'
 import { callHandler, logUnhandledRejection } from '../call-handler.js'
 import { rethrowExpiredScan } from '../log.js'
-import type { AppPorts, HandlerScope } from '../ports.js'
+import type { AppPorts, HandlerScope, LogFields } from '../ports.js'
 import { retryTransient } from '../timing.js'
 import type { PendingValue } from '../values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
@@ -62,16 +62,15 @@ export class JournaledExecution {
   /** The size of each large value that the function has received, by its key. */
   readonly #loaded = new Map<string, number>()
 
-  constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, task: string) {
-    const run = `${call.workflow}/${call.runId}`
-    const description = `the function of ${run}`
+  constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
+    const description = `the function of ${logFields.run}`
     this.#ports = ports
     this.#call = { ...call, loadOutcome: (outcome) => this.#loadOutcome(outcome) }
     this.#journal = journal
     this.#execution = this.#newExecution()
     this.#scope = {
       description,
-      logFields: { run, task },
+      logFields,
       // Code between steps gets no more time from the watchdog than an entity's handler does.
       timeoutMs: 0,
       // Whether Node.js reports a rejection depends on real time, which a replay does not repeat.
@@ -194,6 +193,12 @@ export class JournaledExecution {
     return this.#link
   }
 
+  /** Logs in the function's scope, so that a deployed app labels the line with its run. */
+  logError(message: string, fields: Record<string, unknown> = {}): void {
+    const { userCode, logger } = this.#ports
+    userCode.runHandler(this.#scope, () => logger.log('error', message, fields))
+  }
+
   #newExecution(): Execution {
     const execution = new Execution(this.#call)
     execution.onFault = (fault) => this.#onFault(fault)
@@ -202,7 +207,7 @@ export class JournaledExecution {
 
   #onFault({ error }: Fault): void {
     if (this.#link !== null) this.#link.onFault()
-    else this.#ports.logger.log('error', `${this.#scope.description} was suspended, but ${messageOf(error)}`)
+    else this.logError(`${this.#scope.description} was suspended, but ${messageOf(error)}`)
   }
 
   /** Returns undefined, and sets a fault, if the code has changed a built-in object. */

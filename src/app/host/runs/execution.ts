@@ -2,7 +2,7 @@ import { outsideTransaction } from '../../../client/transactions/callback-scope.
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger.js'
-import type { Logger } from '../../../common/base/ports.js'
+import type { Logger, LogLevel } from '../../../common/base/ports.js'
 import { messageOf } from '../../entity/outcome.js'
 import { decodeArguments } from '../../entity/values.js'
 import { describeFailure } from '../../workflow/failure.js'
@@ -27,6 +27,7 @@ import { hasReferences, type RunValues, toRunValue, valueScopeOf } from '../valu
 import type { PendingValue } from '../values/storage.js'
 import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
+import { logFieldsOf } from './log-fields.js'
 import { type OutputChannel, OutputSender } from './output-sender.js'
 import { stepKeyOf } from './step-key.js'
 
@@ -125,7 +126,7 @@ export class JobExecution implements WorkerJob {
     this.#task = task
     this.#scope = {
       description: `task ${job.task} of ${job.type}/${job.id}`,
-      logFields: { run: `${job.type}/${job.id}`, task: job.task },
+      logFields: logFieldsOf(job),
       timeoutMs: task.timeoutMs,
       job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts + (job.deferrals ?? 0) },
       onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
@@ -421,7 +422,13 @@ export class JobExecution implements WorkerJob {
   }
 
   #warn(problem: string): void {
-    this.#host.ports.logger.log('warn', `${this.#scope.description} ${problem}`)
+    this.#log('warn', `${this.#scope.description} ${problem}`)
+  }
+
+  /** Logs in the task's scope, so that a deployed app labels the line with its run. */
+  #log(level: LogLevel, message: string, fields: Record<string, unknown> = {}): void {
+    const { userCode, logger } = this.#host.ports
+    userCode.runHandler(this.#scope, () => logger.log(level, message, fields))
   }
 
   #outcomeOfError(error: unknown): JobOutcome {
@@ -434,7 +441,7 @@ export class JobExecution implements WorkerJob {
     const attemptsAllowed = this.#task.maxAttempts + deferrals + (isDeferral ? 1 : 0)
     const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : attemptsAllowed
     const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}: ${messageOf(error)}`
-    this.#host.ports.logger.log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
+    this.#log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
     const delayMs =
       error instanceof RetryAfter
         ? error.delayMs

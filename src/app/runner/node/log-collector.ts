@@ -144,9 +144,10 @@ function spellingsOf(text: string): string[] {
 /** Returns null for anything but a record, because an app can print the separator too. */
 function parseRecord(json: string): OutputRecord | null {
   try {
-    const { level, text, run, task } = JSON.parse(json)
+    const { level, text, run, task, root } = JSON.parse(json)
     if (!LEVELS.includes(level) || typeof text !== 'string') return null
-    return typeof run === 'string' && typeof task === 'string' ? { level, text, run, task } : { level, text }
+    if (typeof run !== 'string' || typeof task !== 'string') return { level, text }
+    return { level, text, run, task, ...(typeof root === 'string' && { root }) }
   } catch {
     return null
   }

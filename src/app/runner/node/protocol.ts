@@ -80,4 +80,5 @@ export interface OutputRecord {
   readonly text: string
   readonly run?: string
   readonly task?: string
+  readonly root?: string
 }
