@@ -1,9 +1,10 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { causeOf, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
 import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
-import { type Commit, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
+import { type Commit, type EntityFailure, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
 import { decode } from '../../src/app/entity/values.js'
-import { entityIds } from '../../src/app/host/inspect/lists.js'
+import { describeEntityFailure, listFailures, readFailures } from '../../src/app/host/inspect/failures.js'
+import { entityIds, type StoredEntityType } from '../../src/app/host/inspect/lists.js'
 import { entityExists, readTail, rowsOldestFirst } from '../../src/app/host/log.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
@@ -27,6 +28,12 @@ import { type Terminal, writeJson, writeLine, writeResult } from '../output/term
 
 interface RevisionOptions extends AppCommandOptions {
   readonly revision?: number
+}
+
+interface ListOptions extends AppCommandOptions {
+  readonly suspended?: true
+  readonly failing?: true
+  readonly limit: number
 }
 
 export function entityCommand(context: Context): Command {
@@ -61,22 +68,37 @@ function listCommand(context: Context): Command {
   })
     .argument('[type]', 'only entities of this type')
     .option('--suspended', 'only entities that accept no calls because their code failed')
+    .addOption(new Option('--failing', 'list failing timers, failed loads and blocked outboxes').conflicts('suspended'))
     .option('--limit <n>', 'print at most this many, or all with 0', integer({ min: 0 }), 100)
     .addOption(appOption('only entities of this app'))
-    .action((name: string | undefined, options: AppCommandOptions & { suspended?: true; limit: number }) =>
+    .action((name: string | undefined, options: ListOptions) =>
       withCluster(context, options, async (db) => {
         let remaining = options.limit || Number.POSITIVE_INFINITY
-        // Workflow runs and consumer partitions can be suspended too.
-        for (const entityType of await findTypes(db, options, options.suspended ? 'any' : 'entity', name)) {
+        // Workflow runs and consumer partitions can have these problems too.
+        const category = options.suspended || options.failing ? 'any' : 'entity'
+        for (const entityType of await findTypes(db, options, category, name)) {
           const { app, type } = entityType
-          for await (const id of entityIds(db, entityType, options.suspended ? 'suspended' : 'all')) {
+          for await (const { id, failure } of listEntities(db, entityType, options)) {
             if (remaining === 0) return terminal.note(`there are more than ${options.limit}; --limit 0 prints all\n`)
             remaining--
-            await writeLine(terminal, options.json ? JSON.stringify({ app, type, id }) : printable(`${type}/${id}`))
+            const text = failure === undefined ? `${type}/${id}` : `${type}/${id}  ${describeEntityFailure(failure)}`
+            await writeLine(terminal, options.json ? JSON.stringify({ app, type, id, failure }) : printable(text))
           }
         }
       }),
     )
+}
+
+async function* listEntities(
+  db: Holdfast,
+  type: StoredEntityType,
+  { suspended, failing }: ListOptions,
+): AsyncGenerator<{ id: string; failure?: EntityFailure }> {
+  if (failing) {
+    for (const kind of ['timer', 'load', 'outbox'] as const) yield* listFailures(db, type, kind)
+  } else {
+    for await (const id of entityIds(db, type, suspended ? 'suspended' : 'all')) yield { id }
+  }
 }
 
 function getCommand(context: Context): Command {
@@ -89,9 +111,10 @@ function getCommand(context: Context): Command {
     .option('--revision <n>', 'print the state as of this revision', integer({ min: 0 }))
     .addOption(appOption())
     .action((name: EntityName, options: RevisionOptions) =>
-      withEntity(context, name, options, async ({ db, appName, exists, suspendedFor }) => {
+      withEntity(context, name, options, async (entity) => {
+        const { db, appName, exists } = entity
         if (!exists && options.revision === undefined) return reportNotFound(context, name)
-        warnIfSuspended(context.terminal, suspendedFor)
+        warnOfProblems(context.terminal, entity)
         const state = await withApp(db, appName, options, (app) =>
           app.entity(name.type, name.id).stateAt(options.revision),
         )
@@ -111,8 +134,9 @@ function historyCommand(context: Context): Command {
     .option('--revision <n>', 'stop at this revision', integer({ min: 0 }))
     .addOption(appOption())
     .action((name: EntityName, options: RevisionOptions) =>
-      withEntity(context, name, options, async ({ db, key, suspendedFor }) => {
-        warnIfSuspended(context.terminal, suspendedFor)
+      withEntity(context, name, options, async (entity) => {
+        const { db, key } = entity
+        warnOfProblems(context.terminal, entity)
         const bounds = options.revision === undefined ? {} : { upTo: options.revision }
         for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, bounds)) {
           if (rowType !== 'commit') continue
@@ -128,21 +152,18 @@ function historyCommand(context: Context): Command {
 
 function resumeCommand(context: Context): Command {
   return clusterCommand('resume', {
-    summary: 'let a suspended entity accept calls again',
+    summary: 'let a suspended entity accept calls again, or retry its failing timers now',
     examples: ['holdfast entity resume table/t-17'],
   })
     .addArgument(entityArgument())
     .addOption(appOption())
     .action((name: EntityName, options: AppCommandOptions) =>
-      withEntity(context, name, options, async ({ db, appName, suspendedFor }) => {
+      withEntity(context, name, options, async ({ db, appName, suspendedFor, failures }) => {
         await withApp(db, appName, options, (app) => app.resumeEntity(name.type, name.id))
         const wasSuspended = suspendedFor !== undefined
-        await writeResult(
-          context.terminal,
-          options,
-          { wasSuspended },
-          wasSuspended ? 'resumed' : 'the entity was not suspended',
-        )
+        const isRetried = failures.some(({ kind }) => kind !== 'outbox')
+        const text = wasSuspended || isRetried ? 'resumed' : 'the entity was not suspended'
+        await writeResult(context.terminal, options, { wasSuspended }, text)
       }),
     )
 }
@@ -220,6 +241,7 @@ interface LocatedEntity {
   readonly exists: boolean
   /** The reason why the entity is suspended, if it is. */
   readonly suspendedFor: string | undefined
+  readonly failures: readonly EntityFailure[]
 }
 
 /** Connects and runs `action` on an entity. If nothing is stored about the entity, the command exits with 1. */
@@ -232,10 +254,10 @@ function withEntity(
   return withCluster(context, options, async (db) => {
     const { app: appName, shards } = (await findTypes(db, options, 'any', type))[0]!
     const key: EntityKey = { shard: [appName, type, shardNumber(id, shards)], id }
-    const { tail, suspension } = await readTail(db, key)
+    const [{ tail, suspension }, failures] = await Promise.all([readTail(db, key), readFailures(db, key)])
     if (tail === null && suspension === null) return reportNotFound(context, { type, id })
     const exists = entityExists(tail) || suspension !== null
-    return action({ db, appName, key, exists, suspendedFor: suspension?.reason })
+    return action({ db, appName, key, exists, suspendedFor: suspension?.reason, failures })
   })
 }
 
@@ -244,6 +266,10 @@ function reportNotFound(context: Context, { type, id }: EntityName): void {
   context.terminal.note(`not found: ${type}/${id} does not exist\n`)
 }
 
-function warnIfSuspended(terminal: Terminal, reason: string | undefined): void {
-  if (reason !== undefined) terminal.note(`the entity is suspended: ${printable(reason)}\n`)
+function warnOfProblems(terminal: Terminal, { suspendedFor, failures }: LocatedEntity): void {
+  if (suspendedFor !== undefined) terminal.note(`the entity is suspended: ${printable(suspendedFor)}\n`)
+  for (const failure of failures) {
+    const frames = failure.stack?.split('\n').filter((line) => /^\s+at /.test(line)) ?? []
+    terminal.note(`${[describeEntityFailure(failure), ...frames].map(printable).join('\n')}\n`)
+  }
 }

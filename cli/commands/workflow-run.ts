@@ -211,10 +211,17 @@ function showRun(
     if (missingWorkers !== null) terminal.note(`\n${missingWorkers}\n`)
     // A step without a worker needs a host and no repair, as its error says.
     const lacksWorker = graph.nodes.some(({ hasNoWorker }) => hasNoWorker)
-    const repairs = graph.round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
-    if (graph.status === 'stuck' && !lacksWorker)
-      terminal.note(`\nRepair it with ${repairs}: see \`holdfast workflow --help\`.\n`)
+    if (graph.status === 'stuck' && !lacksWorker) terminal.note(`\n${repairAdvice(graph)}\n`)
   })
+}
+
+/** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */
+function repairAdvice({ workflow, id, round, stuckOn }: RunGraph): string {
+  const repairs = round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
+  if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id))
+    return `Repair it with ${repairs}: see \`holdfast workflow --help\`.`
+  const describe = printable(`holdfast workflow describe '${stuckOn.workflow}/${stuckOn.id}'`)
+  return `The cause is in a descendant. Retry this run, or see that one for other repairs:\n  ${describe}`
 }
 
 function formatRun({
@@ -246,7 +253,7 @@ function formatRun({
     return [
       node.name,
       stepKindOf(node),
-      node.status,
+      node.children?.stuck ? 'child stuck' : node.status,
       ...(round === undefined ? [node.execution] : []),
       node.failures,
       oneLine(details.filter(Boolean).join('; ')),
