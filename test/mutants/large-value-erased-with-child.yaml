@@ -4,6 +4,6 @@ simulation: workflows
 edits:
   - file: src/app/host/values/liveness.ts
     text: |-
-      child !== undefined && hasDropped(
+      if (child !== undefined) return !hasDropped(
     replacement: |-
-      child === undefined || hasDropped(
+      return child !== undefined && !hasDropped(

@@ -7,8 +7,9 @@ import { RejectedError } from '../entity/outcome.js'
 import { shardNumber } from '../entity/rows.js'
 import { readEntityTypes, type StoredEntityType } from '../host/inspect/lists.js'
 import { readRun, searchRuns } from '../host/inspect/runs.js'
-import { hasChildren } from '../workflow/graph.js'
-import { isSettled, nodesOf, type RunState } from '../workflow/run.js'
+import { hasChildren, type NodeSpec } from '../workflow/graph.js'
+import { isSettled, type NodeState, nodesOf, type RunState } from '../workflow/run.js'
+import { workflowKey } from '../workflow/versions.js'
 import type { Manifest } from './manifest.js'
 import type { ActivateOptions, DeployContext } from './types.js'
 
@@ -33,7 +34,7 @@ export async function strandedRunsProblem(
   const gone = next.workflows === undefined ? [] : (active?.workflows ?? []).filter(isGone)
   if (gone.length === 0) return null
   const describe = (ids: readonly string[], who: string) =>
-    `it does not export ${ids.join(', ')}, which ${who} may still start as a child; export both versions, or pass --drop ${ids.join()} and let such runs continue with \`holdfast workflow retry\``
+    `it does not export ${ids.join(', ')}, which ${who} may still start as a child or below one; export both versions, or pass --drop ${ids.join()} and let such runs continue with \`holdfast workflow retry\``
   const runs = await listOpenRuns(store)
   if (runs.length > RUNS_CHECKED_MAX) return describe(gone, `one of over ${RUNS_CHECKED_MAX} open runs`)
   while (runs.length > 0) {
@@ -52,11 +53,21 @@ function mayStart(run: RunState, childId: string, { workflow, next }: { workflow
   // A durable function that stays on an earlier release can ask for any of that release's workflows.
   const keepsOldCode = run.function !== undefined && !next.workflows?.includes(`${workflow}@${run.version}`)
   if (keepsOldCode && nameOf(childId) !== workflow) return true
-  return nodesOf(run).some((node) => {
-    const { spec, children } = node
-    const hasStartedAll = children !== undefined && spec.type !== 'loop' && children.next >= children.total
-    return hasChildren(spec) && `${spec.target}@${spec.version}` === childId && !isSettled(node) && !hasStartedAll
-  })
+  const future = nodesOf(run)
+    .filter(mayStartChildren)
+    .map(({ spec }) => spec)
+  if (future.some(({ target, version }) => `${target}@${version}` === childId)) return true
+  // The graph of a child is not known before it starts, and may name any workflow whose version this run has pinned.
+  const name = nameOf(childId)
+  const isPinned = name !== workflow && `${name}@${run.versions?.[workflowKey(name)]}` === childId
+  const isFunction = ({ target, version }: NodeSpec) => next.tasks.some(({ id }) => id === `${target}()@${version}`)
+  return isPinned && !future.every(isFunction)
+}
+
+function mayStartChildren(node: NodeState): boolean {
+  const { spec, children } = node
+  const hasStartedAll = children !== undefined && spec.type !== 'loop' && children.next >= children.total
+  return hasChildren(spec) && !isSettled(node) && !hasStartedAll
 }
 
 /** Stops as soon as it has found more runs than are checked. */

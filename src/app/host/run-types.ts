@@ -108,10 +108,10 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * ```ts
    * await app.getRun('checkout', 'o-1').restart('price')
    * ```
-   * @throws RejectedError `INVALID_STATE` if the run is that of a graph, if the function or one of those steps is
-   * running, or if one of them has a compensation and may have taken effect. Without `force`, also if an entity command,
-   * a transaction, a child run, or work that was asked for together with `step` would be repeated. `TOO_MANY_RERUNS`
-   * after ten restarts in one round.
+   * @throws RejectedError `INVALID_STATE` if the run is that of a graph, if one of those steps is a running command or
+   * child, or if one of them has a compensation and may have taken effect. Without `force`, also if a task or inline step
+   * would be aborted, or if an entity command, a transaction, a child run, or work that was asked for together with
+   * `step` would be repeated. `TOO_MANY_RERUNS` after ten restarts in one round.
    */
   restart(step?: string, options?: RetryRunOptions): Promise<void>
   /**

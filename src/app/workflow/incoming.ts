@@ -16,6 +16,7 @@ import { linkChildOutput } from './output.js'
 import { onLimiterResponse } from './permits.js'
 import {
   errorKindOf,
+  FUNCTION_NODE,
   feedsCommand,
   isRefused,
   isStopping,
@@ -24,6 +25,9 @@ import {
   type RunState,
 } from './run.js'
 import { VERSION_CHANGED, type Versions } from './versions.js'
+
+/** A run no longer knows how often a step was retried once that has left its state. */
+const FORGOTTEN_ATTEMPTS_MAX = 100
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
@@ -117,7 +121,7 @@ export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, in
   const event = anyChildEvent(ctx, index, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
-  const { execution, resultIds } = run.nodes[index]!
+  const { execution, resultIds } = run.nodes[event.node]!
   const { resultId } = notice
   // The message is repeated if its outcome is unknown.
   if (resultIds?.includes(resultId)) return
@@ -125,7 +129,7 @@ export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, in
   const isHandled = notice.isHandled || openChildEvent(ctx, index, ctx.caller!) !== null
   const error = `its result was not used by the child run ${notice.run}`
   ctx.emit('discarded', { ...event, execution, error, resultId, ...(isHandled && { isHandled }) })
-  reportLateResult(ctx, run, index, { ...notice, isHandled })
+  reportLateResult(ctx, run, event.node, { ...notice, isHandled })
 }
 
 function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
@@ -204,14 +208,19 @@ function openChildEvent(ctx: RunContext, index: number, name: string) {
   return name === `${node!.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
 }
 
-/** Like `openChildEvent`, but accepts every child that the node has ever started. */
+/**
+ * Like `openChildEvent`, but accepts every child that the node has ever started. If the step has left the state of a
+ * function's run, the event belongs to the function's own node.
+ */
 function anyChildEvent(ctx: RunContext, index: number, name: string) {
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
   const item = itemOf(name)
-  for (let attempt = node?.jobNumber ?? 0; attempt > 0; attempt--) {
+  const hasLeft = node === undefined && run?.function !== undefined
+  const workflow = node?.spec.target ?? name.slice(0, name.indexOf('/'))
+  for (let attempt = hasLeft ? FORGOTTEN_ATTEMPTS_MAX : (node?.jobNumber ?? 0); attempt > 0; attempt--) {
     const child = childId(HandlerContext.senderOf(ctx).name, run!, index, [item, attempt])
-    if (name === `${node!.spec.target}/${child}`) return { at: ctx.nowMs, node: index, item, child }
+    if (name === `${workflow}/${child}`) return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
   }
   return null
 }

@@ -2,7 +2,7 @@
 import { encode } from '../entity/values.js'
 import { type LimitSpec, limiterIdOf } from '../limit/protocol.js'
 import type { NodeSpec } from './graph.js'
-import { isFinished, type Permit, type RunState } from './run.js'
+import { isFinished, nodesOf, type Permit, type RunState } from './run.js'
 
 /** The encoded size of a `Permit`, without the id of its limiter. */
 const PERMIT_BYTES = 128
@@ -43,6 +43,28 @@ export function awaitedLimitOf(run: RunState, node: number | undefined): string 
   if (!isWaiting) return undefined
   const permits = run.permits?.filter((permit) => permit.node === node && isNeeded(run, permit))
   return nextLimitOf(run, node, permits)?.id
+}
+
+/** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
+export function waitersOf(run: RunState): (number | undefined)[] {
+  if (run.isWaiting) return isFinished(run.status) ? [] : [undefined]
+  const numbers: number[] = []
+  for (const [position, { status, number = position }] of nodesOf(run).entries())
+    if (status === 'waiting') numbers.push(number)
+  return numbers
+}
+
+/** Returns the ids of all limits that a run or its steps are waiting for. */
+export function awaitedLimitsOf(run: RunState): string[] {
+  const waiters = waitersOf(run)
+  if (waiters.length === 0) return []
+  const permits = permitsByNode(run)
+  return [...new Set(waiters.flatMap((node) => nextLimitOf(run, node, permits.get(node))?.id ?? []))]
+}
+
+/** The start time distinguishes the run from deleted runs with the same id. */
+export function tagOf({ startedAt }: RunState, { serial }: Permit): string {
+  return `${startedAt}.${serial}`
 }
 
 /** Returns the ids of the concurrency limits that a run and its ancestors hold until they end. */

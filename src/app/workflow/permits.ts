@@ -12,6 +12,7 @@ import { type AcquireReply, type Grant, LIMITER, type PermitRequest, type Releas
 import { type RunContext, requireRun } from './commands.js'
 import { definiteFailure } from './outgoing.js'
 import {
+  awaitedLimitOf,
   heldLimitsOf,
   isNeeded,
   limitsOf,
@@ -19,8 +20,12 @@ import {
   nextLimitOf,
   permitsByNode,
   selfDeadlock,
+  tagOf,
+  waitersOf,
 } from './permit-state.js'
-import { isFinished, nodesOf, type Permit, type RunEntityState, type RunState } from './run.js'
+import type { Permit, RunEntityState, RunState } from './run.js'
+
+type WaitFailure = Parameters<typeof definiteFailure>[0]
 
 /** This keeps a commit small. The commits that settle these messages send the rest. */
 const MESSAGES_PER_COMMIT_MAX = 100
@@ -75,15 +80,6 @@ export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMe
   if (reply === undefined) failRequest(ctx, permit, outcome)
   else if ('grant' in reply) ctx.emit('permitGranted', { ...event, grant: reply.grant })
   else ctx.emit('permitQueued', { ...event, position: reply.position })
-}
-
-/** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
-function waitersOf(run: RunState): (number | undefined)[] {
-  if (run.isWaiting) return isFinished(run.status) ? [] : [undefined]
-  const numbers: number[] = []
-  for (const [position, { status, number = position }] of nodesOf(run).entries())
-    if (status === 'waiting') numbers.push(number)
-  return numbers
 }
 
 /** Starts one waiter that has all its permits, or fails one that cannot get them. Returns whether there was one. */
@@ -141,8 +137,18 @@ function release(ctx: RunContext, run: RunState, permit: Permit): void {
 /** A limiter accepts every request, unless it has a fault. The waiter must then not wait unnoticed. */
 function failRequest(ctx: RunContext, { node, limit }: Permit, outcome: Outcome): void {
   const message = `the limit ${limit} could not be acquired: ${Object.values(outcome).join(': ')}`
-  const failure = { name: 'Error', code: 'LIMIT_FAILED', message }
-  if (node === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs, error: message })
+  failWaiter(ctx, node, { name: 'Error', code: 'LIMIT_FAILED', message })
+}
+
+/** Fails the steps that wait for this limit, or cancels the run if it does so as a whole. */
+export function failWaiters(ctx: RunContext, limit: string, failure: WaitFailure): void {
+  const run = requireRun(ctx)
+  const waiters = waitersOf(run).filter((node) => awaitedLimitOf(run, node) === limit)
+  for (const node of waiters.slice(0, MESSAGES_PER_COMMIT_MAX)) failWaiter(ctx, node, failure)
+}
+
+function failWaiter(ctx: RunContext, node: number | undefined, failure: WaitFailure): void {
+  if (node === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs, error: failure.message })
   else if (requireRun(ctx).nodes[node]?.status === 'waiting')
     ctx.emit('failed', { at: ctx.nowMs, node, ...definiteFailure(failure), dueAt: null })
 }
@@ -150,11 +156,6 @@ function failRequest(ctx: RunContext, { node, limit }: Permit, outcome: Outcome)
 function findPermit(ctx: RunContext, tag: string): Permit | undefined {
   const { run } = ctx.state as RunEntityState
   return run?.permits?.find((permit) => tagOf(run, permit) === tag)
-}
-
-/** The start time distinguishes the run from deleted runs with the same id. */
-function tagOf({ startedAt }: RunState, { serial }: Permit): string {
-  return `${startedAt}.${serial}`
 }
 
 function send(ctx: RunContext, limiter: string, name: string, args: readonly unknown[]): void {

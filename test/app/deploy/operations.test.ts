@@ -79,6 +79,24 @@ describe('a deploy', () => {
       expect(await platform.deploy(release(3), { drop: ['vote@2'] })).toMatchObject({ release: 4 })
     }))
 
+  it('is refused if a child that has yet to start may need a version that it lacks', () =>
+    withRunner(async (platform) => {
+      const release = (version: number) => {
+        const vote = fn('vote', { shards: 1, version }, () => version)
+        const panel = workflow('panel', { shards: 1 }, (w) => w.child(vote, undefined))
+        const approval = workflow('approval', { shards: 1 }, (w) =>
+          w.after(w.waitForSignal('go')).child(panel, undefined),
+        )
+        return exporting(vote, panel, approval)
+      }
+      await platform.deploy(release(1))
+      const run = await (await platform.addCaller()).start('approval', undefined, { id: 'a' })
+      await expect(platform.deploy(release(2))).rejects.toThrow('vote@1, which the open run approval/a may still start')
+      await run.signal('go')
+      expect(await run.result()).toBe(1)
+      await platform.deploy(release(2))
+    }))
+
   it('is rolled back if its hosts crash', () =>
     withRunner(async (platform) => {
       const model = new Model(platform.cluster)

@@ -15,7 +15,6 @@ import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, Wallet, withHos
 type Part = (ctx: DurableContext<void>) => PromiseLike<unknown>
 
 const echo = task('echo', (_, value: unknown) => value)
-const hang = task('hang', () => new Promise(() => {}))
 const helper = durable('helper', { shards: 1 }, async () => 'helped')
 const fail = () => Promise.reject(new NonRetryableError('no'))
 
@@ -32,7 +31,7 @@ function counter() {
 function withRun(part: Part, body: (run: Run, scenario: Scenario) => Promise<void>, options = {}): Promise<void> {
   const order = durable('order', { shards: 1 }, part)
   return withHost(
-    [order, echo, hang, helper, Wallet],
+    [order, echo, helper, Wallet],
     async (scenario) => body(await scenario.app.start('order'), scenario),
     options,
   )
@@ -311,8 +310,12 @@ describe('even a forced restart is rejected', () => {
   }
   const rejected: [string, Part, string | undefined, RegExp][] = [
     ['if a step would be compensated only once', undone, 'echo', /^INVALID_STATE.* echo would run twice/],
-    ['while a task runs', (ctx) => ctx.run(hang), undefined, /^INVALID_STATE.* hang is running/],
-    ['while an inline step runs', (ctx) => ctx.step('a', () => new Promise(() => {})), 'a', /function .* is running/],
+    [
+      'while a step with a compensation runs',
+      (ctx) => ctx.step('a', () => new Promise(() => {})).compensate((undo) => undo.run(echo)),
+      'a',
+      /^INVALID_STATE.* a would run twice/,
+    ],
     ['for a failed run', fail, undefined, /^FINISHED/],
     ['for an unknown step', abandoning, 'other', /^UNKNOWN_NAME.*its last steps are echo, short/],
     [

@@ -5,6 +5,7 @@ import { expectId } from '../../entity/definition.js'
 import { type EntityKey, shardNumber } from '../../entity/rows.js'
 import { encodeChecked } from '../../entity/values.js'
 import { expectPriority } from '../../limit/priority.js'
+import { isStalePlan } from '../../workflow/functions/restart.js'
 import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import { isLargeValue } from '../../workflow/large-values.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
@@ -18,6 +19,8 @@ import { downloadResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
 
 const RESULT_TIMEOUT_MS_MAX = 600_000
+/** A busy function can take a turn between the read of its journal and the restart. */
+const RESTART_ATTEMPTS_MAX = 10
 
 /**
  * Implements `app.start`. Given a definition, it builds the graph in this process; given a name or a large input, it
@@ -173,8 +176,15 @@ export class RunHandle implements Run {
     expectOptions(options, { force: 'true or false or undefined' })
     const { db } = this.#context
     const key = await this.#key()
-    const plan = await readRestartPlan(db, key, await readRun(db, key), step)
-    await this.#call('restart', plan, options.force)
+    for (let attempt = 1; ; attempt++) {
+      const plan = await readRestartPlan(db, key, await readRun(db, key), step)
+      try {
+        await this.#call('restart', plan, options.force)
+        return
+      } catch (error) {
+        if (!isStalePlan(error) || attempt === RESTART_ATTEMPTS_MAX) throw error
+      }
+    }
   }
 
   async complete(task: string, result?: unknown): Promise<void> {

@@ -11,7 +11,8 @@ import { FUNCTION_NAME } from '../../workflow/functions/reducers.js'
 import { journalTurnOf } from '../../workflow/functions/reports.js'
 import { StepFailedError } from '../../workflow/functions/step-failed-error.js'
 import { invalid, type NodeSpec, nodeNames } from '../../workflow/graph.js'
-import { cloneRunValue, type ValueKey } from '../../workflow/large-values.js'
+import { COLLECTED_BYTES_MAX, cloneRunValue, encodeRunValue, type ValueKey } from '../../workflow/large-values.js'
+import { MESSAGE_BYTES_MAX } from '../../workflow/outbox-room.js'
 import { type Ending, errorKindOf } from '../../workflow/run.js'
 import { NonRetryableError, type TaskDefinition } from '../../workflow/task.js'
 import type { JournalOutcome, JournalTurn, StepError } from '../../workflow/types.js'
@@ -23,6 +24,8 @@ import { hashOf } from './value-hash.js'
 
 /** What a node takes in the run's state, apart from its name and spec. */
 const NODE_BYTES = 200
+/** The results of all inline steps that can run at once fit into a run if none is larger than this. */
+const COMPENSATED_BYTES_MAX = 2 * 1024
 /** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
 const CONTINUE_MARK = '#continueAsNew'
 const OUTSIDE_ADVICE =
@@ -153,8 +156,10 @@ export class Execution implements ContextTarget {
 
   addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
+    if (partial.type === 'command') expectCommandFits(values.slice(1))
     const name = this.#uniqueName(nodeNames([{ inputs: [], ...partial }])[0]!)
     const compensated = partial.compensates === undefined ? undefined : this.#turn!.steps[partial.compensates]!.name
+    if (compensated !== undefined) this.#keepResultSmall(compensated)
     // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
     const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
     const spec = { inputs: held.map((value) => ({ value })), ...partial }
@@ -300,6 +305,13 @@ export class Execution implements ContextTarget {
     return use === 1 ? name : `${name}#${use}`
   }
 
+  /** The run keeps the result for a compensation, and so could run out of room after the step has had its effect. */
+  #keepResultSmall(step: string): void {
+    const open = this.#open.get(step)!
+    if (open.body === undefined || open.body.isTransaction) return
+    this.#open.set(step, { ...open, body: { ...open.body, inlineBytesMax: COMPENSATED_BYTES_MAX } })
+  }
+
   #countStep(): void {
     this.#stepCount++
     if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
@@ -313,6 +325,14 @@ export class Execution implements ContextTarget {
       throw invalid('an earlier wait for this signal is still open; give it a timeout, or await its promise again')
     this.#awaitedSignals.add(name)
   }
+}
+
+/** Unlike a task or child, an entity cannot load a large value, because its commands are synchronous. */
+function expectCommandFits(args: readonly unknown[]): void {
+  const bytes = encodeRunValue('the arguments', args, COLLECTED_BYTES_MAX).length
+  if (bytes <= MESSAGE_BYTES_MAX) return
+  const problem = `the arguments take ${bytes} bytes, but an entity command takes at most ${MESSAGE_BYTES_MAX}`
+  throw invalid(`${problem}; let a step put the data into a bucket (db.bucket) and pass its key, or pass a part of it`)
 }
 
 function stepErrorOf(stepError: StepFailedError | null, error: unknown): StepError {

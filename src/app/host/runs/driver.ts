@@ -38,6 +38,7 @@ import {
 import { schedulingOf } from '../../workflow/workflow.js'
 import { JournalCleaner } from '../functions/journal-cleaner.js'
 import { TransactionResolver } from '../functions/transaction-resolver.js'
+import { DeadlockDetector } from '../limits/deadlock-detector.js'
 import {
   DONE,
   type Failure,
@@ -91,6 +92,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   readonly #journals: JournalCleaner
   readonly #values: ShardValues
   readonly #transactions: TransactionResolver
+  readonly #deadlocks: DeadlockDetector
   /** The outstanding tasks, by run id. */
   readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
   #reconciled: Promise<unknown> = Promise.resolve()
@@ -106,6 +108,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#journals = new JournalCleaner(shard)
     this.#values = new ShardValues(shard, dispatcher.values)
     this.#transactions = new TransactionResolver(shard, dispatcher.values.storage)
+    this.#deadlocks = new DeadlockDetector(shard)
   }
 
   start(): void {
@@ -126,6 +129,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   /** Forgets the shard's tasks. Jobs already at workers keep running, and report to the next owner. */
   stop(): void {
     this.#stopRetention()
+    this.#deadlocks.stop()
     this.#dispatcher.sources.delete(this)
     for (const queuedTasks of this.#tasksByRun.values())
       for (const queued of queuedTasks) this.#dispatcher.close(queued)
@@ -146,6 +150,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#outputs.onChange(activation)
     this.#results.onChange(activation)
     if (run !== undefined) this.#values.onChange(activation, run)
+    if (run?.permits !== undefined) this.#deadlocks.onChange(activation, run)
     if (run?.function !== undefined) this.#transactions.onChange(activation, run)
     if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
     if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)

@@ -349,7 +349,7 @@ export class JobExecution implements WorkerJob {
 
   #outcomeOfResult(value: unknown): JobOutcome {
     try {
-      const { pending, ...result } = toRunValue('the result', value, () => valueScopeOf(this.job))
+      const { pending, ...result } = toRunValue('the result', value, () => valueScopeOf(this.job), this.#task)
       this.#unstoredResult = pending
       return { type: 'completed', ...result }
     } catch (error) {

@@ -23,18 +23,20 @@ export interface LivenessDeps {
   readonly entityTypes: ReadonlyMap<string, EntityTypeRow>
 }
 
-/** A value is needed while its root exists, unless a run in its key has since left the round after the one named there. */
+/**
+ * The innermost run in a value's key that still exists decides, because it has made the value, or may have received it
+ * from an erased child. It needs the value until it has left the round after the one named in the key.
+ */
 export async function isNeeded(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
-  const [workflow, id, startedAt, roundOrHash] = key
-  const root = await readRun(deps, workflow as string, id as string)
-  if (startedAt === INPUT_SCOPE) return isLargeValue(root?.input) && root.input.$largeValue.key[3] === roundOrHash
-  if (root === undefined || root.startedAt !== startedAt || hasDropped(root, roundOrHash as number)) return false
-  for (let at = ROOT_ELEMENTS; at + CHILD_ELEMENTS < key.length; at += CHILD_ELEMENTS) {
-    const child = await readRun(deps, key[at] as string, key[at + 1] as string)
-    // The ancestors of an erased child may still hold its result.
-    if (child !== undefined && hasDropped(child, key[at + 2] as number)) return false
+  for (let at = key.length - 1 - CHILD_ELEMENTS; at >= ROOT_ELEMENTS; at -= CHILD_ELEMENTS) {
+    const child = await readRunIfPresent(deps, key[at] as string, key[at + 1] as string)
+    if (child !== undefined) return !hasDropped(child, key[at + 2] as number)
   }
-  return true
+  const [workflow, id, startedAt, roundOrHash] = key
+  const root = await readRunIfPresent(deps, workflow as string, id as string)
+  if (startedAt === INPUT_SCOPE) return isLargeValue(root?.input) && root.input.$largeValue.key[3] === roundOrHash
+  if (root === undefined || root.startedAt !== startedAt) return false
+  return !hasDropped(root, roundOrHash as number)
 }
 
 /** Yields each value in a workflow's bucket, and whether no run needs it or will. The keys are those within the bucket. */
@@ -53,7 +55,7 @@ function hasDropped(run: RunState, round: number): boolean {
   return round < (run.function?.round ?? 0) - 1
 }
 
-async function readRun({ db, app, entityTypes }: LivenessDeps, workflow: string, id: string) {
+export async function readRunIfPresent({ db, app, entityTypes }: LivenessDeps, workflow: string, id: string) {
   const shards = entityTypes.get(workflow)?.shards
   if (shards === undefined) return undefined
   const key: EntityKey = { shard: [app, workflow, shardNumber(id, shards)], id }

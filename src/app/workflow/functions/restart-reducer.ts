@@ -40,6 +40,8 @@ export function restarted(
   { at, firstNumber, redeliveries }: RestartedEvent,
 ): void {
   for (const node of nodesOf(run).filter(({ number }) => number! >= firstNumber)) {
+    // A forced restart abandons running attempts, which may have an effect.
+    if (node.status === 'running') node.isUncertain = true
     if (node.spec.compensates === undefined) noteEffect(state, node)
     delete run.nodes[node.number!]
   }

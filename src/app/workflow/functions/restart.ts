@@ -1,5 +1,6 @@
 /** The command that makes a durable function take a turn again, and all that follow it. See decision 0083. */
 import { HandlerContext } from '../../entity/context.js'
+import { RejectedError } from '../../entity/outcome.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../commands.js'
 import { outcomeOf } from '../compensation.js'
 import { isAction } from '../graph.js'
@@ -16,19 +17,21 @@ import {
 import { discardIntent } from './intents.js'
 import { appendEntries } from './reports.js'
 import { needsForce, type RestartPlan } from './restart-plan.js'
-import { functionSteps } from './state.js'
+import { functionSteps, isRunningInline } from './state.js'
 
 /** Withdrawn turns stay in the journal, so each restart can add the size of a whole round to it. */
 const RESTARTS_MAX = 10
 const NAMES_SHOWN = 5
+const HAS_MOVED_ON = 'has moved on since its journal was read'
 
 export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): void {
   const run = requireRun(ctx)
   expectRestartable(ctx, run, plan)
+  if (force !== true && run.function!.job !== undefined) throw isRunning(`the function of ${ctx.id}`)
   const { step, firstEntry, firstNumber, redeliveries } = plan
   const withdrawn = functionSteps(run).filter(({ number }) => number! >= firstNumber)
   const kept = functionSteps(run).filter(({ number }) => number! < firstNumber)
-  for (const node of withdrawn) expectWithdrawable(run, node)
+  for (const node of withdrawn) expectWithdrawable(run, node, force === true)
   for (const node of kept) expectOutcomeKept(run, node)
   if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
   for (const node of withdrawn) discardIntent(ctx, run, node)
@@ -47,7 +50,7 @@ export function requireFunction(id: string, run: RunState): FunctionState {
 }
 
 function expectRestartable(ctx: RunContext, run: RunState, { basis }: RestartPlan): void {
-  const { round, entries, job } = requireFunction(ctx.id, run)
+  const { round, entries } = requireFunction(ctx.id, run)
   // The parent of a completed child has already used its result.
   if (run.status !== 'completed' || run.parent) expectActive(ctx, run, 'it cannot be restarted')
   // Retention may have begun to erase the journal.
@@ -56,23 +59,30 @@ function expectRestartable(ctx: RunContext, run: RunState, { basis }: RestartPla
   if (run.nodes[FUNCTION_NODE]!.execution >= RESTARTS_MAX)
     throw rejection('TOO_MANY_RERUNS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
   const isSameJournal = basis.startedAt === run.startedAt && basis.round === round && basis.entries === entries
-  if (job !== undefined || !isSameJournal)
-    throw rejection(
-      'INVALID_STATE',
-      `the function of ${ctx.id} is running; restart it once it waits, or cancel the run`,
-    )
+  if (!isSameJournal)
+    throw rejection('INVALID_STATE', `the function of ${ctx.id} ${HAS_MOVED_ON}; try again, or cancel the run`)
+}
+
+/** Whether a restart was rejected only because its plan is out of date. */
+export function isStalePlan(error: unknown): boolean {
+  return error instanceof RejectedError && error.message.includes(HAS_MOVED_ON)
+}
+
+function isRunning(what: string): Error {
+  const advice = 'wait until it has ended, or abort it with { force: true } or --force'
+  return rejection('INVALID_STATE', `${what} is running; ${advice}`)
 }
 
 /** A restart forgets the step, so the run must have nothing left to await or undo for it. */
-function expectWithdrawable(run: RunState, node: NodeState): void {
+function expectWithdrawable(run: RunState, node: NodeState, force: boolean): void {
   const { name, status, spec, hasNoWorker } = node
-  // Only the function's job runs inline steps, and there is none.
-  const isWorking = status === 'running' && spec.type !== 'step' && !(spec.type === 'task' && hasNoWorker)
-  if (isWorking) {
+  if (isRunningTask(node) && !hasNoWorker && !force) throw isRunning(name)
+  // A handler can be aborted, but a command or a child run has yet to send its outcome to this step.
+  if (status === 'running' && spec.type !== 'step' && spec.type !== 'task') {
     const advice = node.children ? ', or cancel its child runs' : ''
     throw rejection('INVALID_STATE', `${name} is running; wait until it has ended${advice}`)
   }
-  if (mayHaveHadEffect(node) && hasCompensation(run, node)) {
+  if ((mayHaveHadEffect(node) || isInlineAttemptAtWorker(run, node)) && hasCompensation(run, node)) {
     const advice = 'restart from a later step, or cancel the run'
     throw rejection('INVALID_STATE', `${name} would run twice, but be compensated only once; ${advice}`)
   }
@@ -94,6 +104,10 @@ function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, wit
   const list = names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ' and more' : '')
   const problem = `the restart would repeat ${list}, which may have taken effect and was not undone`
   throw rejection('INVALID_STATE', `${problem}; restart from a later step, or confirm with { force: true } or --force`)
+}
+
+function isInlineAttemptAtWorker(run: RunState, node: NodeState): boolean {
+  return isRunningInline(node) && run.function!.job !== undefined
 }
 
 function mayHaveHadEffect(node: NodeState): boolean {
