@@ -1,6 +1,7 @@
 breaks: no inline step starts before the turn that asked for it is committed
 standsFor: a charge that a cancellation does not know of
 simulation: functions
+quickSeed: 1
 edits:
   - file: src/app/host/runs/driver.ts
     text: |-

@@ -1,6 +1,5 @@
 breaks: a large input of continueAsNew belongs to the new round
 standsFor: a round whose input is deleted with its predecessor
-simulation: workflows
 edits:
   - file: src/app/host/functions/outgoing-values.ts
     text: |-

@@ -1,5 +1,6 @@
 breaks: continueAsNew keeps the unread signals
 standsFor: a chat that loses a message at the end of each round
+quickSeed: 1
 edits:
   - file: src/app/workflow/functions/reducers.ts
     text: |-

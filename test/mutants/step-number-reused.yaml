@@ -1,5 +1,6 @@
 breaks: the steps of a run never share a number
 standsFor: two charges with one idempotency key
+quickSeed: 3
 edits:
   - file: src/app/workflow/functions/reducers.ts
     text: |-

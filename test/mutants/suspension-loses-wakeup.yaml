@@ -1,5 +1,6 @@
 breaks: an outcome that races with a suspension gets a new job
 standsFor: a run that waits forever for a result that it has
+quickSeed: 1
 edits:
   - file: src/app/workflow/functions/reports.ts
     text: |-

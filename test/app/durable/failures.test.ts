@@ -74,6 +74,17 @@ describe('an uncaught failure of a step', () => {
   const final: typeof repairable = [
     ['a step in finally', (ctx, flaky) => flaky().finally(() => ctx.step('clean up', () => {}))],
     [
+      'a later step that depends on it',
+      async (ctx, flaky) => {
+        let next = 'confirm'
+        const promise = flaky()
+        promise.catch(() => (next = 'warn'))
+        await ctx.sleep('nap', 100)
+        await ctx.step(next, () => {})
+        return promise
+      },
+    ],
+    [
       'allSettled and a further step',
       async (ctx, flaky) => {
         const [result] = await Promise.allSettled([flaky(), ctx.sleep('nap', 100)])

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, type StepOutcome, task } from '../../../src/app/index.js'
+import { type DurableContext, durable, NonRetryableError, type StepOutcome, task } from '../../../src/app/index.js'
 import type { SimulatedHost } from '../../../src/testing/index.js'
 import { errorOf, upTo } from '../host/fixtures.js'
 import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
@@ -239,6 +239,73 @@ describe('a suspended function', () => {
         await cluster.clock.sleep(5_000)
         for (const more of [true, false]) await run.signal('more', more)
         expect([await run.result(), calls]).toEqual([['second', 'first'], { first: 1, second: 1 }])
+      },
+    ))
+
+  /** Lets a second worker act while the first is cut off, and then leaves the run to the first and its cache. */
+  async function withoutWorker({ cluster, addWorker }: Recovery, first: SimulatedHost, action: () => Promise<unknown>) {
+    await cluster.clock.sleep(500)
+    const heal = first.partition('hosts')
+    const second = await addWorker('second')
+    await cluster.clock.sleep(5_000)
+    await action()
+    await cluster.clock.sleep(1_000)
+    heal()
+    await cluster.clock.sleep(5_000)
+    second.crash()
+    await cluster.clock.sleep(5_000)
+  }
+
+  it('is not resumed from an earlier round', () =>
+    withRoles(
+      async (ctx) => {
+        const word = await ctx.waitForSignal('word')
+        return (await ctx.waitForSignal('again')) ? ctx.continueAsNew() : word
+      },
+      async (recovery) => {
+        await recovery.addOwner()
+        const first = await recovery.addWorker('first')
+        const run = await recovery.app.start('job')
+        await run.signal('word', 'old')
+        await withoutWorker(recovery, first, () => Promise.all([run.signal('again', true), run.signal('word', 'new')]))
+        await run.signal('again', false)
+        expect(await run.result()).toBe('new')
+      },
+    ))
+
+  it('is not resumed with a failure that another worker has withdrawn', () => {
+    let attempts = 0
+    return withRoles(
+      async (ctx) => {
+        const flaky = ctx.step('flaky', () => (++attempts > 1 ? 'up' : Promise.reject(new NonRetryableError('down'))))
+        await ctx.waitForSignal('go')
+        return flaky
+      },
+      async (recovery) => {
+        await recovery.addOwner()
+        const first = await recovery.addWorker('first')
+        const run = await recovery.app.start('job')
+        await withoutWorker(recovery, first, () => run.signal('go'))
+        await run.retry()
+        expect([await run.result(), first.logs.filter((line) => line.startsWith('error'))]).toEqual(['up', []])
+      },
+    )
+  })
+
+  it('is not resumed from a turn that was never committed', () =>
+    withRoles(
+      async (ctx, work) => {
+        const worker = await work('step', 1_000)
+        await ctx.waitForSignal('go')
+        return worker
+      },
+      async (recovery) => {
+        await recovery.addOwner()
+        const first = await recovery.addWorker('first')
+        const run = await recovery.app.start('job')
+        await withoutWorker(recovery, first, () => graphWhen(recovery.cluster, run, hasStep('go')))
+        await run.signal('go')
+        expect(await run.result()).toBe('second')
       },
     ))
 

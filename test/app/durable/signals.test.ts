@@ -52,6 +52,18 @@ describe('the signals of a function', () => {
     })
   })
 
+  it('stay unread if their wait has ended, but the function returns before it receives them', () => {
+    const choice = durable('choice', async (ctx) => {
+      await ctx.sleep('think', '1s')
+      return Promise.race([ctx.waitForSignal('left'), ctx.waitForSignal('right')])
+    })
+    return withHost([choice], async ({ app }) => {
+      const run = await app.start(choice)
+      await Promise.all([run.signal('left', 1), run.signal('right', 2)])
+      expect([await run.result(), (await run.graph()).unreadSignals]).toEqual([1, [{ name: 'right', value: 2 }]])
+    })
+  })
+
   it('can come from an entity', () => {
     const Sender = entity(
       'sender',

@@ -22,6 +22,8 @@ export const smallLimits = {
   noWorkerMs: [300],
 }
 
+/** A program may have dozens of steps in sequence, and each takes seconds with lossy links and the smallest limits. */
+const SETTLE_TIMEOUT_MS = 120_000
 const EXPECTED_LINES = [
   /^(info|warn): .* failed, attempt \d/,
   /^warn: task .*(ignores ctx.signal|after its host had closed)/,
@@ -31,7 +33,7 @@ const EXPECTED_LINES = [
   LargeValueWorkload.expectedLine,
 ]
 /** Unchanged code must never diverge. */
-const EXPECTED_AFTER_DEPLOY = /^error: main\(\)@1 of .* the function has diverged/
+const EXPECTED_AFTER_DEPLOY = /^error: the function of main\/.* the function has diverged/
 
 /** Every third seed deploys changed programs, every fifth uses a limit, and every fourth checks that rows are erased. */
 const deploys = (seed: number) => seed % 3 === 0
@@ -97,18 +99,18 @@ class Simulation {
     if (world.plan.deploys) await fleet.restartFromZero(2)
     else if (world.cluster.random.fork('scaling').chance(0.3)) await fleet.restartFromZero(1)
     else await fleet.stopSomeHosts()
-    if (world.plan.deploys && !(await settles(world, app, [operator]))) return
+    if (world.plan.deploys && !(await settles(world, app, [operator], SETTLE_TIMEOUT_MS))) return
     if (operator.diverged.size > 0) {
       world.count('runs rolled back', operator.diverged.size)
       await fleet.restartFromZero(1)
       operator.onRollback()
     }
     if (cleanup !== null) {
-      if (!(await settles(world, app, [operator]))) return
+      if (!(await settles(world, app, [operator], SETTLE_TIMEOUT_MS))) return
       await cleanup.startCalmRun(app)
     }
     const limits = { unfinishedWork: () => this.#permitsLeft() }
-    if (!(await settles(world, app, [operator, limits, ...(cleanup ? [cleanup] : [])]))) return
+    if (!(await settles(world, app, [operator, limits, ...(cleanup ? [cleanup] : [])], SETTLE_TIMEOUT_MS))) return
     await new Audit({ world, operator, bank: this.#bank, code: this.#code, journals: this.#journals }).run(app)
     await fleet.finish(this.#db, [...EXPECTED_LINES, ...(world.plan.deploys ? [EXPECTED_AFTER_DEPLOY] : [])])
   }

@@ -217,20 +217,21 @@ export async function settles(
   world: World,
   app: App,
   workloads: Pick<GraphWorkload, 'unfinishedWork'>[],
+  timeoutMs = SETTLE_TIMEOUT_MS,
 ): Promise<boolean> {
   const poll = (workload: Pick<GraphWorkload, 'unfinishedWork'>) =>
     workload.unfinishedWork(app).catch((error) => {
       ignoreExpectedError(error)
       return [String(error)]
     })
-  const untilMs = world.cluster.nowMs + SETTLE_TIMEOUT_MS
+  const untilMs = world.cluster.nowMs + timeoutMs
   for (let pauseMs = 1_000; ; pauseMs += 250) {
     await world.sleep(pauseMs)
     const unfinishedWork: string[] = []
     for (const workload of workloads) unfinishedWork.push(...(await poll(workload)))
     if (unfinishedWork.length === 0) return true
     if (world.cluster.nowMs <= untilMs) continue
-    world.report([`${SETTLE_TIMEOUT_MS} ms after the last fault ${unfinishedWork.join('; ')}`])
+    world.report([`${timeoutMs} ms after the last fault ${unfinishedWork.join('; ')}`])
     return false
   }
 }
