@@ -1,3 +1,4 @@
+import { appLimits } from '../app/entity/limits.js'
 import type { App, AppDefinitions } from '../app/host/types.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
@@ -93,6 +94,20 @@ export interface SimulatedCluster {
    * ```
    */
   run<T>(body: () => Promise<T>, options?: SimulatedRunOptions): Promise<T>
+  /**
+   * Lets hours or months pass, which would take `clock.sleep` too long. Call it inside `run`, toward whose timeout it
+   * does not count.
+   *
+   * Only the first 30 s and the last 130 s are simulated, and all wall clocks jump over the rest. Durable timers and
+   * TTLs that were due meanwhile fire late, as after an outage, so skip one period of a loop at a time. The timers of
+   * `clock` count only the simulated time.
+   *
+   * @example
+   * ```ts
+   * await cluster.run(() => cluster.skip('30d'))
+   * ```
+   */
+  skip(duration: Duration): Promise<void>
   /** Crashes a node, which loses its unsynced writes. Returns the node's id, or null if it was already down. */
   crash(target: FaultTarget): number | null
   /** Starts a node that is down. Does nothing if the node is running. */
@@ -185,6 +200,10 @@ const CHECK_EVERY_MS = 100
  * links.
  */
 const CHECK_APPS_MS = 600_000
+/** Before the clocks jump, work in progress gets this long to reach its next wait. */
+const BEFORE_JUMP_MS = 30_000
+/** A host sets alarms up to two periods ahead, on its monotonic clock. After this time, none is left from before a jump. */
+const AFTER_JUMP_MS = 2 * appLimits.timerIndexPeriodMs + 10_000
 const FIRST_FAULT_MS = 1_000
 const HOST_FAULTS_GAP_MS = 4_000
 /** A time that is never reached, for plans that must not heal the faults that the user injects. */
@@ -202,6 +221,8 @@ class SimulatedClusterImpl implements SimulatedCluster {
   /** How long hosts get random faults, counted from the start of the cluster. */
   #hostFaultDurationMs: number
   #startedMs = 0
+  /** The virtual time that `skip` has used in the current `run`, whose timeout is extended by as much. */
+  #extensionMs = 0
   #started = false
   #activeCall: 'run' | 'verify' | null = null
   /** Errors thrown by callbacks of the clock that have not been reported yet. */
@@ -265,6 +286,17 @@ class SimulatedClusterImpl implements SimulatedCluster {
       await this.#drive(result, timeoutMs)
       return await result
     })
+  }
+
+  async skip(duration: Duration): Promise<void> {
+    const totalMs = durationMs('duration', duration)
+    assert(this.#activeCall === 'run', 'cluster.skip needs virtual time to pass: call it inside cluster.run')
+    const simulatedMs = Math.min(totalMs, BEFORE_JUMP_MS + AFTER_JUMP_MS)
+    const beforeMs = Math.min(simulatedMs, BEFORE_JUMP_MS)
+    this.#extensionMs += simulatedMs
+    await this.clock.sleep(beforeMs)
+    this.#cluster.scheduler.skippedMs += totalMs - simulatedMs
+    await this.clock.sleep(simulatedMs - beforeMs)
   }
 
   crash(target: FaultTarget): number | null {
@@ -359,6 +391,7 @@ class SimulatedClusterImpl implements SimulatedCluster {
       `${call} was called inside the run of another cluster: call it outside, since each cluster has its own time`,
     )
     this.#activeCall = call
+    this.#extensionMs = 0
     try {
       return await withoutRealTimers(async () => {
         await this.#maybeStart()
@@ -388,9 +421,10 @@ class SimulatedClusterImpl implements SimulatedCluster {
       isSettled = true
     }
     result.then(settle, settle)
-    const untilMs = cluster.nowMs + timeoutMs
-    for (let atMs = cluster.nowMs; !isSettled && atMs < untilMs; ) {
-      atMs = Math.min(atMs + CHECK_EVERY_MS, untilMs)
+    const startMs = cluster.nowMs
+    const untilMs = () => startMs + timeoutMs + this.#extensionMs
+    for (let atMs = startMs; !isSettled && atMs < untilMs(); ) {
+      atMs = Math.min(atMs + CHECK_EVERY_MS, untilMs())
       await this.#runWhile(() => !isSettled, atMs)
       cluster.checkNow()
       this.#throwIfFailed()
@@ -398,7 +432,7 @@ class SimulatedClusterImpl implements SimulatedCluster {
     if (isSettled) return
     throw new Error(
       `run has not ended within ${timeoutMs} ms of virtual time. Only the cluster and cluster.clock make progress in it: ` +
-        'do not wait for real timers, sockets or files',
+        'do not wait for real timers, sockets or files, and pass long waits with cluster.skip',
     )
   }
 

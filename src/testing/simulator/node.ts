@@ -132,7 +132,8 @@ export class SimNode {
     if (running === null || !running.isServing || this.isPaused) return 'is not serving'
     if (this.disk.isHanging) return 'has a hanging disk'
     if (this.disk.db.hasCorruption) return 'has a corrupt record'
-    const behindMs = EPOCH_MS + this.#options.scheduler.nowMs - versionMs(running.store!.now)
+    const { scheduler } = this.#options
+    const behindMs = EPOCH_MS + scheduler.nowMs + scheduler.skippedMs - versionMs(running.store!.now)
     if (behindMs > CLOCK_LAG_MS_MAX) return `has a hybrid clock that is ${Math.round(behindMs)} ms behind`
     for (const { range, applied, hasState } of running.store!.replicas) {
       if (!hasState) return `has no state of range ${range}`
@@ -305,7 +306,7 @@ export class SimNode {
     files.drop('wal')
     db.wipe()
     const { scheduler, clockOffsetMs } = this.#options
-    const mark = rejoinMark(EPOCH_MS + scheduler.nowMs + clockOffsetMs, this.#random.id())
+    const mark = rejoinMark(EPOCH_MS + scheduler.nowMs + scheduler.skippedMs + clockOffsetMs, this.#random.id())
     await writeIdentity(files, withRejoin(found, { token: this.#newToken(), mark }))
     this.#isBlank = false
   }

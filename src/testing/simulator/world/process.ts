@@ -137,7 +137,7 @@ export class SimProcess {
   #makeClock(flushMicrotasks: boolean): Clock {
     const scheduler = this.#scheduler
     return {
-      wallMs: () => EPOCH_MS + Math.floor(scheduler.nowMs + this.#gainMs + this.wallOffsetMs),
+      wallMs: () => EPOCH_MS + Math.floor(scheduler.nowMs + scheduler.skippedMs + this.#gainMs + this.wallOffsetMs),
       monotonicMs: () => scheduler.nowMs + this.#gainMs - this.#suspendedMs,
       setTimer: (delayMs, action) =>
         this.#cancellable(Math.max(0, delayMs) / (1 + this.#rate), action, flushMicrotasks),
