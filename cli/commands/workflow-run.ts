@@ -216,7 +216,9 @@ function showRun(
 }
 
 /** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */
-function repairAdvice({ workflow, id, round, stuckOn }: RunGraph): string {
+function repairAdvice({ workflow, id, round, nodes, stuckOn }: RunGraph): string {
+  if (nodes.some(({ type, status }) => type === 'function' && status === 'sidelined'))
+    return 'Fix the code or roll it back, and then use retry or restart: see `holdfast workflow --help`.'
   const repairs = round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
   if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id))
     return `Repair it with ${repairs}: see \`holdfast workflow --help\`.`
@@ -267,8 +269,10 @@ function formatRun({
   if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
   if (round) values.push(`times continued as new: ${round}`)
   values.push(...formatSignals(unreadSignals, isFinished(status) ? 'discarded' : 'unread'))
-  const fault = nodes.find(({ type }) => type === 'function')?.error
-  if (fault && !isFinished(status)) values.push(`the function cannot go on: ${fault}`)
+  const own = nodes.find(({ type }) => type === 'function')
+  // The failure is printed in full below the steps.
+  if (own?.error && own.error !== own.failure?.message && !isFinished(status))
+    values.push(`the function cannot go on: ${own.error}`)
   if (round !== undefined && steps.length < nodes.length - 1)
     values.push('earlier steps are left out: see holdfast workflow history')
   const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RERUN'] : []), 'FAILURES', 'VALUE OR ERROR']

@@ -17,6 +17,7 @@ import { deployFile, describeActivation } from '../admin/deployments.js'
 import { ignoreUnavailable } from '../context.js'
 import { formatLogLine } from '../output/app-logs.js'
 import { SourceWatcher } from './source-watcher.js'
+import { retryStuckFunctions } from './stuck-functions.js'
 
 /** Saving a file should not wait for long tasks. Interrupted ones run again with the new code. */
 const GRACE_MS = 1_000
@@ -99,6 +100,8 @@ function deployOnSave(
     if (!activated) return log('waiting for changes')
     for (const warning of activated.warnings) log(`warning: ${warning}`)
     log(describeActivation(deployment.app, activated))
+    const retried = await retryStuckFunctions(deployment, activated.manifest).catch(report)
+    for (const run of retried || []) log(`retrying ${run} with the new code`)
   })
   const watcher: SourceWatcher = new SourceWatcher(() => void redeploy())
   watcher.add(file)

@@ -22,6 +22,13 @@ async function cli(line: string) {
   return new CliHarness(connect).run([...line.split(' '), '-e', endpoint!, '--timeout', '1m'])
 }
 
+function durableSource(pause: string): string {
+  return `
+    import { durable } from 'holdfast/app'
+    export const nap = durable('nap', (ctx) => ${pause}.then(() => 'rested'))
+    export const pay = durable('pay', (ctx) => ctx.step('charge', { maxAttempts: 1 }, () => Promise.reject(new Error('no'))))`
+}
+
 describe.sequential('holdfast dev with a file', () => {
   it("deploys the tutorial's app, and prints its logs", async () => {
     project.write('maths/app.ts', SOURCE)
@@ -52,6 +59,21 @@ describe.sequential('holdfast dev with a file', () => {
     await dev.until(/release 2 of maths is active/)
     await cli('invoke primes 100')
     await dev.until(/found 25 primes up to 100/)
+  })
+
+  it('continues a run once the fix of its function is saved, but does not retry a failed step', async () => {
+    const save = (pause: string) => project.write('maths/app.ts', SOURCE + durableSource(pause))
+    save('new Promise((resolve) => setTimeout(resolve, 1))')
+    await dev.until(/release 3 of maths is active/)
+    for (const name of ['nap', 'pay']) expect((await cli(`invoke ${name} --id first`)).err).toContain('STUCK')
+    const { out, err } = await cli('workflow describe nap/first')
+    expect(out.match(/is not a step/g)).toHaveLength(1)
+    expect(err).toContain('Fix the code or roll it back, and then use retry or restart')
+
+    save("ctx.sleep('nap', 1)")
+    await dev.until(/retrying nap\/first with the new code/)
+    expect(await cli('workflow result nap/first')).toMatchObject({ json: ['rested'] })
+    expect((await cli('workflow history pay/first')).out).not.toContain('retried')
   })
 
   it('has a runner, to which the card game deploys with one command', async () => {

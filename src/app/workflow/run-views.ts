@@ -37,7 +37,8 @@ export function runOutcome(workflow: string, id: string, { run }: RunEntityState
   if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
   if (run.status === 'stuck') {
     const node = nodesOf(run).find(({ status }) => status === 'sidelined')
-    if (node?.number === FUNCTION_NODE) return reject('STUCK', `the function of ${id} is sidelined: ${node.error}`)
+    if (node?.number === FUNCTION_NODE)
+      return reject('STUCK', `the function of ${id} is sidelined until you retry or restart the run: ${node.error}`)
     if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
     const overdue = nodesOf(run).find(({ overdueOn }) => overdueOn !== undefined)
     if (overdue !== undefined) return reject('STUCK', `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`)

@@ -11,7 +11,7 @@ const nothing = () => {}
 type Mistake = (ctx: DurableContext<unknown>, io: () => Promise<void>) => Promise<unknown>
 
 const mistakes: [string, Mistake, RegExp][] = [
-  ['awaits I/O', (_, io) => io(), /waits for something that is not a step.*ctx.step/],
+  ['awaits I/O', (_, io) => io(), /waits for something that is not a step.*ctx.step.*ctx.sleep/],
   [
     'awaits I/O between two steps',
     async (ctx, io) => {
@@ -31,7 +31,7 @@ const mistakes: [string, Mistake, RegExp][] = [
     (ctx, io) => Promise.all([ctx.sleep('nap', '1s'), io()]),
     /waits for something that is not a step/,
   ],
-  ['sets a real timer', () => new Promise((resolve) => setTimeout(resolve, 1)), /setTimeout/],
+  ['sets a real timer', () => new Promise((resolve) => setTimeout(resolve, 1)), /setTimeout.*ctx.sleep/],
   ['starts a step inside a step', (ctx) => ctx.step('outer', () => ctx.step('inner', nothing)), /ctx.step\('inner'\)/],
   ['names a step at random', (ctx) => ctx.step(`${Math.random()}`, nothing), /diverged at its start/],
   ['passes a random argument', (ctx) => ctx.run(echo, Math.random()), /the task echo with other arguments/],
@@ -46,6 +46,7 @@ const mistakes: [string, Mistake, RegExp][] = [
     },
     /a replay returns another value/,
   ],
+  ['returns a random value', async () => Math.random(), /returns another value.*a random value/],
   ['gives a step an empty name', (ctx) => ctx.step('', nothing), /ctx.step\(''\).*1 to 200 characters/],
   ['gives a step a name with #', (ctx) => ctx.step('a#2', nothing), /ctx.step\('a#2'\).*other than "#"/],
   ['gives a timer a long name', (ctx) => ctx.sleep('a'.repeat(201), 1), /ctx.sleep.*1 to 200 characters/],

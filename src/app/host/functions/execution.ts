@@ -29,7 +29,7 @@ const COMPENSATED_BYTES_MAX = 2 * 1024
 /** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
 const CONTINUE_MARK = '#continueAsNew'
 const OUTSIDE_ADVICE =
-  'it may await only steps, so move fetch, timers and other I/O into ctx.step, and do not use ctx inside a step'
+  'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
 /** A function and the input of one round. */
 export interface FunctionCall {

@@ -56,7 +56,8 @@ export async function verifyEnding(
     const execution = await replay(call, turns, pause)
     if (execution.fault !== null) return execution.fault
     if (isEqualValue(execution.ending!.value, ending.value)) continue
-    const message = divergence(turns.at(-1)!, 'a replay returns another value, as if a step had assigned a variable')
+    const causes = 'the time, a random value or a variable that a step has assigned'
+    const message = divergence(turns.at(-1)!, `a replay returns another value, which may depend on ${causes}`)
     return { type: 'diverged', error: faultError('DivergenceError', message) }
   }
   return null

@@ -12,7 +12,8 @@ export class RealTimeError extends Error {
   constructor(what: string) {
     super(
       `${what} waits for real time, but a simulated cluster runs on virtual time: ` +
-        'use cluster.clock.sleep(ms) or cluster.clock.setTimer(ms, action), and pass cluster.clock to code that needs timers',
+        'use cluster.clock.sleep(ms) or cluster.clock.setTimer(ms, action), and pass cluster.clock to code that needs timers. ' +
+        'Between the steps of a durable function, use ctx.sleep',
     )
   }
 }

@@ -1,0 +1,41 @@
+import type { Manifest } from '../../src/app/deploy/manifest.js'
+import type { DeployContext } from '../../src/app/deploy/types.js'
+import { readEntityTypes } from '../../src/app/host/inspect/lists.js'
+import { type App, createApp } from '../../src/app/index.js'
+
+/** How many stuck runs of each durable function are examined, newest first. */
+const RUNS_MAX = 100
+
+/**
+ * Retries the runs that are stuck on the code of their durable function, and returns their names. In development a run
+ * is stuck after its first fault, so it would otherwise show the old error even though the fix has been saved.
+ *
+ * Failed steps are left alone, because another attempt could repeat their effects.
+ */
+export async function retryStuckFunctions({ db, app: name }: DeployContext, { tasks }: Manifest): Promise<string[]> {
+  const registered = await readEntityTypes(db, [name])
+  // The task of a durable function has the id `name()@version`.
+  const functions = registered.filter(({ type }) => tasks.some(({ id }) => id.startsWith(`${type}()@`)))
+  if (functions.length === 0) return []
+  const app = await createApp(db, { name })
+  try {
+    const retried: string[] = []
+    for (const { type } of functions) retried.push(...(await retryRunsOf(app, type)))
+    return retried
+  } finally {
+    await app.close()
+  }
+}
+
+async function retryRunsOf(app: App, workflow: string): Promise<string[]> {
+  const retried: string[] = []
+  for await (const { id } of app.listRuns({ workflow, status: 'stuck', limit: RUNS_MAX })) {
+    const run = app.getRun(workflow, id)
+    const { nodes } = await run.graph()
+    const own = nodes.find(({ type, status }) => type === 'function' && status === 'sidelined')
+    if (own === undefined) continue
+    await run.retry(own.name)
+    retried.push(`${workflow}/${id}`)
+  }
+  return retried
+}
