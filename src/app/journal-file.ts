@@ -1,6 +1,6 @@
 /** The JSON form of a journal, which `holdfast workflow journal` prints and `checkReplay` reads. */
 import { valueFromJson, valueToJson } from '../client/data/value-json.js'
-import type { Journal } from './workflow/types.js'
+import type { Journal, JournalTurn } from './workflow/types.js'
 
 /** It tells this form from a `Journal`, whose values may look like the tags of `valueToJson`. */
 const FORMAT = 'holdfast-journal/1'
@@ -14,7 +14,12 @@ export function journalFrom(given: unknown): Journal | null {
   const parsed = Object(typeof given === 'string' ? parseOrNull(given) : given)
   if ('format' in parsed && parsed.format !== FORMAT) return null
   const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
-  return typeof journal.workflow === 'string' && Array.isArray(journal.turns) ? (journal as Journal) : null
+  const hasTurns = Array.isArray(journal.turns) && journal.turns.every(isTurn)
+  return hasTurns && typeof journal.workflow === 'string' && typeof journal.id === 'string' ? (journal as Journal) : null
+}
+
+function isTurn(turn: Partial<JournalTurn> | null | undefined): boolean {
+  return typeof turn?.at === 'number' && Array.isArray(turn.steps) && turn.steps.every((step) => typeof step?.name === 'string')
 }
 
 function parseOrNull(text: string): unknown {

@@ -16,8 +16,6 @@ import { silentLogger } from '../common/base/ports.js'
  *
  * @example
  * ```ts
- * import { readFile } from 'node:fs/promises'
- *
  * const remind = durable('remind', (ctx) => ctx.sleep('wait', '3d'))
  * await checkReplay(remind, await readFile('test/fixtures/remind.json', 'utf8'))
  * ```

@@ -33,6 +33,7 @@ const UNBRANDED_CLASSES = {
   "created and tested by the client's copy": ['ConflictError', 'RawConditionError', 'WireError'],
   "created and tested by the host's copy": [
     'BatchEffects',
+    'CommittedResult',
     'FencedError',
     'HostLink',
     'HttpError',

@@ -38,7 +38,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app/limit': { imports: ['src/app/entity'] },
   'src/app/workflow': {
     imports: ['src/client/data/values.ts', 'src/app/entity', 'src/app/limit'],
-    types: ['src/client/types.ts', 'src/app/host/types.ts'],
+    types: ['src/client/types.ts', 'src/client/transactions/types.ts', 'src/app/host/types.ts'],
   },
   'src/app/consumer': { imports: ['src/app/entity'] },
   'src/app/schedule': { imports: ['src/app/entity', 'src/app/limit', 'src/app/workflow'] },
@@ -285,7 +285,9 @@ describe('a real and a simulated node differ only in their ports', () => {
 
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
-    expect(onlyTesting.filter((path) => !/^src\/(testing|app|common\/base|server\/backup)\//.test(path))).toEqual([])
+    // A node needs neither apps, backups nor the JSON form of values, which `checkReplay` reads.
+    const expected = /^src\/(testing\/|app\/|common\/base\/|server\/backup\/|client\/data\/value-json)/
+    expect(onlyTesting.filter((path) => !expected.test(path))).toEqual([])
   })
 
   it('src/testing holds only what users can reach', () => {

@@ -1,5 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
+import { durable } from '../../src/app/index.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import * as client from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -56,6 +57,13 @@ const functions: Record<string, CallCase> = {
   connect: {
     call: client.connect,
     args: [{ endpoints: [UNREACHABLE], timeout: 20, codec: 'json', signal: callOptions.signal }],
+  },
+  checkReplay: {
+    call: testing.checkReplay,
+    args: [
+      durable('idle', async () => {}),
+      { workflow: 'idle', id: 'a', version: 1, round: 0, turns: [{ at: 1, steps: [], ending: 'returned' }] },
+    ],
   },
   outsideTransaction: { call: client.outsideTransaction, args: [() => 1] },
   initCluster: {
@@ -217,6 +225,7 @@ async function unexpectedErrors(createCase: () => CallCase): Promise<string[]> {
   for (const args of mutations(createCase().args)) {
     const error = await errorOf({ ...createCase(), args: args as Args })
     if (error === null || error instanceof HoldfastError) continue
+    if (error instanceof Error && error.name === 'DivergenceError') continue
     // A plain Error comes from the system or from whatever was started. This test looks for TypeError and the like.
     if (error instanceof Error && error.name === 'Error') continue
     unexpected.push(

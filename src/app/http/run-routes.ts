@@ -6,7 +6,7 @@ import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../entity/outcome.js'
 import { validate } from '../entity/schema.js'
-import { RunHandle } from '../host/caller/run.js'
+import type { RunHandle } from '../host/caller/run.js'
 import type { Run, RunSummary } from '../host/run-types.js'
 import { journalToJson } from '../journal-file.js'
 import type { RunStatus } from '../workflow/types.js'
@@ -185,7 +185,7 @@ async function serveResult(context: RunContext): Promise<void> {
   const run = app.getRun(workflow.type, id)
   const waitMs = waitMsOf(context)
   if (waitMs > 0) return sendResult(context, run, waitMs)
-  const status = await RunHandle.statusOf(run)
+  const status = await (run as RunHandle).readStatus()
   return status === 'running' ? exchange.sendJson(202, { id }) : sendResult(context, run)
 }
 

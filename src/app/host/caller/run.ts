@@ -105,7 +105,7 @@ export class RunHandle implements Run {
     }
   }
 
-  /** Like `output`, for transports. This and the next method are not part of the public `Run`. */
+  /** Like `output`, for transports. This and the next two methods are not part of the public `Run`. */
   outputBatches(options: OutputOptions): AsyncGenerator<OutputBatch> {
     return readOutput(this.#context, { type: this.workflow, id: this.id }, options)
   }
@@ -115,9 +115,8 @@ export class RunHandle implements Run {
   }
 
   /** Unlike `graph`, this does not read the journal of a function. */
-  static async statusOf(run: Run): Promise<RunStatus> {
-    const handle = run as RunHandle
-    return (await readRun(handle.#context.db, await handle.#key())).status
+  async readStatus(): Promise<RunStatus> {
+    return (await readRun(this.#context.db, await this.#key())).status
   }
 
   async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {

@@ -90,9 +90,10 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
    *
    * @example
    * ```ts
-   * const add = (tx: Transaction, by: number) => tx.increment('seats', by)
-   * const release = durable('release', (ctx, seats: number) => ctx.transaction('release', (tx) => add(tx, seats)))
-   * await ctx.transaction('reserve', (tx) => add(tx, -2)).compensate((undo) => undo.child(release, 2))
+   * const release = durable('release', (ctx, n: number) => ctx.transaction('add', (tx) => tx.increment('seats', n)))
+   * const reserve = durable('reserve', async (ctx, n: number) => {
+   *   await ctx.transaction('take', (tx) => tx.increment('seats', -n)).compensate((undo) => undo.child(release, n))
+   * })
    * ```
    */
   transaction<T>(name: string, body: (tx: Transaction) => T | PromiseLike<T>): Step<T>
