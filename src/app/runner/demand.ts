@@ -31,6 +31,8 @@ export interface Situation {
   readonly loads: ReadonlyMap<number, HostLoad>
   /** When the wake key was last written. */
   readonly wokenAt: number
+  /** When a host of an earlier generation was last used. Its replacement may have been idle until it took over. */
+  readonly predecessorUsedAt: number
 }
 
 export interface Verdict extends Pick<Plan, 'reason' | 'wakeAt'> {
@@ -45,7 +47,8 @@ export function reasonInUse(situation: Situation): string | null {
   // Only a host registers a release's types and schedules, so every generation runs once.
   if (plan.served < plan.generation) return `release ${release} is starting`
   if (minHosts > 0) return `minHosts is ${minHosts}`
-  if (active.some(({ id, phase }) => phase === 'ready' && !isIdle(situation, id)))
+  const hasTakenOverWork = nowMs - situation.predecessorUsedAt < idleTimeoutMs
+  if (active.some(({ id, phase }) => phase === 'ready' && (hasTakenOverWork || !isIdle(situation, id))))
     return `it was started or used within the last ${idleTimeoutMs / 1_000} s`
   if (nowMs - wokenAt < WAKE_VALID_MS) return 'a request has asked for a host'
   return active.some(({ phase }) => phase === 'starting') ? plan.reason : null

@@ -17,6 +17,7 @@ import {
   type Verdict,
   verdictOnWork,
 } from './demand.js'
+import type { HostLoad } from '../host/load.js'
 import { DueTracker } from './due-tracker.js'
 import { Inspector, type InspectorServices } from './inspector.js'
 import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
@@ -48,6 +49,8 @@ export class Scaler {
   readonly #inspector: Inspector
   #autoscaler = new Autoscaler()
   #situation: Situation | null = null
+  /** See `Situation.predecessorUsedAt`. */
+  #predecessorUsedAt = 0
   /** The version of the last plan that this scaler has written or accounted for. */
   #planVersion = -1
   /** A restore happens only before a cluster starts, so this is not read again once it is false. */
@@ -140,14 +143,19 @@ export class Scaler {
     const providers = [...taskProviders(manifests)].map(
       ([release, tasks]) => [release, { tasks, memoryMb: manifests.get(release)!.settings.memoryMb }] as const,
     )
-    const loads = known.plan.hosts.filter(isActive).flatMap((host) => {
+    const loads = new Map<number, HostLoad>()
+    for (const host of known.plan.hosts.filter(isActive)) {
       const load = reportOn(host, runners)?.load
-      return load ? [[host.id, load] as const] : []
-    })
+      if (!load) continue
+      loads.set(host.id, load)
+      if (host.generation < known.plan.generation)
+        this.#predecessorUsedAt = Math.max(this.#predecessorUsedAt, known.nowMs - load.idleMs)
+    }
     const manifest = manifests.get(known.release)
     if (manifest === undefined) throw new Error(`release ${known.release} of ${this.#state.app} has been deleted`)
     const wokenAt = versionMs(this.#state.versions.wake as Version)
-    return { ...known, manifest, providers: new Map(providers), loads: new Map(loads), wokenAt }
+    const predecessorUsedAt = this.#predecessorUsedAt
+    return { ...known, manifest, providers: new Map(providers), loads, wokenAt, predecessorUsedAt }
   }
 
   #scale(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): Plan {

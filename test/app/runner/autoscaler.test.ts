@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { manifestOf } from '../../../src/app/deploy/manifest.js'
 import { EMPTY_PLAN, type PlannedHost } from '../../../src/app/deploy/rows.js'
 import { task } from '../../../src/app/index.js'
-import { Autoscaler } from '../../../src/app/runner/demand.js'
+import { Autoscaler, reasonInUse } from '../../../src/app/runner/demand.js'
 
 const settings = { minHosts: 0, maxHosts: 6, idleTimeoutMs: 1_000, memoryMb: 100 }
 const manifest = manifestOf([task('work', { concurrency: 10 }, () => {})], settings)
@@ -25,11 +25,22 @@ function scale(loadAt: (second: number) => { queued?: number; cores?: number }):
       providers: new Map(),
       loads,
       wokenAt: 0,
+      predecessorUsedAt: 0,
     })
     if (next !== count) changes[second] = count = next
   }
   return changes
 }
+
+it.each([
+  [500, 'it was started or used within the last 1 s'],
+  [1_500, null],
+])('an idle host that replaces one which was used %i ms ago is needed because: %s', (agoMs, reason) => {
+  const plan = { ...EMPTY_PLAN, hosts: [{ id: 2, phase: 'ready', tasks: null } as PlannedHost] }
+  const load = { name: '', idleMs: 6_000, isDraining: false, running: {}, queued: {}, utilization: 0 }
+  const app = { plan, release: 2, manifest, providers: new Map(), loads: new Map([[2, load]]) }
+  expect(reasonInUse({ ...app, nowMs: 60_000, wokenAt: 0, predecessorUsedAt: 60_000 - agoMs })).toBe(reason)
+})
 
 describe('the autoscaler', () => {
   it('doubles every five seconds up to maxHosts, and removes one host per minute of surplus', () => {
