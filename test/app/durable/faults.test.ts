@@ -46,6 +46,18 @@ const mistakes: [string, Mistake, RegExp][] = [
     },
     /a replay returns another value/,
   ],
+  [
+    'assigns a variable inside a step, and reads it after a sleep',
+    async (ctx) => {
+      let total = 0
+      await ctx.step('count', () => {
+        total = 5
+      })
+      await ctx.sleep('pause', '1s')
+      return total
+    },
+    /a replay returns another value/,
+  ],
   ['returns a random value', async () => Math.random(), /returns another value.*a random value/],
   ['gives a step an empty name', (ctx) => ctx.step('', nothing), /ctx.step\(''\).*1 to 200 characters/],
   ['gives a step a name with #', (ctx) => ctx.step('a#2', nothing), /ctx.step\('a#2'\).*other than "#"/],
@@ -138,8 +150,8 @@ describe('an operation that does not apply is rejected:', () => {
   const graph = workflow('graph', () => {})
 
   it.each([
-    ['override', /^INVALID_STATE.*use retry or complete/],
-    ['rerun', /^INVALID_STATE.*use retry or complete/],
+    ['override', /^INVALID_STATE.*use restart/],
+    ['rerun', /^INVALID_STATE.*use restart/],
     ['complete', /^INVALID_STATE.*cannot be completed manually/],
   ] as const)('%s on a function', (operation, expected) =>
     withHost([waiter], async ({ app }) => {

@@ -10,7 +10,7 @@ await runSuite({
   requiredEvents: [
     ...HOST_FAULTS.map((type) => `fault: ${type}`),
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'restarts from zero'],
-    ...['seeds with a cache', 'seeds without a cache', 'checks for old rounds'],
+    ...['seeds without eager replay', 'seeds with eager replay', 'checks for old rounds'],
     ...['main completed', 'main failed', 'main cancelled', 'child completed', 'child failed', 'child cancelled'],
     ...['compensated: completed', 'compensated: unknown', 'failures beyond repair', 'withdrawals'],
     ...['patched turns', 'runs rolled back', 'spilled results'],

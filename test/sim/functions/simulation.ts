@@ -94,7 +94,7 @@ class Simulation {
     const operator = this.#operator
     const cleanup = this.#cleanup
     const app = await fleet.start()
-    world.count(world.plan.checkReplay ? 'seeds without a cache' : 'seeds with a cache')
+    world.count(world.plan.checkReplay ? 'seeds with eager replay' : 'seeds without eager replay')
     await Promise.all([fleet.run(this.#db), operator.drive(app), cleanup?.drive(app)])
     if (world.plan.deploys) await fleet.restartFromZero(2)
     else if (world.cluster.random.fork('scaling').chance(0.3)) await fleet.restartFromZero(1)

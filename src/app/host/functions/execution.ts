@@ -139,7 +139,6 @@ export class Execution implements ContextTarget {
         ? divergenceOf(recorded, journalTurnOf(recorded.at, turn))
         : divergence(recorded, `the code now throws ${messageOf(this.fault.error)}`)
     if (difference !== null) this.fault = { type: 'diverged', error: faultError('DivergenceError', difference) }
-    else this.#expectProgress()
   }
 
   guard<T>(what: string, action: () => T): T | undefined {
@@ -210,7 +209,7 @@ export class Execution implements ContextTarget {
           this.#misuse(
             'the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)',
           )
-        if (recorded === null) this.#expectProgress()
+        this.#expectProgress()
         this.#turn = null
         this.#recorded = null
         resolve(turn)

@@ -132,7 +132,20 @@ export class FunctionJob implements WorkerJob {
     const { entries } = this.#start
     const cached = entries === 0 ? undefined : await this.#host.executions.take(this.#cacheKey)
     const isUsable = cached !== undefined && cached.entries <= entries && cached.execution.fault === null
-    this.#function = isUsable ? cached : this.#newExecution()
+    if (!isUsable) return this.#resume(this.#newExecution())
+    // In development, a new execution only checks the journal. The cached one goes on, because only it has the variables
+    // that step bodies have assigned, and a later replay can then expose those.
+    if (this.#host.ports.checksReplay) {
+      await this.#resume(this.#newExecution())
+      if (this.#fault !== null || this.isStopped) return
+      this.#function.attach(null)
+    }
+    await this.#resume(cached)
+  }
+
+  async #resume(execution: JournaledExecution): Promise<void> {
+    const { entries } = this.#start
+    this.#function = execution
     this.#function.attach({
       watchdogJob: { name: this.job.name, host: this.#host.name, maxAttempts: this.#task.maxAttempts },
       isWanted: () => !this.isStopped,
@@ -288,7 +301,7 @@ export class FunctionJob implements WorkerJob {
   #end(isSuspended: boolean): void {
     const isCurrent = isSuspended && !this.#isStale && !this.#isCancelled && this.#fault === null
     this.abort('the job of the function has ended')
-    if (isCurrent && !this.#host.ports.checksReplay) this.#host.executions.put(this.#cacheKey, this.#function)
+    if (isCurrent) this.#host.executions.put(this.#cacheKey, this.#function)
     this.#host.drop(this)
   }
 
