@@ -15,11 +15,17 @@ export function journalFrom(given: unknown): Journal | null {
   if ('format' in parsed && parsed.format !== FORMAT) return null
   const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
   const hasTurns = Array.isArray(journal.turns) && journal.turns.every(isTurn)
-  return hasTurns && typeof journal.workflow === 'string' && typeof journal.id === 'string' ? (journal as Journal) : null
+  return hasTurns && typeof journal.workflow === 'string' && typeof journal.id === 'string'
+    ? (journal as Journal)
+    : null
 }
 
 function isTurn(turn: Partial<JournalTurn> | null | undefined): boolean {
-  return typeof turn?.at === 'number' && Array.isArray(turn.steps) && turn.steps.every((step) => typeof step?.name === 'string')
+  return (
+    typeof turn?.at === 'number' &&
+    Array.isArray(turn.steps) &&
+    turn.steps.every((step) => typeof step?.name === 'string')
+  )
 }
 
 function parseOrNull(text: string): unknown {

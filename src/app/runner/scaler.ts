@@ -6,6 +6,7 @@ import { type Manifests, taskProviders } from '../deploy/releases.js'
 import { type AppSpec, isActive, type Plan } from '../deploy/rows.js'
 import { tryBatch } from '../deploy/spec.js'
 import { keys } from '../entity/rows.js'
+import type { HostLoad } from '../host/load.js'
 import { coalesced } from '../host/timing.js'
 import type { AppState } from './app-state.js'
 import {
@@ -17,7 +18,6 @@ import {
   type Verdict,
   verdictOnWork,
 } from './demand.js'
-import type { HostLoad } from '../host/load.js'
 import { DueTracker } from './due-tracker.js'
 import { Inspector, type InspectorServices } from './inspector.js'
 import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'

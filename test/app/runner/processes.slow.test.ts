@@ -126,7 +126,12 @@ it("does not pass on the runner's environment", async () => {
 it.each([
   ['half a bundle', { readCode: async () => Buffer.from('import') }, 'does not match its checksum', 'DATA_LOSS'],
   ['a bundle for a newer library', { libraryVersion: '100.0.0' }, 'upgrade the runners', 'FAILED_PRECONDITION'],
-  ['a secret without a key', { env: { KEY: { secret: '…' } } }, 'start the runner with --secrets-key', 'FAILED_PRECONDITION'],
+  [
+    'a secret without a key',
+    { env: { KEY: { secret: '…' } } },
+    'start the runner with --secrets-key',
+    'FAILED_PRECONDITION',
+  ],
 ])('refuses %s', async (_, change, message, code) => {
   const result = await setUp().processes.inspect({ ...(await sourceOf(APP)), ...change })
   expect(result).toEqual({ error: expect.stringContaining(message), code })

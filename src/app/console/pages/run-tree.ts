@@ -50,11 +50,18 @@ export async function runTree(
   const rowsOf = (node: TreeNode, depth: number): Content[][] => {
     if (shown.has(node)) return []
     shown.add(node)
-    const children = node.children.sort((a, b) => a.graph.startedAt - b.graph.startedAt || itemOf(a.id) - itemOf(b.id))
+    const children = inOrder(node.children)
     return [row(node, depth, parentOf(node)), ...children.flatMap((child) => rowsOf(child, depth + 1))]
   }
   const rows = [...roots].flatMap((root) => rowsOf(root, 0))
   return table(['Status', 'Run', 'Workflow', 'Started', 'Duration', 'Problem'], rows, 'No matching runs.')
+}
+
+/** Groups siblings by workflow, in the order of their starts. The items of a map keep their order, since their starts race. */
+function inOrder(siblings: readonly TreeNode[]): TreeNode[] {
+  const byStart = siblings.toSorted((a, b) => a.graph.startedAt - b.graph.startedAt)
+  const workflows = [...new Set(byStart.map(({ type }) => type))]
+  return byStart.sort((a, b) => workflows.indexOf(a.type) - workflows.indexOf(b.type) || itemOf(a.id) - itemOf(b.id))
 }
 
 /** Finds one page of the runs whose id starts with `text`. A workflow can be named too, as in `checkout/order-1`. */
