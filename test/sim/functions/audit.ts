@@ -98,10 +98,12 @@ export class Audit {
     const call = (version: Version) => callPlainly((steps) => code.run(steps, input, version), { runId, turns })
     const old = await call(1)
     if (!world.plan.deploys) return old
-    const distance = (expected: Expected) =>
-      expected.problems.length + [...this.#attemptProblems(runId, input.round, { ...expected, withdrawn: [] })].length
     const changed = await call(2)
-    return distance(changed) < distance(old) ? changed : old
+    // The attempts only break a tie, because those from before a restart may have been made by the other version.
+    const strayAttempts = (expected: Expected) =>
+      [...this.#attemptProblems(runId, input.round, { ...expected, withdrawn: [] })].length
+    const advantage = old.problems.length - changed.problems.length || strayAttempts(old) - strayAttempts(changed)
+    return advantage > 0 ? changed : old
   }
 
   *#attemptProblems(runId: string, round: number, { work, withdrawn }: Round): Generator<string> {
