@@ -67,6 +67,7 @@ export class PlanFollower implements Assignment {
       this.#isDismissed = true
       this.#dismiss(planned === undefined ? 'removed' : 'stopped')
     }
-    this.#confirmedMs = startedMs
+    // A dismissed host serves while it drains, but not after a lapse: the command that stopped it may have returned since.
+    if (!this.#isDismissed || this.hasLease()) this.#confirmedMs = startedMs
   })
 }

@@ -117,8 +117,9 @@ export class ShardOwner implements LocalHost, ShardHost {
   }
 
   serve(request: HostRequest, shard: number, respond: Respond): void {
-    // A stale query is the only request that a host can serve without the store.
-    if (this.ports.assignment?.hasLease() === false && !('isStale' in request && request.isStale))
+    // A stale query needs no store. A report runs no code of the app, and a draining worker waits until it is recorded.
+    const needsLease = request.op !== 'report' && !('isStale' in request && request.isStale)
+    if (needsLease && this.ports.assignment?.hasLease() === false)
       return respond(unavailable('the host cannot reach the store to confirm that it has not been replaced'))
     this.requestsServed++
     this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
