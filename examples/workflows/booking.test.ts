@@ -1,6 +1,9 @@
 import { simulate } from 'holdfast-server/testing'
-import { expect, it } from 'vitest'
+import { beforeEach, expect, it } from 'vitest'
 import * as shop from './booking.js'
+
+// Other examples use the same bank.
+beforeEach(() => shop.bank.charges.clear())
 
 it('frees the seat, and refunds only a card that was charged', async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })

@@ -15,7 +15,10 @@ export function journalFrom(given: unknown): Journal | null {
   if ('format' in parsed && parsed.format !== FORMAT) return null
   const journal = ('format' in parsed ? valueFromJson(parsed) : parsed) as Partial<Journal>
   const hasTurns = Array.isArray(journal.turns) && journal.turns.every(isTurn)
-  return hasTurns && typeof journal.workflow === 'string' && typeof journal.id === 'string'
+  return hasTurns &&
+    typeof journal.workflow === 'string' &&
+    typeof journal.id === 'string' &&
+    typeof journal.version === 'number'
     ? (journal as Journal)
     : null
 }

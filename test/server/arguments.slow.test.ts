@@ -59,10 +59,11 @@ const functions: Record<string, CallCase> = {
     args: [{ endpoints: [UNREACHABLE], timeout: 20, codec: 'json', signal: callOptions.signal }],
   },
   checkReplay: {
-    call: testing.checkReplay,
+    // A definition is opaque, so it is replaced only as a whole.
+    call: (journal: never, definition = durable('idle', async () => {})) => testing.checkReplay(definition, journal),
     args: [
-      durable('idle', async () => {}),
       { workflow: 'idle', id: 'a', version: 1, round: 0, turns: [{ at: 1, steps: [], ending: 'returned' }] },
+      undefined,
     ],
   },
   outsideTransaction: { call: client.outsideTransaction, args: [() => 1] },
@@ -157,6 +158,8 @@ const methods: Record<string, () => CallCase> = {
   scanPage: () => clientCase('scanPage', [{ ...read, prefix: 'a', limit: 3, cursor: null }]),
   deleteRange: () => clientCase('deleteRange', [{ ...callOptions, start: 'a', end: 'b' }]),
   snapshot: () => clientCase('snapshot', [[{ prefix: 'a' }], () => 1, callOptions]),
+  openSnapshot: () => clientCase('openSnapshot', [[{ prefix: 'a' }], callOptions]),
+  bucket: () => clientCase('bucket', [['files']]),
   transaction: () => clientCase('transaction', [() => 1, { ...callOptions, maxAttempts: 2 }]),
   batch: () =>
     clientCase('batch', [

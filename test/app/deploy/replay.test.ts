@@ -56,7 +56,7 @@ describe('a release that would break an open run', () => {
       const error = await errorOf(platform.deploy(release(pay)))
       expect(error).toMatch(/^FAILED_PRECONDITION.*breaks 1 of the 1 runs that were replayed \(1 open\)/)
       expect(error).toMatch(/order\/a: .*has the inline step charge, but the code asks for the inline step pay\n/)
-      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*workflow restart/)
+      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*workflow retry.*restart/)
       expect([(await platform.status()).release, await finish('a')]).toEqual([1, 'charged'])
     }))
 
@@ -69,7 +69,7 @@ describe('a release that would break an open run', () => {
   it('is activated with a warning if that is allowed, and a restart repairs the run', () =>
     withShop(charge, async ({ platform, app, finish }) => {
       const { warnings } = await platform.deploy(release(pay), { allowDivergence: true })
-      expect(warnings).toEqual([expect.stringMatching(/breaks 1 .*order\/a: .*workflow restart/s)])
+      expect(warnings).toEqual([expect.stringMatching(/breaks 1 .*order\/a: .*workflow retry.*restart/s)])
       await app.getRun('order', 'a').restart()
       expect(await finish('a')).toBe('paid')
     }))

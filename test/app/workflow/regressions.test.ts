@@ -62,7 +62,8 @@ describe('a task queue', () => {
 
   it('yields to the event loop while encoding a large value for many tasks', () => {
     const fans = workflow('fans', { shards: 1 }, (w) => {
-      const large = w.run(text, 200_000)
+      // A larger value would be stored apart, and the jobs would carry only a reference.
+      const large = w.run(text, 150_000)
       for (const _ of upTo(48)) w.run(count, large)
     })
     return scenario({ hosts: 0 }, async ({ app, cluster }) => {
