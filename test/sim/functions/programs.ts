@@ -101,12 +101,14 @@ class Generator {
     const plainType = random.chance(checkRatio) ? 'check' : random.pick(WORK_TYPES)
     const type = hasChildren && random.chance(0.08) ? 'child' : plainType
     const hasHandler = type === 'step' || type === 'task'
+    // Only the result of a check can move to a row of the journal, because the other steps have compensations.
+    const mayBeLarge = hasLargeResults && (hasHandler || type === 'check')
     return {
       type,
       id,
       declines: random.chance(0.18) ? declines : 'never',
       hops: random.pick([0, 0, 0, 1, 3, 25]),
-      ...(hasHandler && hasLargeResults && random.chance(0.15) && { padding: random.pick(PADDINGS) }),
+      ...(mayBeLarge && random.chance(0.15) && { padding: random.pick(PADDINGS) }),
       ...(hasHandler && hasLimits && random.chance(0.3) && { isLimited: true }),
       ...(type === 'transaction' && declines !== 'never' && random.chance(0.4) && { isImpatient: true }),
     }
