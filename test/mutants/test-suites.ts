@@ -64,6 +64,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/durable/signals.test.ts' },
     { file: 'test/app/durable/failures.test.ts' },
     { file: 'test/app/durable/recovery.test.ts' },
+    { file: 'test/app/durable/cancel-race.test.ts' },
     { file: 'test/app/durable/large-values.test.ts' },
     { file: 'test/app/durable/transactions.test.ts' },
     { file: 'test/app/durable/transaction-faults.test.ts' },
