@@ -10,7 +10,7 @@ import type { Shard } from '../owner/shard.js'
 import { coalesced, every } from '../timing.js'
 import { findDeadlock, type Wait } from './deadlock-search.js'
 
-/** Most waits are short or harmless, so the time between two searches for a run doubles within these bounds. */
+/** The exponential backoff between deadlock checks of one waiting run. Most waits are not deadlocks. */
 const DELAY_MS = { min: 1_000, max: 300_000 }
 /**
  * How often in a row a deadlock must be found, because a search does not read a snapshot. The run whose name sorts last
