@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander'
-import { causeOf, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
+import { causeOf, describePresent, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
 import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
+import { PendingWork } from '../../src/app/entity/pending-work.js'
 import { type Commit, type EntityFailure, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
 import { decode } from '../../src/app/entity/values.js'
 import { describeEntityFailure, listFailures, readFailures } from '../../src/app/host/inspect/failures.js'
@@ -95,7 +96,7 @@ async function* listEntities(
   { suspended, failing }: ListOptions,
 ): AsyncGenerator<{ id: string; failure?: EntityFailure }> {
   if (failing) {
-    for (const kind of ['timer', 'load', 'outbox'] as const) yield* listFailures(db, type, kind)
+    for (const kind of ['timer', 'presence', 'load', 'outbox'] as const) yield* listFailures(db, type, kind)
   } else {
     for await (const id of entityIds(db, type, suspended ? 'suspended' : 'all')) yield { id }
   }
@@ -115,6 +116,8 @@ function getCommand(context: Context): Command {
         const { db, appName, exists } = entity
         if (!exists && options.revision === undefined) return reportNotFound(context, name)
         warnOfProblems(context.terminal, entity)
+        if (entity.present.size > 0 && options.revision === undefined)
+          context.terminal.note(`present: ${printable(describePresent(entity.present))}\n`)
         const state = await withApp(db, appName, options, (app) =>
           app.entity(name.type, name.id).stateAt(options.revision),
         )
@@ -239,6 +242,7 @@ interface LocatedEntity {
   readonly key: EntityKey
   /** False if only the entity's log remains. */
   readonly exists: boolean
+  readonly present: ReadonlySet<string>
   /** The reason why the entity is suspended, if it is. */
   readonly suspendedFor: string | undefined
   readonly failures: readonly EntityFailure[]
@@ -257,7 +261,8 @@ function withEntity(
     const [{ tail, suspension }, failures] = await Promise.all([readTail(db, key), readFailures(db, key)])
     if (tail === null && suspension === null) return reportNotFound(context, { type, id })
     const exists = entityExists(tail) || suspension !== null
-    return action({ db, appName, key, exists, suspendedFor: suspension?.reason, failures })
+    const { present } = PendingWork.after(tail)
+    return action({ db, appName, key, exists, present, suspendedFor: suspension?.reason, failures })
   })
 }
 

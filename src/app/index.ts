@@ -30,6 +30,7 @@ export type {
   EventOf,
   Immutable,
   Message,
+  PresenceOptions,
 } from './entity/types.js'
 export { cloneValue } from './entity/values.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'

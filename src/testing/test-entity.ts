@@ -1,4 +1,4 @@
-import { definitionOf, type EntityDefinition, expectId } from '../app/entity/definition.js'
+import { definitionOf, type EntityDefinition, expectCaller, expectId } from '../app/entity/definition.js'
 import { findDifference } from '../app/entity/equality.js'
 import { appLimits } from '../app/entity/limits.js'
 import { EntityMachine, type Step } from '../app/entity/machine.js'
@@ -28,6 +28,15 @@ export interface TestEntity<S, E, C, V> {
   readonly events: readonly EventOf<E>[]
   /** The messages that the entity has sent, except rejected ones. They are not delivered. */
   readonly messages: readonly Message[]
+  /** The callers who are present. */
+  readonly present: ReadonlySet<string>
+  /**
+   * Simulates that `caller` opens a tab that watches the entity. `onConnect` runs once the entity exists.
+   * @throws Error if the entity has no option `presence`.
+   */
+  connect(caller: string): void
+  /** Simulates that `caller` closes all its tabs. `onDisconnect` runs once `advance` has let the grace period pass. */
+  disconnect(caller: string): void
   /** Advances the entity's clock and fires the timers that become due. */
   advance(duration: Duration): void
   /**
@@ -67,6 +76,9 @@ class InMemoryEntity {
   /** The encoded snapshot of the latest revision. */
   #stored: Uint8Array
   #nowMs = EPOCH_MS
+  readonly #watching = new Set<string>()
+  /** When each caller who has disconnected stops being present, earliest first. */
+  readonly #departures = new Map<string, number>()
 
   constructor(definition: EntityDefinition, id: string) {
     this.#definition = definition
@@ -87,6 +99,10 @@ class InMemoryEntity {
     return decode<Snapshot>(this.#stored).messages.map(({ type, to, name, args }) => ({ type, to, name, args }))
   }
 
+  get present(): ReadonlySet<string> {
+    return new Set(this.#machine.pending.present)
+  }
+
   get call(): object {
     return this.as(null)
   }
@@ -97,6 +113,7 @@ class InMemoryEntity {
       const { step, outcome, failure } = this.#machine.call({ id: '', issuedAt: 0, name, caller, args }, this.#nowMs)
       this.#applyAndReload(() => step)
       if (failure !== null) throw failure
+      this.#connectWatchers()
       return unwrapOutcome(decode<Outcome>(outcome))
     }
     return Object.fromEntries([...this.#definition.commands.keys()].map((name) => [name, call.bind(null, name)]))
@@ -108,8 +125,39 @@ class InMemoryEntity {
     return unwrapOutcome(decode<Outcome>(outcome))
   }
 
+  connect(caller: string): void {
+    expectCaller(caller)
+    if (this.#definition.presence === undefined) throw new Error(`${this.#definition.type} has no option presence`)
+    this.#watching.add(caller)
+    this.#departures.delete(caller)
+    this.#connectWatchers()
+  }
+
+  disconnect(caller: string): void {
+    if (!this.#watching.delete(caller)) throw new Error(`${caller} is not connected`)
+    this.#departures.set(caller, this.#nowMs + this.#definition.presence!.graceMs)
+  }
+
   advance(duration: Duration): void {
     const endMs = this.#nowMs + durationMs('duration', duration)
+    for (const [caller, dueMs] of this.#departures) {
+      if (dueMs > endMs) break
+      this.#advanceTo(dueMs)
+      if (this.#machine.pending.present.has(caller))
+        this.#applyAndReload(() => this.#machine.changePresence({ handler: 'onDisconnect', caller }, this.#nowMs))
+      this.#departures.delete(caller)
+    }
+    this.#advanceTo(endMs)
+  }
+
+  #connectWatchers(): void {
+    for (const caller of this.#watching) {
+      if (!this.exists || this.#machine.pending.present.has(caller)) continue
+      this.#applyAndReload(() => this.#machine.changePresence({ handler: 'onConnect', caller }, this.#nowMs))
+    }
+  }
+
+  #advanceTo(endMs: number): void {
     for (let zeroDelayTimers = 0; this.#machine.pending.firstTimerMs <= endMs; zeroDelayTimers++) {
       const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
       if (dueMs > this.#nowMs) zeroDelayTimers = 0

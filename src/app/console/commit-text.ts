@@ -8,7 +8,13 @@ import { isFinished } from '../workflow/run.js'
 import { taskLabel } from '../workflow/task-label.js'
 import type { GraphNode, HistoryEvent, RunGraph } from '../workflow/types.js'
 
-export function causeOf({ call, fired, settled, isDiscarded, deleted, rebuilt, sends }: Commit): string {
+const PRESENT_NAMES_MAX = 50
+
+export function causeOf(commit: Commit): string {
+  const { call, fired, settled, isDiscarded, deleted, rebuilt, sends } = commit
+  if (commit.connected !== undefined) return `${commit.connected} connected`
+  if (commit.disconnected !== undefined) return `${commit.disconnected} disconnected`
+  if (commit.presenceCleared) return 'presence removed by a deploy'
   if (call?.name === ':cancel') return 'call cancelled by its caller'
   if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
   if (fired !== undefined) return timerLabel(fired)
@@ -35,6 +41,11 @@ export function* effectsOf({
   if ('rejected' in outcome)
     yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
   if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
+}
+
+export function describePresent(callers: ReadonlySet<string>): string {
+  const omitted = callers.size - PRESENT_NAMES_MAX
+  return [...callers].slice(0, PRESENT_NAMES_MAX).join(', ') + (omitted > 0 ? `, and ${omitted} more` : '')
 }
 
 /** Only the library's own messages start with a colon. */

@@ -23,6 +23,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
   noHost: 'Show hosts',
   timer: 'Inspect and retry',
+  presence: 'Inspect and retry',
   load: 'Inspect and retry',
   suspended: 'Inspect and resume',
   outbox: 'Show the senders',
@@ -162,6 +163,7 @@ function repairUrl({ kind, app, type }: Problem): string {
     case 'noHost':
       return '/hosts'
     case 'timer':
+    case 'presence':
     case 'load':
     case 'suspended':
     case 'outbox':

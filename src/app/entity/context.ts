@@ -8,6 +8,7 @@ import type { AppLimits } from './limits.js'
 import { addMessage } from './message.js'
 import { messageOf } from './outcome.js'
 import type { PendingWork } from './pending-work.js'
+import { presentAfter } from './presence.js'
 import {
   type Commit,
   type EntityKey,
@@ -70,6 +71,7 @@ export class HandlerContext {
   /** Null for built-in types, whose code is trusted. */
   readonly #access: ReadOnlyAccess | null
   readonly #owner: Owner
+  #present: ReadonlySet<string> | null = null
   #hasReturned = false
   #reducerError: HoldfastError | null = null
 
@@ -109,11 +111,20 @@ export class HandlerContext {
     this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
     this.state = this.#access?.wrap(entity.state) ?? entity.state
     this.exists = entity.exists
-    this.caller = commit.call?.caller ?? null
+    this.caller = commit.call?.caller ?? commit.connected ?? commit.disconnected ?? null
     this.nowMs = commit.timeMs
     this.#entity = entity
     this.#commit = commit
     this.#owner = owner
+  }
+
+  /** The set is a copy, so a handler that changes or keeps it does no harm. */
+  get present(): ReadonlySet<string> {
+    const { definition, pending } = this.#entity
+    if (definition.presence === undefined)
+      throw new HoldfastError('COMMAND_FAILED', `${definition.type} does not track who is present; add presence: {}`)
+    this.#present ??= presentAfter(pending.present, this.#currentCommit())
+    return this.#present
   }
 
   [SENDER](): Sender {

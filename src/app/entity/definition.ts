@@ -4,6 +4,7 @@ import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectSchema, type Schema } from '../../common/base/schema.js'
 import { type Outcome, RejectedError } from './outcome.js'
+import { type PresenceDefinition, presenceDefinition } from './presence.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
@@ -43,6 +44,8 @@ export interface EntityDefinition {
   readonly timers: ReadonlyMap<string, Handler>
   readonly views: ReadonlyMap<string, Handler>
   readonly onRejected: Handler | undefined
+  /** Undefined if the type does not track who watches its entities. */
+  readonly presence: PresenceDefinition | undefined
   /**
    * For built-in types: receives the context, each settled `PendingMessage` and its `Outcome`, even a successful or
    * unknown one. Such a type has no dead letters.
@@ -121,6 +124,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     timers: 'an object or undefined',
     views: 'an object or undefined',
     onRejected: 'a function or undefined',
+    presence: 'an object or undefined',
   })
   const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1h', migrations = {} } = model
   if (shards > SHARDS_MAX) throw invalidArgument('shards', shards, `at most ${SHARDS_MAX}`)
@@ -152,6 +156,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     timers: handlerMap('timers', behavior.timers),
     views: handlerMap('views', behavior.views),
     onRejected: behavior.onRejected as Handler | undefined,
+    presence: behavior.presence && presenceDefinition(behavior.presence as never),
   }
   return Object.assign(definition, { [BRAND]: COPY_VERSION })
 }

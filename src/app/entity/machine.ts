@@ -15,6 +15,7 @@ import { type Receiver, receiverName } from './message-queues.js'
 import { applyWithOverflow, withoutOverflow } from './outbox-rows.js'
 import { messageOf, type Outcome, RejectedError, rejectionOutcome } from './outcome.js'
 import { PendingWork } from './pending-work.js'
+import { isAnyonePresentAfter, type PresenceChange } from './presence.js'
 import { retentionIndexRow, retentionIndexTime } from './retention.js'
 import {
   type Commit,
@@ -326,6 +327,25 @@ export class EntityMachine {
   }
 
   /**
+   * Adds a caller to the present ones or removes it, and runs the handler for that.
+   *
+   * @throws HoldfastError if the handler fails. The set is then unchanged.
+   */
+  changePresence({ handler, caller }: PresenceChange, nowMs: number): Step {
+    const isConnect = handler === 'onConnect'
+    assert(this.exists && this.pending.present.has(caller) !== isConnect, 'presence handlers must alternate')
+    const timeMs = this.#nextCommitTime(nowMs)
+    const commit = isConnect ? { timeMs, connected: caller } : { timeMs, disconnected: caller }
+    const what = `the ${handler} handler for ${formatArgument(caller)}`
+    return this.#runHandler(commit, what, (ctx) => this.definition.presence?.[handler]?.(ctx, caller))
+  }
+
+  /** Forgets the present callers, which an earlier release of the type has stored. */
+  clearPresence(nowMs: number): Step {
+    return this.#runHandler({ timeMs: this.#nextCommitTime(nowMs), presenceCleared: true }, 'a step', () => {})
+  }
+
+  /**
    * Runs a step that a driver or an operator initiates, rather than a call or a timer.
    *
    * @throws HoldfastError if the handler fails.
@@ -413,7 +433,7 @@ export class EntityMachine {
   /** Whether the expiry timer is missing or too late, because a deploy has added or shortened `expireAfter`. */
   needsExpiryTimer(nowMs: number): boolean {
     const dueMs = this.pending.timers.get(EXPIRY_TIMER) ?? Number.POSITIVE_INFINITY
-    return this.exists && dueMs > nowMs + this.definition.expireAfterMs
+    return this.exists && this.pending.present.size === 0 && dueMs > nowMs + this.definition.expireAfterMs
   }
 
   /** Makes the next step write a snapshot. */
@@ -619,6 +639,11 @@ export class EntityMachine {
   #maybeSetExpiryTimer(commit: Commit): void {
     const { expireAfterMs } = this.definition
     if (!Number.isFinite(expireAfterMs)) return
+    if (isAnyonePresentAfter(this.pending.present, commit)) {
+      // The entity cannot expire now, and a timer that kept firing would cost commits. The last departure sets it again.
+      if (this.pending.timers.has(EXPIRY_TIMER)) commit.timers = [...(commit.timers ?? []), [EXPIRY_TIMER, null]]
+      return
+    }
     const hasFired = commit.fired === EXPIRY_TIMER
     const isEarly = hasFired && this.#activeAt + expireAfterMs > commit.timeMs
     const dueMs = (isEarly ? this.#activeAt : commit.timeMs) + expireAfterMs
@@ -641,7 +666,7 @@ export class EntityMachine {
     const revision = this.nextRevision
     const isFirst = this.revision === 0
     const rows = this.extraRows.splice(0)
-    const hasEffects = commit.events !== undefined || commit.sends !== undefined || commit.timers !== undefined
+    const hasEffects = (commit.events ?? commit.sends ?? commit.timers ?? commit.connected) !== undefined
     if (commit.events !== undefined) this.#packed = null
     this.isStale = true
     if (!isStale) {
@@ -714,7 +739,8 @@ export class EntityMachine {
     // A leftover index entry costs an extra step later, and a load if the shard moves. So delete the entry together
     // with the last message, but only once per period: an entity that keeps sending is better off keeping its entry.
     const isDone = commit.settled !== undefined && pending.messages.size === 0 && pending.timers.size === 0
-    if (isDone && pending.wakeAt !== this.#lastDeletedWakeAt) this.#lastDeletedWakeAt = pending.wakeAt
+    if (isDone && pending.present.size === 0 && pending.wakeAt !== this.#lastDeletedWakeAt)
+      this.#lastDeletedWakeAt = pending.wakeAt
     else if (!commit.deleted && commit.timeMs < this.timerIndexUpdateAtMs) return
     const write = (ms: number | null, value: Uint8Array | null) => {
       if (ms !== null)
@@ -776,6 +802,7 @@ export class EntityMachine {
       state,
       timers: [...pending.timers],
       messages,
+      ...(pending.present.size > 0 && { present: [...pending.present] }),
       wakeAt: pending.wakeAt,
       createdAt,
       createdRevision: this.createdRevision,
@@ -790,8 +817,8 @@ function outboxExhaustedError({ outboxBytesMax }: AppLimits): HoldfastError {
 }
 
 /** Returns whether a commit postpones the entity's expiry. */
-function isActivity({ call, fired, settled }: Commit): boolean {
-  return call !== undefined || settled !== undefined || (fired !== undefined && fired !== EXPIRY_TIMER)
+function isActivity({ call, fired, settled, connected, disconnected }: Commit): boolean {
+  return (call ?? settled ?? connected ?? disconnected) !== undefined || (fired !== undefined && fired !== EXPIRY_TIMER)
 }
 
 /** Strips the state and the events from a tail, so that an entity that cannot be loaded can be deleted or rebuilt. */

@@ -2,10 +2,11 @@ import { MessageQueues } from './message-queues.js'
 import type { Commit, PendingMessage, Snapshot } from './rows.js'
 
 const NONE: ReadonlyMap<string, never> = new Map<string, never>()
+const NOBODY: ReadonlySet<string> = new Set()
 const NO_QUEUES = new MessageQueues()
 
 /**
- * An entity's unfired timers and undelivered messages, and the time of its entry in the shard's timer index. A new
+ * An entity's unfired timers, undelivered messages and present callers, and the time of its entry in the shard's timer index. A new
  * owner scans that index to find entities with pending work. All of this can be rebuilt from the log without running
  * user code.
  */
@@ -18,6 +19,7 @@ export class PendingWork {
   // The maps are created lazily: most entities have no pending work, and an empty Map takes 200 bytes.
   #timers: Map<string, number> | null = null
   #messages: Map<string, PendingMessage> | null = null
+  #present: Set<string> | null = null
   #queues: MessageQueues | null = null
   #overflowRows: Map<string, PendingMessage[]> | null = null
   /** Caches `firstTimerMs`, because an entity can have thousands of timers. Null if it must be computed again. */
@@ -26,6 +28,14 @@ export class PendingWork {
   constructor(snapshot?: Snapshot) {
     if (snapshot === undefined) return
     this.apply({ timers: [...snapshot.timers], sends: [...snapshot.messages], wakeAt: snapshot.wakeAt })
+    if (snapshot.present !== undefined) this.#present = new Set(snapshot.present)
+  }
+
+  /** Returns the pending work at the end of a log. */
+  static after(tail: { readonly snapshot: Snapshot; readonly commits: readonly Commit[] } | null): PendingWork {
+    const pending = new PendingWork(tail?.snapshot)
+    for (const commit of tail?.commits ?? []) pending.apply(commit)
+    return pending
   }
 
   /** The due time of each timer, by name. */
@@ -36,6 +46,11 @@ export class PendingWork {
   /** The undelivered messages by id, in the order in which they were sent. */
   get messages(): ReadonlyMap<string, PendingMessage> {
     return this.#messages ?? NONE
+  }
+
+  /** The callers who are present, in the order in which they connected. For each, an `onDisconnect` is pending. */
+  get present(): ReadonlySet<string> {
+    return this.#present ?? NOBODY
   }
 
   /** The same messages by receiver. */
@@ -63,6 +78,8 @@ export class PendingWork {
    * entry must not be later than this.
    */
   requiredWakeAt(periodMs: number): number | null {
+    // If the owner and all callers vanish together, the next owner must load the entity to run `onDisconnect`.
+    if (this.present.size > 0) return 0
     const firstMessageMs = this.#messages?.values().next().value?.issuedAt ?? Number.POSITIVE_INFINITY
     const firstMs = Math.min(this.firstTimerMs, firstMessageMs)
     return Number.isFinite(firstMs) ? firstMs - (firstMs % periodMs) : null
@@ -80,7 +97,9 @@ export class PendingWork {
   }
 
   /** Applies the changes that a commit records. */
-  apply({ fired, settled, timers = [], sends = [], wakeAt, deleted }: Partial<Commit>): void {
+  apply(commit: Partial<Commit>): void {
+    const { fired, settled, timers = [], sends = [], wakeAt, deleted } = commit
+    this.#applyPresence(commit)
     if (fired !== undefined) this.#setTimer(fired, null)
     if (settled !== undefined) this.#removeMessage(settled)
     for (const [name, dueMs] of timers) this.#setTimer(name, dueMs)
@@ -90,6 +109,12 @@ export class PendingWork {
     }
     for (const message of sends) this.#addMessage(message)
     if (wakeAt !== undefined) this.wakeAt = wakeAt
+  }
+
+  #applyPresence({ connected, disconnected, presenceCleared, deleted }: Partial<Commit>): void {
+    if (connected !== undefined) this.#present = (this.#present ?? new Set()).add(connected)
+    if (disconnected !== undefined) this.#present?.delete(disconnected)
+    if (presenceCleared || deleted) this.#present = null
   }
 
   #addMessage(message: PendingMessage): void {

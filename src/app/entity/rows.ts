@@ -22,7 +22,7 @@
  * | `[S, ['waiters'], id, ...position, permit]` | `Waiter`: a request in the overflow of a limiter's queue |
  * | `[S, ['journal'], id, startedAt, round, 'entries', index]` | `JournalEntry[]`: turns of a durable function |
  * | `[S, ['journal'], id, startedAt, round, 'values', step]` | a result that did not fit into the run's state |
- * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on |
+ * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on; 0 while callers are present |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
  * | `[S, ['output'], id, revision, offset]` | the events of a run's output up to this position; see output-rows.ts |
@@ -146,6 +146,11 @@ export interface Commit {
   settled?: string
   /** An operator has discarded the `settled` message, so its receiver has not responded. */
   isDiscarded?: true
+  /** The caller that has become present. `disconnected` names one that no longer is. */
+  connected?: string
+  disconnected?: string
+  /** Nobody is present any more, because a deploy has removed `presence`. No handler has run. */
+  presenceCleared?: true
   events?: StoredEvent[]
   /**
    * What the events did to the state, as encoded deltas (see delta/format.ts). Null if the commit's snapshot records that
@@ -160,7 +165,7 @@ export interface Commit {
   isOrigin?: true
   /** Marks the first commit of a log that does not start at revision 1. See `purgedRevision`. */
   isFirst?: true
-  /** The commit deletes the entity's state and timers. It always has a snapshot, and `events`, which may be empty. */
+  /** The commit deletes the entity's state, timers and present callers. It always has a snapshot, and `events`, which may be empty. */
   deleted?: true
   /** An operator has rebuilt the state from the events. The commit always has a snapshot. */
   rebuilt?: true
@@ -184,6 +189,8 @@ export interface Snapshot {
   readonly state: unknown
   readonly timers: readonly (readonly [name: string, dueMs: number])[]
   readonly messages: readonly PendingMessage[]
+  /** The callers who are present, if there are any. */
+  readonly present?: readonly string[]
   /** The number of further pending messages that were in overflow rows. */
   readonly overflowCount?: number
   readonly wakeAt: number | null
@@ -223,13 +230,13 @@ export interface Suspension {
   readonly quarantined?: readonly QuarantinedInput[]
 }
 
-/** A timer whose handler throws, a receiver that does not take messages, or a state that the code cannot load. */
-export type FailureKind = 'timer' | 'outbox' | 'load'
+/** A timer or presence handler that throws, a receiver that does not take messages, or a state that the code cannot load. */
+export type FailureKind = 'timer' | 'presence' | 'outbox' | 'load'
 
 /** Why an entity cannot make progress. See `FailureIndex`. */
 export interface EntityFailure {
   readonly kind: FailureKind
-  /** The name of the timer, or the receiver as `type/id`. It is empty for a load. */
+  /** The name of the timer or caller, or the receiver as `type/id`. It is empty for a load. */
   readonly subject: string
   /** The oldest message that waits for the receiver. */
   readonly messageId?: string

@@ -45,10 +45,15 @@ export interface Context<S, E> {
    * creates the entity unless it throws.
    */
   readonly exists: boolean
-  /** The name that the caller passed to `as()`, or the sender's `type/id` for a message. Otherwise null. */
+  /** The name that the caller passed to `as()`, the sender's `type/id` for a message, or the caller of a presence handler. Otherwise null. */
   readonly caller: string | null
   /** The cluster's time in milliseconds since the Unix epoch. Never decreases for one entity. */
   readonly nowMs: number
+  /**
+   * The names of the callers who are present, in the order in which they connected. It includes the caller of
+   * `onConnect`, but not that of `onDisconnect`. Reading it throws if the entity has no option `presence`.
+   */
+  readonly present: ReadonlySet<string>
   /** Records an event and applies its reducer immediately. The data is copied. */
   emit<Name extends keyof E & string>(name: Name, ...data: Immutable<Arguments<E[Name]>>): void
   /**
@@ -153,6 +158,33 @@ export interface EntityModel<S, E> {
   readonly shards?: number
 }
 
+/**
+ * Tells an entity who watches it. A named caller is present while one of its sockets watches a view of the entity, and
+ * the entity exists. For each caller the two handlers alternate, even across crashes. A handler that throws is retried
+ * like a timer.
+ *
+ * @example
+ * ```ts
+ * const presence: PresenceOptions<unknown, unknown> = {
+ *   onConnect: (ctx, caller) => ctx.cancelTimer(`forfeit:${caller}`),
+ *   onDisconnect: (ctx, caller) => ctx.setTimer(`forfeit:${caller}`, '1m'),
+ * }
+ * ```
+ */
+export interface PresenceOptions<S, E> {
+  /** Called when a caller becomes present. Further tabs, a reload or a deploy do not call it again. */
+  readonly onConnect?: (ctx: Context<S, E>, caller: string) => void
+  /** Called when a present caller has been gone for `grace`. It is not called if the entity is deleted. */
+  readonly onDisconnect?: (ctx: Context<S, E>, caller: string) => void
+  /**
+   * How long a caller stays present after closing its last tab, at least one second. If its connection breaks instead,
+   * it stays for up to 15 seconds more.
+   *
+   * @defaultValue `'3s'`
+   */
+  readonly grace?: Duration
+}
+
 /** The handlers of an entity type. All of them must be synchronous. */
 export interface EntityBehavior<S, E, C, V> {
   /**
@@ -178,6 +210,8 @@ export interface EntityBehavior<S, E, C, V> {
    * message is dead-lettered.
    */
   readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
+  /** Tracks which callers watch the entity. Pass `{}` if {@link Context.present} is all that you need. */
+  readonly presence?: PresenceOptions<S, E>
 }
 
 /** An entity type, as returned by {@link entity}. */

@@ -24,6 +24,7 @@ import { ConsumerClient } from './caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
 import { deleteEntity, listEntities, rebuildEntity } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
+import { LeaseRenewer } from './caller/leases.js'
 import { discardOutbox, listOutbox } from './caller/outbox.js'
 import { RequestTracker } from './caller/requests.js'
 import { invokeRun, RunHandle, startRun } from './caller/run.js'
@@ -129,6 +130,11 @@ export function stopHostingOf(app: App): Promise<void> {
   return (app as AppImpl).stopHosting()
 }
 
+/** Returns the component through which the sockets of this process make their callers present. */
+export function leasesOf(app: App): LeaseRenewer {
+  return (app as AppImpl).leases
+}
+
 interface Hosting {
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
@@ -137,6 +143,7 @@ interface Hosting {
 
 /** Wires together the caller side of an app (router and requests) and, on a host, the shard owner and worker. */
 class AppImpl implements App {
+  readonly leases: LeaseRenewer
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #context: AppContext
@@ -157,6 +164,7 @@ class AppImpl implements App {
     this.#ports = ports
     this.#workerTimeouts = timeouts
     this.#router = new Router(ports, name)
+    this.leases = new LeaseRenewer({ ports, router: this.#router, server: prefix, nowMs: () => this.nowMs() })
     this.#settings = { caller: null, timeoutMs, isStale: false, key: null }
     this.#context = {
       requests: new RequestTracker(ports, this.#router),
@@ -346,6 +354,7 @@ class AppImpl implements App {
     // Drain the worker first, because running tasks may still call entities and start runs.
     if (this.#hosting !== null) await this.#drain(this.#hosting)
     context.isClosed = true
+    this.leases.close()
     for (const end of context.polls) end()
     // Finish outstanding calls before releasing the shards, because no other host may be able to serve them.
     await context.requests.drain()

@@ -86,6 +86,37 @@ export interface PollRequest extends EntityAddress {
   readonly isFirst: boolean
 }
 
+/** How long a lease lasts without a renewal. */
+export const LEASE_MS = 10_000
+/** The maximum encoded size of a caller's input. */
+export const INPUT_BYTES_MAX = 1_024
+
+export interface LeaseInput {
+  readonly value: Uint8Array
+  /** The cluster time of the change, which decides between the sockets of one caller. */
+  readonly changedAt: number
+}
+
+export interface RenewedLease {
+  /** Identifies the lease among those of its server. */
+  readonly id: number
+  readonly caller: string
+  readonly input: LeaseInput | null
+}
+
+/** Tells an entity's owner about the sockets of one server that watch the entity. Leases that it omits are unchanged. */
+export interface LeasesRequest extends EntityAddress {
+  readonly op: 'leases'
+  readonly server: string
+  /** Increases with each request of the server. The owner ignores a request that a later one has overtaken. */
+  readonly sequence: number
+  readonly renewed: readonly RenewedLease[]
+  /** The leases of broken or silent sockets. They lose their inputs, and are left to expire. */
+  readonly lapsed: readonly number[]
+  /** The leases that end at once. */
+  readonly released: readonly number[]
+}
+
 /** A reader's long poll for a run's output. The reply is the outcome of an `OutputPage`. */
 export interface OutputRequest extends EntityAddress {
   readonly op: 'output'
@@ -171,6 +202,7 @@ export type HostRequest =
   | CallsRequest
   | QueryRequest
   | PollRequest
+  | LeasesRequest
   | DeadLetterRequest
   | DiscardMessagesRequest
   | RebuildRequest
@@ -203,6 +235,8 @@ export interface Failure {
 export type Success =
   | { readonly type: 'outcomes'; readonly outcomes: readonly Uint8Array[] }
   | { readonly type: 'updates'; readonly feed: string; readonly updates: readonly Update[]; readonly upTo: number }
+  /** The owner has applied a `LeasesRequest`, but did not know its server before. */
+  | { readonly type: 'allLeasesNeeded' }
   | { readonly type: 'slots'; readonly count: number }
   | { readonly type: 'jobs'; readonly jobs: readonly Pick<Job, 'id' | 'name'>[] }
 
@@ -267,6 +301,10 @@ export function callBytes({ id, name, caller, args, traceparent = '' }: Call): n
   return ITEM_BYTES + 3 * (id.length + name.length + (caller?.length ?? 0) + traceparent.length) + args.length
 }
 
+export function leaseBytes({ caller, input }: RenewedLease): number {
+  return ITEM_BYTES + 3 * caller.length + (input?.value.length ?? 0)
+}
+
 export function isLongPoll({ op }: HostRequest): boolean {
   return op === 'poll' || op === 'result' || op === 'output'
 }
@@ -274,6 +312,10 @@ export function isLongPoll({ op }: HostRequest): boolean {
 export function requestBytes(request: HostRequest): number {
   const bytes = 2 * ITEM_BYTES + 3 * request.id.length
   if (request.op === 'calls') return request.calls.reduce((sum, call) => sum + callBytes(call), bytes)
+  if (request.op === 'leases') {
+    const endedBytes = ITEM_BYTES * (request.lapsed.length + request.released.length)
+    return request.renewed.reduce((sum, lease) => sum + leaseBytes(lease), bytes + endedBytes)
+  }
   if (request.op === 'report') return bytes + request.args.length
   return 'args' in request ? bytes + 3 * (request.view?.length ?? 0) + request.args.length : bytes
 }
@@ -295,6 +337,7 @@ export function replyBytes(reply: HostReply): number {
     case 'updates':
       return reply.updates.reduce((sum, { bytes }) => sum + ITEM_BYTES + bytes.length, ITEM_BYTES)
     case 'slots':
+    case 'allLeasesNeeded':
       return ITEM_BYTES
     case 'jobs':
       return reply.jobs.reduce((sum, job) => sum + jobNameBytes(job), ITEM_BYTES)

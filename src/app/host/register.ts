@@ -140,9 +140,10 @@ async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEntityType)
 }
 
 /** Also records the initial state, because no reducer of this host has run yet. */
-function membersOf({ initialState, events, timers }: EntityDefinition): string[] {
+function membersOf({ initialState, events, timers, presence }: EntityDefinition): string[] {
   const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
   const parts = [...named('event', events.keys()), ...named('timer', timers.keys())]
+  if (presence !== undefined) parts.push('option presence')
   try {
     const state = initialState('0')
     recordInitialState(state)

@@ -92,12 +92,7 @@ export class DueReader {
       lacksExpiryTimers(record, expireAfterMs)
         ? { atMs: 0, reason: `applying the new expireAfter of ${type}` }
         : NOTHING_DUE,
-      timer
-        ? {
-            atMs: timer[0] as number,
-            reason: category === 'scheduler' ? 'a schedule' : `a timer or message of ${type}/${timer[1]}`,
-          }
-        : NOTHING_DUE,
+      timer ? dueOfTimerEntry(timer, { type, category }) : NOTHING_DUE,
     )
     const work = { stamp, due, oldestMs: Math.min(...oldest.flatMap((entry) => (entry ? [entry[0] as number] : []))) }
     this.#shards.set(shard.join(), work)
@@ -115,6 +110,12 @@ export class DueReader {
       return (key as RowKey).slice(prefix.length)
     return null
   }
+}
+
+function dueOfTimerEntry([ms, id]: RowKey, { type, category }: Pick<ManifestType, 'type' | 'category'>): Due {
+  const atMs = ms as number
+  if (category === 'scheduler') return { atMs, reason: 'a schedule' }
+  return { atMs, reason: `${atMs === 0 ? 'the callers who are present in' : 'a timer or message of'} ${type}/${id}` }
 }
 
 /** Whether a release has added or shortened `expireAfter`, and no host has set the timers of existing entities yet. */

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { Packr } from 'msgpackr'
 import { expect, it } from 'vitest'
 import { encode } from '../../../src/app/entity/values.js'
+import { isEnvelopeForHost } from '../../../src/app/host/routing/frame-validation.js'
 import { isSafeMsgpack } from '../../../src/common/base/msgpack.js'
 import { errorOf, scenario, take, upTo } from './fixtures.js'
 
@@ -27,6 +28,20 @@ it.each<[string, unknown, object]>([
   ['a record', { a: 1 }, { useRecords: true }],
 ])('isSafeMsgpack rejects a value with %s', (_, value, options) => {
   expect(isSafeMsgpack(new Packr({ useRecords: false, ...options }).pack(value), 'value')).toBe(false)
+})
+
+it.each<[string, object, boolean]>([
+  ['an ordinary caller', {}, true],
+  ['an input', { input: { value: encode({ dx: 1 }), changedAt: 0.5 } }, true],
+  ['the name of an entity', { caller: 'room/a' }, false],
+  ['an anonymous caller', { caller: null }, false],
+  ['an input of over 1 KiB', { input: { value: encode('x'.repeat(1_024)), changedAt: 0 } }, false],
+  ['an input that is not MessagePack', { input: { value: Uint8Array.of(0x91), changedAt: 0 } }, false],
+  ['an input without a time', { input: { value: encode(1), changedAt: Number.NaN } }, false],
+])('a host checks a lease with %s', (_, fields, isValid) => {
+  const renewed = [{ id: 1, caller: 'ann', input: null, ...fields }]
+  const request = { op: 'leases', type: 'room', id: 'a', server: 's', sequence: 1, renewed, lapsed: [], released: [] }
+  expect(isEnvelopeForHost(['request', 1, request, 1])).toBe(isValid)
 })
 
 it('the memory for view arguments is bounded, even after their watchers have left', () =>

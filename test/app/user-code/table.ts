@@ -8,6 +8,7 @@ import { deployHook } from './places/deploy-hook.js'
 import { command, commandReply, message, onRejected, reducer, timer, view } from './places/entity-handlers.js'
 import { initialState, migration } from './places/entity-loading.js'
 import { authenticate, authorize, route } from './places/http.js'
+import { onConnect, onDisconnect } from './places/presence.js'
 import { schema, schemaOverHttp } from './places/schema.js'
 import { stopHook } from './places/stop-hook.js'
 import { tableMigration, tableUpdate, transactionCallback } from './places/store.js'
@@ -31,6 +32,8 @@ export const TABLE: readonly Place[] = [
   view,
   timer,
   onRejected,
+  onConnect,
+  onDisconnect,
   initialState,
   migration,
   schema,

@@ -18,6 +18,11 @@ const PROBLEM_LISTS = {
     advice: 'Timers are retried until they succeed. Deploy a fix, or correct the state with a command.',
     button: 'Retry now',
   },
+  presence: {
+    title: 'Failing presence handlers',
+    advice: 'They are retried until they succeed. Deploy a fix, or correct the state with a command.',
+    button: 'Retry now',
+  },
   load: {
     title: 'Failed loads',
     advice: 'The stored state is unchanged. Deploy code that can load it.',

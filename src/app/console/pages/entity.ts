@@ -16,7 +16,7 @@ import { decode } from '../../entity/values.js'
 import { describeEntityFailure, readFailures, timerLabel } from '../../host/inspect/failures.js'
 import { COUNTED_ROWS_MAX } from '../../host/inspect/lists.js'
 import { entityExists, readEntity, readTail, rowsNewestFirst, type StoredEntity } from '../../host/log.js'
-import { causeOf, effectsOf, messageLabel } from '../commit-text.js'
+import { causeOf, describePresent, effectsOf, messageLabel } from '../commit-text.js'
 import { action, field, search } from '../form-controls.js'
 import { type Content, html } from '../html.js'
 import {
@@ -64,6 +64,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
   const latest = revision === last ? history : await readHistory(request, key, last)
   const state = await readState(request, key, revision === last ? tail : revision)
   const exists = entityExists(tail) || suspension !== null
+  const pending = PendingWork.after(tail)
   const hasProblems = suspension !== null || failures.length + deadLetters > 0
   const revisionLink = (at: number, text: string) =>
     link(PATHS.entity, { ...params, revision: at < last ? at : undefined }, text)
@@ -81,12 +82,13 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
     facts({
       Revision: count(last),
       'Last commit': tail && time(tail.timeMs),
+      ...(pending.present.size > 0 && { Present: describePresent(pending.present) }),
       'Last error': lastError(params, latest.rows, failures) ?? deadLetterError ?? dim('none in its recent commits'),
     }),
     html`<h2>State at revision ${count(revision)} of ${count(last)}</h2>`,
     search(PATHS.entity, params, revisionControls, 'Show'),
     html`<div class="card" id="state">${state.content}</div>`,
-    section('Pending timers and messages', pendingTable(tail, failures)),
+    section('Pending timers and messages', pendingTable(pending, failures)),
     section('History', [
       historyTable(params, history.rows),
       history.olderFrom !== undefined && html`<p>${revisionLink(history.olderFrom, 'Older history')}</p>`,
@@ -197,9 +199,7 @@ function replayedState(request: ConsoleRequest, { shard, id }: EntityKey, revisi
     )
 }
 
-function pendingTable(tail: LogTail | null, failures: readonly EntityFailure[]): Content {
-  const pending = new PendingWork(tail?.snapshot)
-  for (const commit of tail?.commits ?? []) pending.apply(commit)
+function pendingTable(pending: PendingWork, failures: readonly EntityFailure[]): Content {
   const isFailing = (kind: string, subject: string) =>
     failures.some((each) => each.kind === kind && each.subject === subject)
   const timers = [...pending.timers]

@@ -57,7 +57,7 @@ export class LogCheck {
   }
 
   addCommit(revision: number, commit: Commit): void {
-    const { timeMs, call, outcome = {}, fired, settled } = commit
+    const { timeMs, call, outcome = {}, fired, settled, connected, disconnected } = commit
     const report = (problem: string) => this.#report(`commit ${revision} ${problem}`)
     if (this.revision > 0 && revision !== this.revision + 1) report(`follows commit ${this.revision}`)
     if (timeMs < this.#timeMs) report('has an earlier time than the one before it')
@@ -76,6 +76,10 @@ export class LogCheck {
         if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
         else report(`settles the message ${settled}, which was not pending`)
       }
+      if (connected !== undefined && this.pending.present.has(connected))
+        report(`connects ${connected}, who was already present`)
+      if (disconnected !== undefined && !this.pending.present.has(disconnected))
+        report(`disconnects ${disconnected}, who was not present`)
       this.pending.apply(commit)
       this.#commits.push(commit)
     }
@@ -89,13 +93,14 @@ export class LogCheck {
   /** Compares the messages in the entity's overflow rows with the log, and completes `pending`. Call it last. */
   addOverflow(stored: readonly PendingMessage[]): void {
     if (this.pending === null) return
-    const { messages, timers, wakeAt } = this.pending
+    const { messages, timers, present, wakeAt } = this.pending
     const sorted = inSendOrder(stored)
     const older = sorted.splice(0, this.#olderOverflowCount)
     if (older.length < this.#olderOverflowCount || !isEqualValue(sorted, this.#loggedOverflow()))
       this.#report('the overflow rows of its outbox differ from the messages found by replaying the log')
     this.pending = new PendingWork()
     this.pending.apply({ timers: [...timers], sends: inSendOrder([...older, ...messages.values()]), wakeAt })
+    for (const connected of present) this.pending.apply({ connected })
   }
 
   #loggedOverflow(): PendingMessage[] {
@@ -122,9 +127,10 @@ export class LogCheck {
     else if (overflowCount !== this.#olderOverflowCount + overflow.length)
       this.#report(`snapshot ${this.revision}: the number of messages in overflow rows differs from that in the log`)
     const pending = new PendingWork({ ...snapshot, messages: inSendOrder([...snapshot.messages, ...overflow]) })
-    const comparable = ({ timers, messages, wakeAt }: PendingWork) => [
+    const comparable = ({ timers, messages, present, wakeAt }: PendingWork) => [
       Object.fromEntries(timers),
       [...messages.values()],
+      [...present],
       wakeAt,
     ]
     if (this.pending !== null && !isEqualValue(comparable(this.pending), comparable(pending))) {

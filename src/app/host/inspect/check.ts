@@ -38,7 +38,7 @@ import { LogCheck } from './check-log.js'
 import { OutputCheck } from './check-output.js'
 import { RunIndexCheck } from './check-run-index.js'
 import { RunLinkCheck } from './check-run-links.js'
-import { timerLabel } from './failures.js'
+import { describeEntityFailure, timerLabel } from './failures.js'
 import { genericLimiter } from './limits.js'
 
 /**
@@ -297,6 +297,8 @@ class ShardCheck {
     else if (pending !== null && wakeAt !== pending.wakeAt)
       report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
     this.#checkTimers(id, pending?.timers ?? [])
+    for (const failure of this.#failures.get(id) ?? [])
+      if (failure.kind === 'presence') this.#report('warnings', id, describeEntityFailure(failure))
     const messages = [...(pending?.messages.values() ?? [])]
     const run = listing && (state as RunEntityState).run
     if (run) this.#context.largeValues.add(entityName(log.key), run)

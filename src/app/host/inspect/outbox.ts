@@ -11,8 +11,7 @@ const PAGE_ROWS = 256
 /** Returns the outbox of an entity, which may have been deleted, oldest message first. */
 export async function readWaitingMessages(db: Holdfast, key: EntityKey): Promise<WaitingMessage[]> {
   const { tail } = await readEntity(db, key)
-  const pending = new PendingWork(tail?.snapshot)
-  for (const commit of tail?.commits ?? []) pending.apply(commit)
+  const pending = PendingWork.after(tail)
   return [...pending.messages.values()].map(({ id, type, to, name, args, issuedAt }) => {
     return { id, from: key.id, type, to, name, args, sentAt: issuedAt }
   })

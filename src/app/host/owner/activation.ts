@@ -13,6 +13,7 @@ import {
 } from '../../entity/machine.js'
 import type { Receiver } from '../../entity/message-queues.js'
 import { messageOf, type Outcome, RejectedError } from '../../entity/outcome.js'
+import type { PresenceChange } from '../../entity/presence.js'
 import { MESSAGE_EXPIRED, receiptRow } from '../../entity/receipts.js'
 import { RecentCalls } from '../../entity/recent-calls.js'
 import {
@@ -29,6 +30,7 @@ import { decodeArguments, encode, encodeChecked } from '../../entity/values.js'
 import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../log.js'
 import {
   type DiscardMessagesRequest,
+  DONE,
   type Failure,
   failure,
   failureOf,
@@ -51,6 +53,8 @@ import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
 import { EntityOutbox } from './outbox.js'
+import { EntityPresence } from './presence/entity-presence.js'
+import type { PresenceSweeper } from './presence/sweeper.js'
 import { quarantineError } from './quarantine.js'
 import { rebuildState } from './rebuild.js'
 import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
@@ -101,6 +105,7 @@ export interface ParentShard extends ShardServices {
   readonly driver: ShardDriver | null
   readonly activations: ReadonlyMap<string, Activation>
   readonly failures: FailureIndex
+  readonly presenceSweeper: PresenceSweeper
   readonly justCommitted: Set<Activation>
   readonly storedIds: { onEmptyLoad(): void }
   evict(activation: Activation, createdByMs?: number): void
@@ -117,6 +122,8 @@ export interface ParentShard extends ShardServices {
 export class Activation implements ActiveEntity {
   readonly shard: ParentShard
   readonly key: EntityKey
+  /** Null if the entity type does not track who watches it. */
+  readonly presence: EntityPresence | null
   /** The last revision that the store has acknowledged. */
   committed = 0
   /**
@@ -156,6 +163,8 @@ export class Activation implements ActiveEntity {
   constructor(shard: ParentShard, id: string, load: LoadPriority) {
     this.shard = shard
     this.key = { shard: shard.key, id }
+    const { presence } = shard.definition
+    this.presence = presence === undefined ? null : new EntityPresence(this, presence.graceMs)
     if (load === 'none') this.#install(NEW_ENTITY)
     else this.#load(load === 'last')
   }
@@ -170,7 +179,8 @@ export class Activation implements ActiveEntity {
     if (this.#waiting !== null || this.#searches !== null || this.isWatched || (this.#outbox?.inFlight ?? 0) > 0)
       return false
     if (this.#deadLetters?.isIdle === false) return false
-    return this.#machine === null || this.#machine.revision === this.committed
+    if (this.#machine === null) return true
+    return this.#machine.revision === this.committed && this.#machine.pending.present.size === 0
   }
 
   /**
@@ -184,8 +194,9 @@ export class Activation implements ActiveEntity {
     return this.#machine === null ? 0 : (this.#timerRetries?.countIn(this.#machine.pending) ?? 0)
   }
 
+  /** Leases count too: a host that kept taking them after losing the shard would hide them from the real owner. */
   get isWatched(): boolean {
-    return this.#watchers !== null
+    return this.#watchers !== null || this.presence?.hasLeases === true
   }
 
   get bytes(): number {
@@ -194,6 +205,7 @@ export class Activation implements ActiveEntity {
 
   serve(request: HostRequest, respond: Respond): void {
     this.usedMs = Number.POSITIVE_INFINITY
+    if (request.op === 'leases') return respond(this.presence?.serve(request) ?? DONE)
     if (this.#waiting !== null) return void this.#waiting.push(() => this.serve(request, respond))
     const machine = this.#machine
     switch (request.op) {
@@ -254,8 +266,10 @@ export class Activation implements ActiveEntity {
     this.processPendingWork()
   }
 
-  /** Fires the timers that are due, sends pending messages, and sets the alarm for the next work. */
+  /** Runs the presence handlers and timers that are due, sends pending messages, and sets the alarm for the next work. */
   processPendingWork(): void {
+    if (this.presence === null) this.#maybeClearPresence()
+    else this.presence.runDueHandlers()
     const machine = this.#machine
     const { shard } = this
     if (machine === null || machine.pending.wakeAt === null || shard.phase !== 'owned') return
@@ -289,6 +303,15 @@ export class Activation implements ActiveEntity {
       this.#rejectionFailures ??= new Map()
       this.#rejectionFailures.set(message.id, { count: count + 1, message: messageOf(error) })
     })
+  }
+
+  changePresence(change: PresenceChange, onError: (error: HoldfastError) => void): boolean {
+    const machine = this.#machine!
+    const invocation = { handler: `the ${change.handler} handler`, input: change.caller }
+    // No timer of the user starts with a colon.
+    const gate = this.#backpressure?.gateForTimer(machine, ':presence')
+    const takeStep = () => machine.withGate(gate, () => machine.changePresence(change, this.shard.nowMs()))
+    return this.#unlessFull(machine, () => this.#tryStep(machine, takeStep, invocation, onError)) === true
   }
 
   onUndelivered(message: PendingMessage, reason: Failure): void {
@@ -388,6 +411,12 @@ export class Activation implements ActiveEntity {
 
   #refusalOf(invocation: Invocation): HoldfastError | null {
     return this.#quarantine && quarantineError(this.key, this.#quarantine.quarantined!, invocation)
+  }
+
+  #maybeClearPresence(): void {
+    const machine = this.#machine
+    if (machine !== null && machine.pending.present.size > 0 && this.shard.phase === 'owned')
+      this.#tryStep(machine, () => machine.clearPresence(this.shard.nowMs()))
   }
 
   /** Fires the timers that are due. Returns when to try next, or Infinity if a commit will cause the next attempt. */
@@ -669,6 +698,8 @@ export class Activation implements ActiveEntity {
         break
       }
       outcomes.push(outcome)
+      // The call may have created the entity, whose watchers must be present before the next call runs.
+      this.presence?.runDueHandlers()
       bytes += outcomes.at(-1)!.length
       if (this.#machine === null || limits.exceeds('messageBytesTarget', bytes + load.bytes)) break
     }
@@ -808,6 +839,7 @@ export class Activation implements ActiveEntity {
 
   #setSuspension(suspension: Suspension | null): void {
     this.#timerRetries = null
+    this.presence?.retryNow()
     this.#handlerFailures = 0
     this.#pausedUntilMs = 0
     this.shard.commits.add(suspensionRows(this.key, suspension))

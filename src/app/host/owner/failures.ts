@@ -1,5 +1,6 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { PendingWork } from '../../entity/pending-work.js'
+import type { PresenceChange } from '../../entity/presence.js'
 import { type EntityFailure, type FailureKind, keys, type PendingMessage, type RowKey } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import { describeFailure, failureLines } from '../../workflow/failure.js'
@@ -42,6 +43,8 @@ export class FailureIndex {
       if (this.#failures.size === 0 && shard.fence.summary.failures === undefined) return
       this.#updateCounts()
       shard.commits.add([])
+      // Which presence handlers are due depends on leases, which this owner does not inherit.
+      for (const [id, failures] of rows) this.#remove(id, (each) => each.kind === 'presence' && failures.includes(each))
       for (const id of rows.keys()) recheck(id)
     }
     shard.read(read, { done, failed: shard.end })
@@ -49,6 +52,18 @@ export class FailureIndex {
 
   onTimerFailed(id: string, name: string, dueMs: number, error: HoldfastError): void {
     this.#report(id, { kind: 'timer', subject: name, since: dueMs, ...textsOf(error) })
+  }
+
+  onPresenceFailed(id: string, { handler, caller }: PresenceChange, error: HoldfastError): void {
+    const known = this.#failures.get(id)?.find(({ kind, subject }) => kind === 'presence' && subject === caller)
+    const texts = textsOf(error)
+    const since = known?.since ?? this.#shard.nowMs()
+    this.#report(id, { kind: 'presence', subject: caller, since, ...texts, error: `${handler}: ${texts.error}` })
+  }
+
+  /** Called when a presence handler that has failed succeeds, or no longer has to run. */
+  onPresenceResolved(id: string, caller: string): void {
+    this.#remove(id, ({ kind, subject }) => kind === 'presence' && subject === caller)
   }
 
   onUndelivered(id: string, { id: messageId, type, to, issuedAt }: PendingMessage, reason: string): void {
@@ -67,6 +82,12 @@ export class FailureIndex {
     const failures = this.#failures.get(id)
     if (failures === undefined) return
     const remaining = failures.filter((failure) => pending !== null && isPending(failure, pending))
+    if (remaining.length < failures.length) this.#write(id, remaining)
+  }
+
+  #remove(id: string, matches: (failure: EntityFailure) => boolean): void {
+    const failures = this.#failures.get(id) ?? []
+    const remaining = failures.filter((failure) => !matches(failure))
     if (remaining.length < failures.length) this.#write(id, remaining)
   }
 
@@ -102,6 +123,7 @@ export class FailureIndex {
 }
 
 function isPending({ kind, subject, since, messageId }: EntityFailure, { timers, messages }: PendingWork): boolean {
+  if (kind === 'presence') return true
   if (kind === 'timer') return timers.get(subject) === since
   return kind === 'outbox' && messages.has(messageId!)
 }

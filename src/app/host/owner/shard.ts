@@ -19,6 +19,7 @@ import { Fence } from './fence.js'
 import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
 import type { OwnershipChecker } from './ownership-checker.js'
+import { PresenceSweeper } from './presence/sweeper.js'
 import type { HostServices, ReadCallbacks } from './services.js'
 import { StoredIds } from './stored-ids.js'
 
@@ -44,6 +45,7 @@ export class Shard implements ParentShard {
   readonly commits: CommitBatcher
   readonly driver: ShardDriver | null
   readonly storedIds: StoredIds
+  readonly presenceSweeper: PresenceSweeper
   readonly failures: FailureIndex = new FailureIndex(this)
   readonly activations = new Map<string, Activation>()
   /** Entities take steps only in the phase 'owned'. */
@@ -88,6 +90,7 @@ export class Shard implements ParentShard {
       },
     })
     this.storedIds = new StoredIds(this)
+    this.presenceSweeper = new PresenceSweeper(host.ports, this.end)
     this.driver = host.createDriver(this)
   }
 
@@ -112,7 +115,7 @@ export class Shard implements ParentShard {
   /** Admits a request and passes it to its entity, or rejects it with OVERLOADED. */
   serve(request: HostRequest, respond: Respond): void {
     const { clock, metrics } = this.host.ports
-    if (metrics === undefined) return this.#admit(request, respond)
+    if (metrics === undefined || request.op === 'leases') return this.#admit(request, respond)
     const startedMs = clock.monotonicMs()
     this.#admit(request, (reply) => {
       const durationMs = isLongPoll(request) ? null : clock.monotonicMs() - startedMs
@@ -131,7 +134,9 @@ export class Shard implements ParentShard {
       watchers > 0
         ? ports.limits.exceeds('watchersMax', load.watchers + 1)
         : this.#calls > 0 && ports.limits.exceeds('shardCallsMax', this.#calls + calls)
-    if (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)) return respond(overloaded(request.type))
+    // Leases are answered at once, so they add to no backlog. Refusing them would disconnect the callers of a busy host.
+    if (request.op !== 'leases' && (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)))
+      return respond(overloaded(request.type))
     if (this.driver?.isOverloadedBy?.(request)) return respond(overloaded(request.type))
     const slot = this.#freeSlots.pop() ?? this.#responders.length
     const respondOnce = (reply: HostReply) => {
@@ -284,6 +289,7 @@ export class Shard implements ParentShard {
     this.#cancelClaim()
     this.#stopLogCleaner()
     this.storedIds.close()
+    this.presenceSweeper.stop()
     this.commits.discard()
     this.driver?.stop()
     this.trackViewBytes(-this.#viewBytes)

@@ -132,6 +132,8 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
   switch (request.op) {
     case 'calls':
       return request.calls.length === 0 ? ['call'] : request.calls.map((call) => verbOf(call, category))
+    case 'leases':
+      return ['call']
     case 'query':
     case 'result':
     case 'output':

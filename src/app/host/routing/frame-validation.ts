@@ -7,7 +7,14 @@ import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } fr
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
-import { type Envelope, type HostRequest, type Job, requestBytes, type WorkerRequest } from '../messages.js'
+import {
+  type Envelope,
+  type HostRequest,
+  INPUT_BYTES_MAX,
+  type Job,
+  requestBytes,
+  type WorkerRequest,
+} from '../messages.js'
 
 export const TEXT_LENGTH_MAX = 1_024
 /** Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. */
@@ -47,6 +54,15 @@ const isCall = objectOf({
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
+const isLease = objectOf({
+  id: isCount,
+  // Only entities have a slash in their name, and they are never present.
+  caller: (value) => isId(value) && !(value as string).includes('/'),
+  input: orNull(
+    objectOf({ value: (value) => isValue(value) && value.length <= INPUT_BYTES_MAX, changedAt: Number.isFinite }),
+  ),
+})
+
 const hasFieldsOfRequest = byOp(
   {
     calls: { calls: listOf(isCall), senderOutboxBytes: anyOf(exactly(undefined), isCount) },
@@ -57,6 +73,13 @@ const hasFieldsOfRequest = byOp(
       after: orNull(isCount),
       baseFeed: orNull(isText),
       isFirst: isFlag,
+    },
+    leases: {
+      server: isId,
+      sequence: isCount,
+      renewed: listOf(isLease),
+      lapsed: listOf(isCount),
+      released: listOf(isCount),
     },
     state: { revision: orNull(isCount) },
     report: { args: isValue },

@@ -1,5 +1,6 @@
 import type { ShardKey } from '../../entity/rows.js'
 import {
+  DONE,
   type Envelope,
   HOST_PROTOCOL_VERSION,
   type HostRequest,
@@ -35,6 +36,8 @@ export class HostLink {
   failures = 0
   /** The host is waiting for its last tasks before it stops. */
   isDraining = false
+  /** False for a host of release 0.2.0, which would close the connection on a request that it does not know. */
+  knowsLeases = true
   readonly #ports: AppPorts
   readonly #endpoints: { readonly address: string; readonly to: string; readonly from: string | null }
   readonly #events: HostLinkEvents
@@ -72,6 +75,7 @@ export class HostLink {
   }
 
   send(request: HostRequest, minVersion: number | 'owned', respond: Respond): void {
+    if (request.op === 'leases' && !this.knowsLeases) return respond(DONE)
     this.#request(['request', this.#newRequestId(), request, minVersion], requestBytes(request), respond)
   }
 

@@ -196,9 +196,11 @@ export class Router {
       onChange: () => this.#invalidatePlacement(),
       onRegistryChanged: () => void this.directory.refresh().catch(() => {}),
     }
-    for (const [to, { address }] of hosts) {
+    for (const [to, { address, hashesKeys }] of hosts) {
       if (this.#links.has(to) || to === self || this.#isClosed) continue
-      this.#links.set(to, new HostLink(this.#ports, { address, to, from: self }, events))
+      const link = new HostLink(this.#ports, { address, to, from: self }, events)
+      link.knowsLeases = hashesKeys === true
+      this.#links.set(to, link)
     }
     this.#invalidatePlacement()
   }

@@ -32,7 +32,7 @@ function runCode(code: Code, ctx: ProfileContext, input: Input) {
   return code(input, () => ctx.emit('saved', { tags: ['late'] }))
 }
 
-function emitOutput(code: Code, ctx: ProfileContext, input: Input): void {
+export function emitOutput(code: Code, ctx: ProfileContext, input: Input): void {
   return andThen(runCode(code, ctx, input), (output) => ctx.emit('saved', output))
 }
 

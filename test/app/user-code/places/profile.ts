@@ -1,4 +1,11 @@
-import { type Context, type Entity, entity, RejectedError, type Schema } from '../../../../src/app/index.js'
+import {
+  type Context,
+  type Entity,
+  entity,
+  type PresenceOptions,
+  RejectedError,
+  type Schema,
+} from '../../../../src/app/index.js'
 import type { Input, Output } from '../misbehaviours.js'
 import type { Client } from '../place.js'
 
@@ -17,6 +24,7 @@ interface Parts {
   readonly view?: (state: Output, user: string) => unknown
   readonly timer?: (ctx: ProfileContext) => void
   readonly onRejected?: (ctx: ProfileContext, input: Input) => void
+  readonly presence?: PresenceOptions<Output, typeof events>
   readonly initialState?: (user: string) => Output
   readonly migration?: (old: Output) => Output
 }
@@ -45,6 +53,7 @@ export function defineProfile(parts: Parts = {}): Entity<Output, typeof events> 
       },
       timers: { due: parts.timer ?? (() => {}) },
       views: { tags: (state) => state.tags, custom: (state, user: string) => parts.view?.(state as Output, user) },
+      ...(parts.presence && { presence: parts.presence }),
       ...(onRejected && { onRejected: (ctx, { args }) => onRejected(ctx, args[0] as Input) }),
     },
   )
