@@ -327,7 +327,7 @@ export async function startApp(
   }
   const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
   try {
-    const gateway = httpAddress && new HttpGateway({ ...httpDeps, guard }, options)
+    const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard }, options)
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null

@@ -4,6 +4,8 @@
  * @module holdfast/app
  */
 
+/// <reference path="./raw.d.ts" preserve="true" />
+
 export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Schema } from '../common/base/schema.js'
@@ -74,7 +76,7 @@ export {
   type RunOperation,
 } from './http/expose.js'
 export type { HttpHandler } from './http/handler.js'
-export type { Authentication, CorsOptions, HttpHandlerOptions, HttpOptions } from './http/options.js'
+export type { Authentication, CorsOptions, FetchContext, HttpHandlerOptions, HttpOptions } from './http/options.js'
 export { limit } from './limit/limit.js'
 export type { Limit, LimitOptions, Limits, Priority } from './limit/types.js'
 export { schedule } from './schedule/schedule.js'

@@ -208,6 +208,7 @@ const restrictedPackages: readonly {
       'cli/',
       'src/app/watchdog-worker.ts',
       'src/app/console/assets.ts',
+      'src/app/http/assets.ts',
       'src/app/deploy/bundle.ts',
       'src/app/deploy/packaging/',
       'src/app/runner/node/',

@@ -76,6 +76,19 @@ describe.sequential('holdfast dev with a file', () => {
     expect((await cli('workflow history pay/first')).out).not.toContain('retried')
   })
 
+  it('serves a folder of assets, and deploys again when one is changed or added', async () => {
+    const [, url] = await dev.until(/maths serves HTTP at (\S+)/)
+    const shows = (path: string, text: string) =>
+      expect.poll(async () => (await fetch(url + path)).text(), { timeout: 60_000, interval: 200 }).toBe(text)
+    project.write('maths/public/index.html', 'first')
+    project.write('maths/app.ts', SOURCE.replace('maxHosts: 4', "assets: new URL('public', import.meta.url)"))
+    await shows('/', 'first')
+    project.write('maths/public/index.html', 'second')
+    await shows('/', 'second')
+    project.write('maths/public/new/page.css', 'added')
+    await shows('/new/page.css', 'added')
+  })
+
   it('has a runner, to which the card game deploys with one command', async () => {
     expect(await cli(`deploy ${root}/examples/cards/app.ts --app cards`)).toMatchObject({ exit: 0, err: '' })
     const [, url] = await dev.until(/cards serves HTTP at (\S+)/)

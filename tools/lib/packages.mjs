@@ -6,7 +6,7 @@ export const SDK = {
   description: 'The Holdfast SDK: a replicated key-value store, tables, entities and workflows',
   exports: { '.': 'src/client/index', './app': 'src/app/index', './tables': 'src/client/tables/index' },
   programs: ['src/app/subprocess/main', 'src/app/watchdog-worker'],
-  files: ['proto/holdfast'],
+  files: ['proto/holdfast', 'src/app/raw.d.ts'],
   /** Large packages that one option or function needs. It loads them on demand, and says what to install. */
   optionalPeers: ['@dagrejs/dagre', 'prom-client'],
 }

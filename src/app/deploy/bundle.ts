@@ -10,7 +10,10 @@ import { selectFiles } from './packaging/select.js'
 import type { Bundle } from './types.js'
 
 export interface BundleOptions {
-  /** Receives the path of every file that the app imports or names, even if the build then fails. */
+  /**
+   * Receives the path of every file that the app imports or names, even if the build then fails. The path of a named
+   * folder ends with a slash.
+   */
   readonly onFile?: (path: string) => void
   /**
    * The folder from which the app would be started.

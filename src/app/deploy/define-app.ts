@@ -2,7 +2,7 @@ import type { Holdfast } from '../../client/types.js'
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { CreateAppOptions } from '../create-app.js'
-import { HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
+import { expectFetchOrFallback, HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
 import type { ScalingSettings } from './manifest.js'
 
 /** A host needs about 80 MiB before it does any work. */
@@ -102,6 +102,7 @@ export function parseConfig(config: AppConfig): {
     onStop,
     ...http
   } = config
+  expectFetchOrFallback(http)
   if (minHosts > maxHosts) throw invalidArgument('minHosts', minHosts, `at most maxHosts, which is ${maxHosts}`)
   if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
   if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)

@@ -50,10 +50,24 @@ export class Access {
     return body
   }
 
+  /** Only identifies the caller, for the app's own routes, which need no permission. */
+  async identify(): Promise<string | null> {
+    const { guard, authenticate } = this.#policy
+    const native = this.#exchange.transport.native as IncomingMessage
+    if (authenticate === undefined) this.#principal = await guard?.identify(native)
+    const caller = await this.#authenticate()
+    this.#expectUnexpired()
+    return caller
+  }
+
+  #expectUnexpired(): void {
+    if (this.#exchange.shared.nowMs() < this.#expiresAtMs) return
+    throw new HoldfastError('UNAUTHENTICATED', 'the authentication has expired; log in again')
+  }
+
   /** Checks the expiry time and a cluster permission. It calls no hook, so it is cheap enough for every event. */
   async expectValid(permission = this.#policy.permission): Promise<void> {
-    if (!(this.#exchange.shared.nowMs() < this.#expiresAtMs))
-      throw new HoldfastError('UNAUTHENTICATED', 'the authentication has expired; log in again')
+    this.#expectUnexpired()
     await this.#policy.guard?.recheck(this.#principal!, permission, this.#policy.type)
   }
 

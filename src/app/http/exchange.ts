@@ -1,10 +1,12 @@
 import { onAbort } from '../../common/base/abort.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { HookDeps } from './hooks.js'
-import type { Transport } from './transport.js'
+import type { ResponseHeaders, Transport } from './transport.js'
 
 /** An upload that has taken less time than this is not dropped to make room for other requests. */
 const SLOW_UPLOAD_MS = 1_000
+/** A long body is written in parts of this size, so that `stallMs` limits each part and not the whole. */
+const WRITE_BYTES_MAX = 64 * 1024
 
 /** A request body that is still arriving. */
 interface Upload {
@@ -145,11 +147,14 @@ export class Exchange {
     this.#upload = null
   }
 
-  writeHead(status: number, headers: Readonly<Record<string, string>> = {}): void {
+  writeHead(status: number, headers: ResponseHeaders = {}): void {
     this.status = status
     if (this.signal.aborted) this.headers.Connection = 'close'
     if (status === 503) this.headers['Retry-After'] = '1'
-    this.transport.writeHead(status, { ...this.headers, ...headers, 'Holdfast-Time': String(this.shared.nowMs()) })
+    // The user's own responses have their names in lower case.
+    const defaults = Object.entries(this.headers).filter(([name]) => !(name.toLowerCase() in headers))
+    const time = String(this.shared.nowMs())
+    this.transport.writeHead(status, { ...Object.fromEntries(defaults), ...headers, 'Holdfast-Time': time })
   }
 
   sendJson(status: number, json: unknown): Promise<void> {
@@ -163,8 +168,29 @@ export class Exchange {
     return this.send('end', '')
   }
 
+  /** Sends a whole response. The next chunk is pulled only once the previous one is written. */
+  async sendBody(
+    status: number,
+    headers: ResponseHeaders,
+    chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  ): Promise<void> {
+    this.writeHead(status, headers)
+    try {
+      for await (const chunk of this.request.method === 'HEAD' ? [] : chunks) {
+        for (let at = 0; at < chunk.length; at += WRITE_BYTES_MAX)
+          await this.send('write', chunk.subarray(at, at + WRITE_BYTES_MAX))
+        if (this.#isClosed) return
+      }
+    } catch (error) {
+      // The status has been sent, so only a broken connection can tell the client that the body is incomplete.
+      this.shared.logError(error)
+      return this.transport.destroy()
+    }
+    await this.send('end', '')
+  }
+
   /** Writes `text`, and resolves when the transport has taken it or the client has gone. */
-  async send(method: 'write' | 'end', text: string): Promise<void> {
+  async send(method: 'write' | 'end', text: string | Uint8Array): Promise<void> {
     if (this.#isClosed) return
     const cancel = this.shared.clock.setTimer(this.shared.limits.stallMs, () => this.transport.destroy())
     this.trackMemory(text.length)

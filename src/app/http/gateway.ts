@@ -1,14 +1,17 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { Holdfast } from '../../client/types.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Logger } from '../../common/base/ports.js'
 import { type HostPort, isLoopback, parseAddress } from '../../common/process/addresses.js'
 import type { TlsAcceptor } from '../../common/security/acceptor.js'
 import { withTls } from '../../common/security/http.js'
+import { Access } from './access.js'
 import { notFound } from './errors.js'
+import type { Exchange } from './exchange.js'
+import { serveFetch } from './fetch-route.js'
 import { nodeRequestLine } from './handler.js'
 import { callWithoutTimeout } from './hooks.js'
-import { HTTP_OPTION_TYPES, type HttpOptions } from './options.js'
+import { expectFetchOrFallback, type FetchContext, HTTP_OPTION_TYPES, type HttpOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
 import { rejectUnknownHost } from './request.js'
 import { createLimitedServer, listenOn } from './server.js'
@@ -29,18 +32,23 @@ export function gatewayAddress(options: HttpOptions, hasTls = false): HostPort |
   throw new HoldfastError('INVALID_ARGUMENT', `${problem}; use 127.0.0.1, or connect with certs`)
 }
 
+interface GatewayDeps extends HttpDeps {
+  readonly db: Holdfast
+}
+
 /** The HTTP gateway: runs the HTTP service on a server of its own, with the cluster's TLS and permissions. */
 export class HttpGateway {
   readonly #options: HttpOptions
-  readonly #logger: Logger
+  readonly #deps: GatewayDeps
   readonly #service: HttpService
   readonly #origins: OriginPolicy
   readonly #server: Server
   readonly #tlsAcceptor: TlsAcceptor | null
 
-  constructor(deps: HttpDeps, options: HttpOptions) {
+  constructor(deps: GatewayDeps, options: HttpOptions) {
+    expectFetchOrFallback(options)
     this.#options = options
-    this.#logger = deps.logger
+    this.#deps = deps
     this.#service = new HttpService(deps, options)
     this.#origins = new OriginPolicy(options)
     this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps)
@@ -54,7 +62,7 @@ export class HttpGateway {
   /** Starts listening, and returns the gateway's URL. */
   async listen(address: HostPort): Promise<string> {
     const bound = await listenOn(this.#server, address, 'the HTTP gateway')
-    this.#server.on('error', (error) => this.#logger.log('error', `the HTTP gateway failed: ${error.message}`))
+    this.#server.on('error', (error) => this.#deps.logger.log('error', `the HTTP gateway failed: ${error.message}`))
     return `${this.#tlsAcceptor ? 'https' : 'http'}://${bound}`
   }
 
@@ -67,7 +75,7 @@ export class HttpGateway {
   }
 
   #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { publicOrigins = [], cors, fallback = notFound } = this.#options
+    const { publicOrigins = [], cors, fetch, fallback = notFound } = this.#options
     // A connection that outlives `close` must not carry another request, which could only be refused.
     response.once('close', () => {
       if (!this.#server.listening) this.#server.closeIdleConnections()
@@ -82,6 +90,7 @@ export class HttpGateway {
       const isPreflight = request.method === 'OPTIONS' && 'access-control-request-method' in request.headers
       if (isPreflight) return exchange.sendNoContent()
       exchange.admit()
+      if (fetch !== undefined) return serveFetch(exchange, fetch, this.#fetchContext(exchange))
       for (const [name, value] of Object.entries(exchange.headers)) response.setHeader(name, value)
       response.setHeader('Holdfast-Time', exchange.shared.nowMs())
       const handled = callWithoutTimeout(exchange.shared, 'the fallback', () => fallback(request, response))
@@ -89,5 +98,12 @@ export class HttpGateway {
       await Promise.race([handled, exchange.transport.closed])
       void handled.catch(exchange.shared.logError)
     })
+  }
+
+  #fetchContext(exchange: Exchange): FetchContext {
+    const { app, db, guard } = this.#deps
+    const { authenticate } = this.#options
+    const access = new Access(exchange, { guard, authenticate, type: '*', permission: 'call' })
+    return { app, db, authenticate: () => access.identify() }
   }
 }

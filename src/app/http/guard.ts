@@ -40,7 +40,7 @@ export class GatewayGuard {
    * @throws HoldfastError `UNAUTHENTICATED`, `PERMISSION_DENIED` or `UNAVAILABLE`.
    */
   async admit(request: IncomingMessage, permission: AppVerb, type: string): Promise<Principal> {
-    const principal = await this.#identify(request)
+    const principal = await this.identify(request)
     principal.requireApp(permission, this.#app, type)
     return principal
   }
@@ -71,7 +71,7 @@ export class GatewayGuard {
     principal.requireApp(permission, this.#app, type)
   }
 
-  #identify(request: IncomingMessage): Promise<Principal> {
+  identify(request: IncomingMessage): Promise<Principal> {
     const credentials = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
     if (this.#isInsecure || credentials.subject !== null || credentials.authorization !== null)
       return this.#admit(credentials)

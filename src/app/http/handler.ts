@@ -69,16 +69,20 @@ export function createHandler(service: HttpService): HttpHandler {
   }
 }
 
-/** Registers real routes instead of a wildcard, so that the server's hooks run and its own routes are unaffected. */
+/** Registers real routes, and a wildcard only for assets, so that the server's hooks run and its own routes are unaffected. */
 function registerWithFastify(service: HttpService, fastify: FastifyInstance): void {
   // This affects only the plugin's routes. Fastify's parser would round large integers.
   fastify.removeAllContentTypeParsers()
   fastify.addContentTypeParser('*', async () => {})
   fastify.addHook('preClose', () => service.close())
-  for (const path of new Set(service.routes.map((route) => route.path))) {
+  const routes = service.routes.map(({ method, path }) => ({ method, url: service.basePath + path }))
+  if (service.assets !== null) routes.push({ method: 'GET', url: '/*' })
+  for (const url of new Set(routes.map((route) => route.url))) {
+    const methods = routes.filter((route) => route.url === url).map(({ method }) => method)
     fastify.route({
-      method: ['OPTIONS', ...service.routes.filter((route) => route.path === path).map(({ method }) => method)],
-      url: service.basePath + path,
+      // Fastify's CORS plugin has a wildcard route for OPTIONS.
+      method: url === '/*' ? methods : ['OPTIONS', ...methods],
+      url,
       handler(request, reply) {
         const respond = service.match({ ...nodeRequestLine(request.raw), mountPath: fastify.prefix.replace(/\/$/, '') })
         if (respond === null) return void reply.callNotFound()

@@ -1,6 +1,9 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Holdfast } from '../../client/types.js'
 import type { ExpectedType } from '../../common/base/arguments.js'
 import type { Duration } from '../../common/base/duration.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { App } from '../host/types.js'
 import type { Exposure } from './expose.js'
 
 /**
@@ -47,7 +50,7 @@ export interface HttpHandlerOptions {
    */
   readonly publicOrigins?: readonly string[] | undefined
   /**
-   * The other sites whose pages may use the API, and a gateway's `fallback`.
+   * The other sites whose pages may use the API, the assets, and a gateway's `fetch` or `fallback`.
    * @defaultValue requests from other sites get 403
    */
   readonly cors?: CorsOptions | undefined
@@ -62,6 +65,26 @@ export interface HttpHandlerOptions {
    * @defaultValue false
    */
   readonly openapi?: boolean | undefined
+  /**
+   * A folder whose files are served to everybody, such as `new URL('public', import.meta.url)`. Their paths do not
+   * start with `basePath`, and `/` serves `index.html`. Hidden files, and links that leave the folder, are not served.
+   * @defaultValue no files are served
+   */
+  readonly assets?: URL | string | undefined
+}
+
+/** The second argument of the `fetch` option. */
+export interface FetchContext {
+  /** Calls entities and starts runs. Such calls have no `ctx.caller`, unless you use a handle's `as`. */
+  readonly app: App
+  /** The app's client of the store. */
+  readonly db: Holdfast
+  /**
+   * Identifies this request's caller as the exposed routes do, and returns its name, or null if it is anonymous.
+   *
+   * @throws HoldfastError `UNAUTHENTICATED` or `PERMISSION_DENIED`, which become 401 and 403 unless you catch them.
+   */
+  readonly authenticate: () => Promise<string | null>
 }
 
 /** The options of `createApp` that configure the gateway, an HTTP server for programs that have none of their own. */
@@ -73,7 +96,17 @@ export interface HttpOptions extends HttpHandlerOptions {
    */
   readonly http?: string | undefined
   /**
-   * Handles all other requests, such as those for your own pages. Any `node:http` handler works.
+   * Handles the requests that match no exposed route or asset, such as logins and webhooks. They are not authenticated
+   * first. A body can have 2 MiB. If the function throws, the client gets the status that an exposed route would give.
+   * @defaultValue responds with 404
+   * @example
+   * ```ts
+   * defineApp({ fetch: async (_, { authenticate }) => Response.json({ user: await authenticate() }) })
+   * ```
+   */
+  readonly fetch?: ((request: Request, context: FetchContext) => Response | Promise<Response>) | undefined
+  /**
+   * An alternative to `fetch` for `node:http` handlers, such as an Express app. It can stream bodies of any size.
    * @defaultValue responds with 404
    */
   readonly fallback?: ((request: IncomingMessage, response: ServerResponse) => unknown) | undefined
@@ -87,7 +120,17 @@ export const HANDLER_OPTION_TYPES = {
   cors: 'an object or undefined',
   maxStreamDuration: 'a duration or undefined',
   openapi: 'true or false or undefined',
+  assets: 'a string or an object or undefined',
 } as const satisfies Record<keyof HttpHandlerOptions, ExpectedType>
 
 /** The options of the gateway, other than its address. */
-export const HTTP_OPTION_TYPES = { ...HANDLER_OPTION_TYPES, fallback: 'a function or undefined' } as const
+export const HTTP_OPTION_TYPES = {
+  ...HANDLER_OPTION_TYPES,
+  fetch: 'a function or undefined',
+  fallback: 'a function or undefined',
+} as const
+
+export function expectFetchOrFallback({ fetch, fallback }: HttpOptions): void {
+  if (fetch === undefined || fallback === undefined) return
+  throw new HoldfastError('INVALID_ARGUMENT', 'fetch and fallback both handle all other requests; remove one of them')
+}

@@ -9,6 +9,7 @@ import type { Tracer } from '../host/tracing.js'
 import type { App } from '../host/types.js'
 import { workflowOf } from '../workflow/workflow.js'
 import { Access } from './access.js'
+import { Assets } from './assets.js'
 import { entityRoutes } from './entity-routes.js'
 import { hasPrivateMessage, toErrorResponse } from './errors.js'
 import { failStream } from './event-stream.js'
@@ -55,6 +56,7 @@ type Responder = (exchange: Exchange) => Promise<void>
 export class HttpService {
   readonly routes: readonly Route[]
   readonly basePath: string
+  readonly assets: Assets | null
   readonly #deps: HttpDeps
   readonly #options: HttpHandlerOptions
   readonly #origins: OriginPolicy
@@ -67,6 +69,7 @@ export class HttpService {
     const { expose = [], basePath = '', maxStreamDuration = '5m' } = options
     if (!/^(\/[\w~-][\w.~-]*)*\/?$/.test(basePath)) throw invalidArgument('basePath', basePath, "a path such as '/api'")
     this.basePath = basePath.replace(/\/$/, '')
+    this.assets = options.assets === undefined ? null : new Assets(options.assets)
     this.#deps = deps
     this.#options = options
     this.#origins = new OriginPolicy(options)
@@ -98,8 +101,24 @@ export class HttpService {
     )
   }
 
-  /** Returns what to pass to `serve`, or null if the request is not for an exposed route. */
-  match({ method, target, mountPath }: RequestLine): Responder | null {
+  /** Returns what to pass to `serve`, or null if the request is for neither an exposed route nor a file. */
+  match(line: RequestLine): Responder | null {
+    return this.#matchRoute(line) ?? this.#matchFile(line)
+  }
+
+  #matchFile({ method, target, mountPath }: RequestLine): Responder | null {
+    if (method !== 'GET' && method !== 'HEAD') return null
+    const send = this.assets?.match(target.split('?', 1)[0]!.slice(mountPath.length)) ?? null
+    if (send === null) return null
+    return async (exchange) => {
+      this.#origins.admit(exchange.request, exchange.headers)
+      if (exchange.request.method === 'OPTIONS') return exchange.sendNoContent()
+      exchange.admit()
+      await send(exchange)
+    }
+  }
+
+  #matchRoute({ method, target, mountPath }: RequestLine): Responder | null {
     const basePath = mountPath + this.basePath
     if (!target.startsWith(`${basePath}/`)) return null
     const path = target.split('?', 1)[0]!.slice(basePath.length)

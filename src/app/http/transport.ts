@@ -3,6 +3,9 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HttpError } from './errors.js'
 
+/** A list stands for a header that is repeated, such as Set-Cookie. */
+export type ResponseHeaders = Readonly<Record<string, string | string[]>>
+
 /** Carries one request and its response. */
 export interface Transport {
   /** The method, URL and headers. Throws `INVALID_ARGUMENT` if they are malformed. */
@@ -13,9 +16,9 @@ export interface Transport {
   readonly closed: Promise<void>
   /** Passes on the chunks of the body until it ends, or `onChunk` returns false. */
   readBody(onChunk: (chunk: Uint8Array) => boolean): Promise<void>
-  writeHead(status: number, headers: Readonly<Record<string, string>>): void
+  writeHead(status: number, headers: ResponseHeaders): void
   /** Calls `done` once the text has been taken, which may never happen if the client has gone. */
-  send(method: 'write' | 'end', text: string, done: () => void): void
+  send(method: 'write' | 'end', text: string | Uint8Array, done: () => void): void
   destroy(): void
 }
 
@@ -60,11 +63,11 @@ export class NodeTransport implements Transport {
     await new Promise((resolve) => incoming.on('data', onData).on('end', resolve))
   }
 
-  writeHead(status: number, headers: Readonly<Record<string, string>>): void {
+  writeHead(status: number, headers: ResponseHeaders): void {
     this.#outgoing.writeHead(status, headers)
   }
 
-  send(method: 'write' | 'end', text: string, done: () => void): void {
+  send(method: 'write' | 'end', text: string | Uint8Array, done: () => void): void {
     const outgoing = this.#outgoing
     // Wait for events, because middleware such as compression drops the callback of `write`.
     if (method === 'end') outgoing.once('finish', done).end(text)
@@ -135,11 +138,12 @@ export class FetchTransport implements Transport {
     for await (const chunk of this.request.body?.values({ preventCancel: true }) ?? []) if (!onChunk(chunk)) return
   }
 
-  writeHead(status: number, headers: Readonly<Record<string, string>>): void {
-    this.#head = { status, headers }
+  writeHead(status: number, headers: ResponseHeaders): void {
+    const lines = Object.entries(headers).flatMap(([name, values]) => [values].flat().map((value) => [name, value]))
+    this.#head = { status, headers: lines }
   }
 
-  send(method: 'write' | 'end', text: string, done: () => void): void {
+  send(method: 'write' | 'end', text: string | Uint8Array, done: () => void): void {
     if (method === 'end' && this.#writer === undefined) {
       this.#respond(new Response(text === '' || this.request.method === 'HEAD' ? null : text, this.#head))
       return this.#close()

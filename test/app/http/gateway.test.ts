@@ -143,6 +143,7 @@ async function fakeGateway(methods: object, limits: Partial<GatewayLimits> = {},
     {
       ...ports,
       userCode,
+      db: cluster.db,
       name: 'fake',
       graceMs: GRACE_MS,
       newRunId: () => '',

@@ -7,7 +7,7 @@ import { consumerHandler } from './places/consumer.js'
 import { deployHook } from './places/deploy-hook.js'
 import { command, commandReply, message, onRejected, reducer, timer, view } from './places/entity-handlers.js'
 import { initialState, migration } from './places/entity-loading.js'
-import { authenticate, authorize, route } from './places/http.js'
+import { authenticate, authorize, fetchRoute, route } from './places/http.js'
 import { onConnect, onDisconnect } from './places/presence.js'
 import { schema, schemaOverHttp } from './places/schema.js'
 import { stopHook } from './places/stop-hook.js'
@@ -50,6 +50,7 @@ export const TABLE: readonly Place[] = [
   authenticate,
   authorize,
   route,
+  fetchRoute,
   transactionCallback,
   transactionStep,
   tableUpdate,

@@ -200,8 +200,10 @@ class Selector {
   #addNamed(path: string, module: string): void {
     const exclusion = this.#exclusions.of(path)
     if (exclusion === null) {
-      const files = locate(path)!.stats.isDirectory() ? this.#addOwnFolder(path) : this.#addOwnFile(path)
+      const isFolder = locate(path)!.stats.isDirectory()
+      const files = isFolder ? this.#addOwnFolder(path) : this.#addOwnFile(path)
       for (const file of files) this.#options.onFile(file)
+      if (isFolder) this.#reportFolders(path, files)
     } else if (!exclusion.isExplicit && !this.#files.has(path)) {
       const problem = `${displayPath(module)} names ${displayPath(path)}, which is not deployed`
       const why = `${displayPath(exclusion.path)} ${exclusion.reason}`
@@ -211,6 +213,13 @@ class Selector {
       const advice = `In ${file}, write !${line} to deploy it, or ${line} to confirm that it stays out`
       this.#warnings.set(exclusion.path, `${problem}, because ${why}. ${advice}`)
     }
+  }
+
+  /** Reports a named folder and its subfolders, because a new file in one of them changes the app too. */
+  #reportFolders(top: string, files: readonly string[]): void {
+    const innermost = new Set([...files.map((file) => dirname(file)), ...this.#emptyFolders])
+    for (const folder of new Set([...innermost].flatMap(ancestorsOf)))
+      if (isWithin(folder, top)) this.#options.onFile(`${folder}/`)
   }
 
   /** Adds the files below a folder that are not excluded, and returns them. */

@@ -98,3 +98,21 @@ export const route: Place = {
     'returns something huge': RESULT_IGNORED,
   },
 }
+
+/** The `fetch` option of the gateway. Like `route`, it responds with the tags. */
+export const fetchRoute: Place = {
+  ...route,
+  name: 'fetch',
+  define(code) {
+    const fetch = ({ url }: Request) =>
+      andThen(code(inputOf(new URL(url).pathname.slice(1))), ({ tags }) => Response.json(tags))
+    return { ...route.define!(code), http: { fetch } }
+  },
+  cells: {
+    ...route.cells,
+    'mutates its input': cannotOccur('the request is its own'),
+    'changes a built-in prototype': HOOK_CELLS['changes a built-in prototype'],
+    'returns something unstorable': cannotOccur('its response is only bytes, which are not stored'),
+    'returns something huge': cannotOccur('its response is streamed, and may have any size'),
+  },
+}

@@ -1,0 +1,54 @@
+/** Runs the gateway's `fetch` option for one request. */
+import { formatArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Exchange } from './exchange.js'
+import { callWithoutTimeout } from './hooks.js'
+import type { FetchContext, HttpOptions } from './options.js'
+
+/** These describe the connection to another server, and the body before `fetch()` decompressed it. */
+const UPSTREAM_HEADERS = ['connection', 'keep-alive', 'transfer-encoding', 'content-encoding', 'content-length']
+
+export async function serveFetch(
+  exchange: Exchange,
+  handler: NonNullable<HttpOptions['fetch']>,
+  context: FetchContext,
+): Promise<void> {
+  const { shared, transport } = exchange
+  const { url, method, headers } = exchange.request
+  // Anybody can reach these routes, so the body is read within the limits first.
+  const body = ['GET', 'HEAD'].includes(method) ? null : await exchange.readBody()
+  const closed = new AbortController()
+  void transport.closed.then(() => closed.abort())
+  const request = new Request(url, { method, headers, body, signal: closed.signal })
+  const handled = callWithoutTimeout(shared, 'fetch', () => handler(request, context))
+  const sent = handled.then((response) => sendResponse(exchange, expectResponse(response)))
+  // A handler that never returns must not keep its request in the memory budget after the client has left.
+  await Promise.race([sent, transport.closed])
+  void sent.catch(shared.logError)
+}
+
+/** It does not use `instanceof`, because some frameworks replace the global class. */
+function expectResponse(result: Response | undefined): Response {
+  if (typeof result?.status === 'number' && typeof result.headers?.getSetCookie === 'function') return result
+  const advice = 'return a Response, such as new Response(null, { status: 404 })'
+  throw new HoldfastError('COMMAND_FAILED', `fetch returned ${formatArgument(result)}; ${advice}`)
+}
+
+async function sendResponse(exchange: Exchange, response: Response): Promise<void> {
+  const headers = new Headers(response.headers)
+  if (response.url !== '') for (const name of UPSTREAM_HEADERS) headers.delete(name)
+  if (headers.has('vary') && exchange.headers.Vary !== undefined) headers.append('vary', exchange.headers.Vary)
+  const reader = response.body?.getReader()
+  // Cancelling also ends a read that waits for an idle stream.
+  void exchange.transport.closed.then(() => reader?.cancel()).catch(() => {})
+  const head = { ...Object.fromEntries(headers), 'set-cookie': headers.getSetCookie() }
+  await exchange.sendBody(response.status, head, reader === undefined ? [] : chunksOf(reader))
+}
+
+async function* chunksOf(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for (let next = await reader.read(); !next.done; next = await reader.read()) {
+    if (!(next.value instanceof Uint8Array))
+      throw new TypeError(`the body of a Response yielded ${formatArgument(next.value)}; encode it with a TextEncoder`)
+    yield next.value
+  }
+}
