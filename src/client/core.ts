@@ -6,6 +6,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import type { Key, NodeId, RangeId, Version } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock, Random } from '../common/base/ports.js'
+import { compareEnds } from '../common/base/span.js'
 import { keyToHex } from '../common/protocol/checks.js'
 import { type ConfigureBody, configure } from '../common/protocol/configure.js'
 import type { PlacementBody, PlacementReplyBody } from '../common/protocol/placement.js'
@@ -28,7 +29,8 @@ import { cancelled, rangeUnreachable, unexpectedReply, unknownRange } from './er
 import { RecoveryCoordinator } from './recovery/recovery.js'
 import { Dispatcher } from './routing/dispatcher.js'
 import { type Page, type PageRequest, pageOf } from './scans/pages.js'
-import { SpanScanner, type SpanScannerDeps, type SpanScanRequest } from './scans/span-scanner.js'
+import type { RangeSource } from './scans/ranges.js'
+import { SpanScanner, type SpanScanRequest } from './scans/span-scanner.js'
 import { type ClusterStatus, locateRange, mergeStatus, type StatusAnswer } from './status.js'
 import { ContentionQueue } from './transactions/contention-queue.js'
 
@@ -60,6 +62,7 @@ export class ClientCore {
   readonly random: Random
   /** Orders the transactions that keep conflicting on the same key. */
   readonly retryQueue: ContentionQueue
+  readonly #rangeSource: RangeSource
   readonly #closing = new AbortController()
   /**
    * The result of the last full route listing, which transfers use to find a range by id. A range's start key never
@@ -75,6 +78,12 @@ export class ClientCore {
     this.random = options.random
     this.retryQueue = new ContentionQueue(options.clock)
     this.defaultTimeoutMs = options.defaultTimeoutMs
+    this.#rangeSource = {
+      limits: options.limits,
+      divide: (span) => this.divide(span),
+      rangesOf: (span, call) => this.rangesOf(span, call),
+      scanPage: (page, call) => this.scanPage(page, call),
+    }
   }
 
   /** Aborts when the client is closed. Its reason is a CANCELLED error. */
@@ -99,6 +108,18 @@ export class ClientCore {
   /** Cuts a span at the range boundaries that this client knows. A piece may still cover several ranges. */
   divide(span: Span): Span[] {
     return this.#dispatcher.routes.divide(span)
+  }
+
+  /** Like `divide`, but looks up the missing routes first, and returns the pieces in key order. */
+  async rangesOf(span: Span, call: CoreCallOptions): Promise<Span[]> {
+    const { routes } = this.#dispatcher
+    for (let from = routes.firstUnknown(span); from !== null; ) {
+      await this.#call({ kind: 'routes', rotation: 0, from, limit: this.limits.routesMax }, call, routesOf, 'routes')
+      const next = routes.firstUnknown(span)
+      // The node may lag. A request for such a key finds its range by itself.
+      from = next !== null && next > from ? next : null
+    }
+    return this.divide(span).sort((a, b) => compareEnds(a.start, b.start))
   }
 
   /** The largest `limit` of a page. */
@@ -161,8 +182,7 @@ export class ClientCore {
   /** Reads a span page by page. Call `end` on the result if you stop before its last page. */
   scanner(request: SpanScanRequest, call: CoreCallOptions = {}): SpanScanner {
     const { wheel } = this.#dispatcher
-    const scanPage: SpanScannerDeps['scanPage'] = (page, options) => this.scanPage(page, options)
-    return new SpanScanner({ limits: this.limits, clock: this.clock, wheel, scanPage }, request, call)
+    return new SpanScanner({ ...this.#rangeSource, clock: this.clock, wheel }, request, call)
   }
 
   /**
@@ -194,10 +214,9 @@ export class ClientCore {
    */
   changes(request: FeedRequest, call: CoreCallOptions = {}): AsyncIterable<StoredBatch> {
     const deps: FeedDeps = {
-      limits: this.limits,
+      ...this.#rangeSource,
       clock: this.clock,
       ready: (options) => this.ready(options),
-      scanPage: (page, options) => this.scanPage(page, options),
       changesPage: (body, options) => this.changesPage(body, options),
     }
     return new ChangeFeed(deps, request, call).batches()

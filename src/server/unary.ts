@@ -1,6 +1,7 @@
 import { ClientCore } from '../client/core.js'
 import { GrpcConnector } from '../client/grpc/connector.js'
 import { newSessionId } from '../client/real-ports.js'
+import { isEmptyRange, readAheadOf } from '../client/scans/read-ahead.js'
 import type { Principal } from '../common/access/principal.js'
 import { assertNever } from '../common/base/assert.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -108,7 +109,12 @@ export class UnaryService implements UnaryHandler {
     const end = request.end === null ? keyspace.end : toStoredKey(keyType, request.end)
     if (start >= end!) return { entries: [], next: null }
     call.principal.requireSpan({ start, end })
-    const page = await this.client.scanPage({ start, end, reverse, limit, keysOnly, at: null }, { ...call, weak })
+    const pages = readAheadOf(this.client, { ...call, weak })
+    const query = { start, end, reverse, limit, keysOnly, at: null }
+    let page = await pages.read(query)
+    // Otherwise the caller would need a request for each empty range.
+    while (page.resume !== null && isEmptyRange(page))
+      page = await pages.read(reverse ? { ...query, end: page.resume } : { ...query, start: page.resume })
     return { entries: page.rows.map(toEntry), next: page.resume === null ? null : userBytes(page.resume) }
   }
 

@@ -4,6 +4,6 @@ quickSeed: 3
 edits:
   - file: src/client/transactions/read-set.ts
     text: |-
-      return [...onKeys, ...this.#scanConditions]
+      return [...onKeys, ...joinEmptySpans(this.#scanConditions)]
     replacement: |-
-      return [...onKeys.slice(1), ...this.#scanConditions]
+      return [...onKeys.slice(1), ...joinEmptySpans(this.#scanConditions)]

@@ -3,6 +3,6 @@ standsFor: phantoms
 edits:
   - file: src/client/transactions/read-set.ts
     text: |-
-      return [...onKeys, ...this.#scanConditions]
+      return [...onKeys, ...joinEmptySpans(this.#scanConditions)]
     replacement: |-
-      return [...onKeys, ...this.#scanConditions.slice(1)]
+      return [...onKeys, ...joinEmptySpans(this.#scanConditions).slice(1)]

@@ -3,6 +3,6 @@ standsFor: reads of a version that a range has not reached
 edits:
   - file: src/client/transactions/snapshot.ts
     text: |-
-      const behind = ranges.filter(({ clock }) => clock < version)
+      const behind = ranges.filter((range) => range.version < version)
     replacement: |-
-      const behind = ranges.filter(({ clock }) => clock > version)
+      const behind = ranges.filter((range) => range.version > version)

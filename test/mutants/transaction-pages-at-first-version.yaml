@@ -9,7 +9,7 @@ edits:
           let at: Version | undefined
   - file: src/client/transactions/attempt.ts
     text: |-
-      const page = await this.#track(() => this.reads.page({ ...span, reverse, keysOnly, limit }))
+      const page = await this.#track(() => pages.read({ ...span, reverse, keysOnly, limit }))
     replacement: |-
-      const page = await this.#track(() => this.reads.page({ ...span, reverse, keysOnly, limit, at }))
+      const page = await this.#track(() => pages.read({ ...span, reverse, keysOnly, limit, at }))
             at = page.resume !== null && contains(page.range, page.resume) ? page.version : undefined

@@ -2,6 +2,8 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { maxVersion } from '../../common/base/version.js'
 import type { CoreCallOptions } from '../calls/call.js'
+import { mapRanges, probeRanges } from '../scans/ranges.js'
+import { readAheadOf } from '../scans/read-ahead.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
 import { decodeCursor, encodeCursor, type FrontierEntry, type WatchPosition } from './cursor.js'
 import { expectRangeStart, probeHistory } from './history.js'
@@ -68,22 +70,21 @@ export class ChangeFeed {
   }
 
   async #frontierOf(ranges: readonly RangeVersion[]): Promise<FrontierEntry[]> {
-    const frontier: FrontierEntry[] = []
-    for (const range of ranges) {
-      for (const { start, history } of await probeHistory(this.#deps, range, this.#call))
-        frontier.push({ start, after: range.after, history })
-    }
-    return frontier
+    const entries = await mapRanges(this.#deps, ranges, async (range) => {
+      const found = await probeHistory(this.#deps, range, this.#call)
+      return found.map(({ start, history }) => ({ start, after: range.after, history }))
+    })
+    return entries.flat()
   }
 
   /** Checks that a snapshot in progress still reads the history that it began with. Unlike polls, scans do not. */
   async #verifySnapshot({ frontier, end, snapshotFrom }: WatchPosition): Promise<void> {
     if (snapshotFrom === null) return
-    for (const [index, entry] of frontier.entries()) {
-      const segment = { ...entry, end: frontier[index + 1]?.start ?? end }
-      if (index > 0) await expectRangeStart(this.#deps, segment, this.#call)
+    const segments = frontier.map((entry, index) => ({ ...entry, end: frontier[index + 1]?.start ?? end }))
+    await mapRanges(this.#deps, segments, async (segment) => {
+      if (segment !== segments[0]) await expectRangeStart(this.#deps, segment, this.#call)
       await probeHistory(this.#deps, segment, this.#call)
-    }
+    })
   }
 
   async #resume(position: WatchPosition): Promise<WatchPosition> {
@@ -102,23 +103,17 @@ export class ChangeFeed {
    * protects it from MVCC garbage collection for a while. Returns the version that each range was read at.
    */
   async #pinRanges(at: Version | null, call: CoreCallOptions): Promise<readonly RangeVersion[]> {
-    const { end } = this.#options
-    const ranges: RangeVersion[] = []
-    let start: Key = this.#options.start
-    while (start < end) {
-      const page = await this.#deps.scanPage({ start, end, at, reverse: false, keysOnly: true, limit: 1 }, call)
-      const next = page.range.end !== null && page.range.end < end ? page.range.end : end
-      ranges.push({ start, end: next, after: page.version })
-      start = next
-    }
-    return ranges
+    const { start, end } = this.#options
+    const ranges = await probeRanges(this.#deps, { spans: [{ start, end }], at }, call)
+    return ranges.map((range) => ({ start: range.start, end: range.end ?? end, after: range.version }))
   }
 
   async *#snapshot(position: WatchPosition): AsyncGenerator<StoredBatch, void, undefined> {
-    const { clock, limits, scanPage } = this.#deps
+    const { clock, limits } = this.#deps
     const { end, keysOnly, changesMax, bytesMax } = this.#options
     const at = position.frontier[0]!.after
     const size = { limit: Math.min(changesMax, limits.scanRowsMax), bytesMax: Math.min(bytesMax, limits.scanBytesMax) }
+    const pages = readAheadOf(this.#deps, this.#call)
     let pinnedAtMs = clock.monotonicMs()
     let start = position.snapshotFrom
     while (start !== null) {
@@ -128,9 +123,7 @@ export class ChangeFeed {
         await this.#pinRanges(at, this.#call).catch(rethrowWithHint)
         pinnedAtMs = clock.monotonicMs()
       }
-      const page = await scanPage({ start, end, at, reverse: false, keysOnly, ...size }, this.#call).catch(
-        rethrowWithHint,
-      )
+      const page = await pages.read({ start, end, at, reverse: false, keysOnly, ...size }).catch(rethrowWithHint)
       start = page.resume
       if (page.rows.length === 0) continue
       yield { changes: page.rows, cursor: encodeCursor({ ...position, snapshotFrom: start }), snapshot: true }

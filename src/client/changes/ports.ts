@@ -1,15 +1,13 @@
 import type { Key } from '../../common/base/ids.js'
-import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
 import type { ChangesBody, CoreCallOptions } from '../calls/call.js'
-import type { SpanScannerDeps } from '../scans/span-scanner.js'
+import type { RangeSource } from '../scans/ranges.js'
 import type { BatchSize, SegmentPage } from './merger.js'
 
 /** The parts of `ClientCore` that `ChangeFeed` needs to implement `watch()`. */
-export interface FeedDeps extends Pick<SpanScannerDeps, 'scanPage'> {
-  readonly limits: Limits
+export interface FeedDeps extends RangeSource {
   readonly clock: Clock
   /** Resolves once a node has accepted a connection, with the node's greeting, which names the cluster. */
   ready(call: CoreCallOptions): Promise<ServerHello>

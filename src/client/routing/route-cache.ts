@@ -45,6 +45,11 @@ export class RouteCache {
     ]
   }
 
+  /** The first key of a span that has no cached route. */
+  firstUnknown(span: Span): Key | null {
+    return this.#routes.gaps(span)[0]?.start ?? null
+  }
+
   /**
    * Caches the routes that node `from` reported (null if the source is unknown). A route fills gaps and replaces older
    * routes, but never newer ones. Even an outdated route is useful, because its nodes will report the current one.

@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { expectNoTableRow } from '../data/table-keys.js'
+import { readAheadOf } from './read-ahead.js'
 import { type RowScan, rowScanOf } from './scan.js'
 import { type SpanOptions, visibleSpans } from './spans.js'
 
@@ -44,8 +45,9 @@ async function* deletePages(core: ClientCore, span: Span, call: CoreCallOptions)
   const { batchOperationsMax, batchBytesMax, scanRowsMax, scanBytesMax } = core.limits
   const limit = Math.min(batchOperationsMax, scanRowsMax)
   const bytesMax = Math.min(Math.ceil(batchBytesMax / 2), scanBytesMax)
+  const pages = readAheadOf(core, call)
   for (let start: Key | null = span.start; start !== null; ) {
-    const page = await core.scanPage({ start, end: span.end, reverse: false, keysOnly: true, limit, bytesMax }, call)
+    const page = await pages.read({ start, end: span.end, reverse: false, keysOnly: true, limit, bytesMax })
     start = page.resume
     if (page.rows.length === 0) continue
     const writes = page.rows.map(({ key }) => ({ kind: 'delete', key }) as const)

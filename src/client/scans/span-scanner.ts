@@ -1,23 +1,22 @@
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key, Version } from '../../common/base/ids.js'
-import type { Limits } from '../../common/base/limits.js'
 import type { Clock } from '../../common/base/ports.js'
 import { compareEnds, contains, isValid } from '../../common/base/span.js'
 import { type HashedTimerWheel, WheelTimer } from '../../common/base/timer-wheel.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { CoreCallOptions } from '../calls/call.js'
-import type { Page, PageRequest } from './pages.js'
+import type { Page } from './pages.js'
+import type { RangeSource } from './ranges.js'
+import { type ReadAhead, readAheadOf } from './read-ahead.js'
 
 /**
  * A read protects (pins) its version from garbage collection for `readPinMs`. Scans renew it this often in that time.
  */
 export const PIN_RENEWALS = 3
 
-export interface SpanScannerDeps {
-  readonly limits: Limits
+export interface SpanScannerDeps extends RangeSource {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly wheel: HashedTimerWheel
-  scanPage(page: PageRequest, call: CoreCallOptions): Promise<Page>
 }
 
 export interface SpanScanRequest extends Span {
@@ -48,6 +47,7 @@ export class SpanScanner extends WheelTimer {
   readonly #deps: SpanScannerDeps
   readonly #request: SpanScanRequest
   readonly #call: CoreCallOptions
+  readonly #readAhead: ReadAhead
   /** The part of the span that has not been read; null: nothing is left. */
   #unread: Span | null
   /**
@@ -62,6 +62,7 @@ export class SpanScanner extends WheelTimer {
     this.#deps = deps
     this.#request = request
     this.#call = call
+    this.#readAhead = readAheadOf(deps, call)
     this.#unread = request
     this.#lastRequestAtMs = deps.clock.monotonicMs()
   }
@@ -73,7 +74,9 @@ export class SpanScanner extends WheelTimer {
     const { reverse, keysOnly } = this.#request
     this.#lastRequestAtMs = this.#deps.clock.monotonicMs()
     const request = { ...unread, reverse, keysOnly, limit, at: this.#pinned?.at ?? this.#request.at ?? null }
-    const { rows, resume, version: at, range } = this.#skipHidden(await this.#deps.scanPage(request, this.#call))
+    // A pinned version is valid only for its own range, so it cannot be used to read ahead.
+    const page = this.#pinned === null ? this.#readAhead.read(request) : this.#deps.scanPage(request, this.#call)
+    const { rows, resume, version: at, range } = this.#skipHidden(await page)
     this.#unread = resume === null ? null : this.#remainderFrom(unread, resume)
     const isContinuation = this.#pinned !== null
     // Keep the bounds that the range had at its first page, so that both halves of a later split use the same version.

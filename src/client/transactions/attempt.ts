@@ -172,12 +172,14 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const unread: Span[] = reverse ? visibleSpans(scan).toReversed() : [...visibleSpans(scan)]
     let pageRows = scan.limit <= SCANNED_ROWS_MAX ? scan.limit : FIRST_PAGE_ROWS
     this.reads.countScan()
-    for (let remaining = scan.limit; remaining > 0 && unread.length > 0; pageRows *= 4) {
+    const pages = this.reads.readAhead()
+    for (let remaining = scan.limit; remaining > 0 && unread.length > 0; ) {
       const span = unread.shift()!
       // The stored rows that this transaction has deleted do not count towards the limit.
       const deleted = own.filter(({ kind, key }) => kind === 'delete' && contains(span, key)).length
       const limit = Math.min(Math.min(remaining, pageRows) + deleted, this.#deps.core.pageRowsMax)
-      const page = await this.#track(() => this.reads.page({ ...span, reverse, keysOnly, limit }))
+      const page = await this.#track(() => pages.read({ ...span, reverse, keysOnly, limit }))
+      if (page.rows.length > 0) pageRows *= 4
       unread.unshift(...difference(span, [page.covered]))
       const rows = withOwnWrites(page, own, reverse).slice(0, remaining)
       remaining -= rows.length

@@ -1,7 +1,9 @@
 import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
-import type { Key, Version } from '../../common/base/ids.js'
+import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
+import { mergeSpans } from '../../common/base/span.js'
+import { spanOfCondition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { Priority } from '../../common/protocol/transactions.js'
 import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
@@ -10,6 +12,7 @@ import type { ClientCore } from '../core.js'
 import { conflictOn } from '../errors.js'
 import type { ScanCondition } from '../routing/write-parts.js'
 import type { Page, PageRequest } from '../scans/pages.js'
+import { findEmptyRanges, type PageAhead, ReadAhead } from '../scans/read-ahead.js'
 import type { ClientCondition } from './part-errors.js'
 import { reservesReads } from './priority.js'
 
@@ -28,6 +31,17 @@ interface Round {
 
 /** A page with the part of the requested span for which it has all rows. */
 export type CoveredPage = Page & { readonly covered: Span }
+
+/** The condition of an empty page needs no version. So a run of them is one condition, however many ranges it crosses. */
+function joinEmptySpans(conditions: readonly ScanCondition[]): ScanCondition[] {
+  const empty = mergeSpans(conditions.filter(({ count }) => count === 0).map(spanOfCondition))
+  return [
+    ...conditions.filter(({ count }) => count > 0),
+    ...empty.map(
+      ({ start, end }): ScanCondition => ({ kind: 'span', key: start, end, count: 0, since: NO_VERSION, keys: [] }),
+    ),
+  ]
+}
 
 /**
  * Performs and remembers the reads of one attempt of a transaction, and guarantees that they all show one state of the
@@ -75,7 +89,7 @@ export class ReadSet {
           ? { kind: 'absent', key, isRead: true }
           : { kind: 'version', key, version: row.version, isRead: true },
     )
-    return [...onKeys, ...this.#scanConditions]
+    return [...onKeys, ...joinEmptySpans(this.#scanConditions)]
   }
 
   async get(keys: readonly Key[]): Promise<ReadonlyMap<Key, Row | null>> {
@@ -91,7 +105,24 @@ export class ReadSet {
     this.#readCount++
   }
 
-  async page(request: PageRequest): Promise<CoveredPage> {
+  /**
+   * Returns the reader for the pages of one scan. Plain probes find out how many ranges are empty, and one round then
+   * reads them all. So the ranges behind the first row cause no conflicts, and earlier reads are repeated only once.
+   */
+  readAhead(): ReadAhead<CoveredPage> {
+    const readEmptyRanges = async (request: PageRequest) => {
+      const { timeout, signal, orderedAfter } = this.#callOptions()
+      const empty = await findEmptyRanges(this.#core, request, { timeout, signal, orderedAfter })
+      const read = async ({ unread }: PageAhead) => ({
+        unread,
+        page: await this.#page({ ...request, ...unread, limit: 1 }),
+      })
+      return Promise.all(empty.map(read))
+    }
+    return new ReadAhead({ read: (request) => this.#page(request), readEmptyRanges })
+  }
+
+  async #page(request: PageRequest): Promise<CoveredPage> {
     const round = this.#joinRound()
     const index = round.pages.length
     round.pages.push(request)

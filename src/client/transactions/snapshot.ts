@@ -2,15 +2,14 @@ import type { Span } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
-import { contains, difference, intersection, isValid, mergeSpans } from '../../common/base/span.js'
+import { contains, difference, isValid, mergeSpans } from '../../common/base/span.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
+import { concurrencyOf, probeRanges } from '../scans/ranges.js'
 import { type RowScan, scanRows } from '../scans/scan.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
 import { RowReader } from './row-reader.js'
 import type { SnapshotHandle } from './types.js'
-
-const PROBE_CONCURRENCY = 64
 
 /**
  * Implements `Holdfast.openSnapshot`. Each range has its own clock, so opening a snapshot takes two rounds:
@@ -26,10 +25,10 @@ export async function openSnapshot(
   { spans, call }: { readonly spans: readonly Span[]; readonly call: CoreCallOptions },
 ): Promise<SnapshotHandle> {
   const merged = mergeSpans(spans.filter(isValid))
-  const ranges = await probeRanges(core, merged, null, call)
+  const ranges = await probeRanges(core, { spans: merged, at: null }, call)
   const version = core.seen
-  const behind = ranges.filter(({ clock }) => clock < version)
-  await probeRanges(core, behind, version, { ...call, weak: { kind: 'follower' } })
+  const behind = ranges.filter((range) => range.version < version)
+  await probeRanges(core, { spans: behind, at: version }, { ...call, weak: { kind: 'follower' } })
   return new SnapshotReader(core, { spans: merged, version, call })
 }
 
@@ -100,22 +99,9 @@ class SnapshotReader extends RowReader implements SnapshotHandle {
       await core.sleep(intervalMs, signal)
       if (core.limits.exceeds('scanPauseMsMax', core.clock.monotonicMs() - this.#lastReadAtMs)) return
       const ranges = this.#spans.flatMap((span) => core.divide(span))
-      const pin = (span: Span) => probeRanges(core, [span], this.version, { signal, timeout: intervalMs })
-      while (ranges.length > 0) await Promise.allSettled(ranges.splice(0, PROBE_CONCURRENCY).map(pin))
+      const pin = (span: Span) =>
+        probeRanges(core, { spans: [span], at: this.version }, { signal, timeout: intervalMs })
+      while (ranges.length > 0) await Promise.allSettled(ranges.splice(0, concurrencyOf(core)).map(pin))
     }
   }
-}
-
-/** Reads one key from every range in the spans. Returns each range's part of a span, with the version of that read. */
-async function probeRanges(core: ClientCore, spans: readonly Span[], at: Version | null, call: CoreCallOptions) {
-  const probed: (Span & { readonly clock: Version })[] = []
-  const pending = spans.flatMap((span) => core.divide(span))
-  const probe = async (span: Span): Promise<void> => {
-    const { range, version } = await core.scanPage({ ...span, at, reverse: false, keysOnly: true, limit: 1 }, call)
-    probed.push({ ...intersection(span, range)!, clock: version })
-    // Something is left if the route was unknown or the range has split.
-    for (const rest of difference(span, [range])) pending.push(...core.divide(rest))
-  }
-  while (pending.length > 0) await Promise.all(pending.splice(0, PROBE_CONCURRENCY).map(probe))
-  return probed
 }

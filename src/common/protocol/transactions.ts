@@ -72,7 +72,8 @@ export function checkTransactionId({ id, anchor }: { id: TransactionId; anchor: 
 }
 
 export function checkParticipants(participants: readonly Span[], { limits, formatKey }: CheckContext): void {
-  const max = 2 * limits.batchOperationsMax
+  // A scan has a part in every range that it crosses, even an empty one.
+  const max = 8 * limits.batchOperationsMax
   if (participants.length > max) tooLarge(`a transaction has ${participants.length} parts, expected at most ${max}`)
   for (const span of participants) {
     checkSpan(span, formatKey)
