@@ -96,7 +96,7 @@ async function* listEntities(
   { suspended, failing }: ListOptions,
 ): AsyncGenerator<{ id: string; failure?: EntityFailure }> {
   if (failing) {
-    for (const kind of ['timer', 'presence', 'load', 'outbox'] as const) yield* listFailures(db, type, kind)
+    for (const kind of ['timer', 'tick', 'presence', 'load', 'outbox'] as const) yield* listFailures(db, type, kind)
   } else {
     for await (const id of entityIds(db, type, suspended ? 'suspended' : 'all')) yield { id }
   }

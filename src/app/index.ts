@@ -31,8 +31,11 @@ export type {
   EntityModel,
   EventOf,
   Immutable,
+  LiveOptions,
+  LiveTypes,
   Message,
   PresenceOptions,
+  TickContext,
 } from './entity/types.js'
 export { cloneValue } from './entity/values.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'

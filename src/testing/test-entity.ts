@@ -4,16 +4,17 @@ import { appLimits } from '../app/entity/limits.js'
 import { EntityMachine, type Step } from '../app/entity/machine.js'
 import { type Outcome, RejectedError, rejectionOutcome, unwrapOutcome } from '../app/entity/outcome.js'
 import type { Commit, EntityKey, Snapshot, StoredEvent } from '../app/entity/rows.js'
-import type { Arguments, Entity, EventOf, Message, Result } from '../app/entity/types.js'
+import type { Arguments, Entity, EventOf, LiveTypes, Message, Result } from '../app/entity/types.js'
 import { decode, encode, encodeChecked } from '../app/entity/values.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { EPOCH_MS } from './simulator/world/process.js'
+import { InMemoryLive, type TestLive } from './test-live.js'
 
 /** The commands of an entity as synchronous functions. */
 export type TestCommands<C> = { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Result<C[Name]> }
 
 /** An entity that runs synchronously in memory. Create one with {@link testEntity}. */
-export interface TestEntity<S, E, C, V> {
+export interface TestEntity<S, E, C, V, L = unknown> {
   /** The entity's commands, called anonymously. They throw the errors that a real caller would get. */
   readonly call: TestCommands<C>
   /** Returns the commands as called by `caller`. Pass `type/id` to simulate a message from that entity. */
@@ -37,7 +38,12 @@ export interface TestEntity<S, E, C, V> {
   connect(caller: string): void
   /** Simulates that `caller` closes all its tabs. `onDisconnect` runs once `advance` has let the grace period pass. */
   disconnect(caller: string): void
-  /** Advances the entity's clock and fires the timers that become due. */
+  /**
+   * The entity's live state. Its ticks run only while a caller is present.
+   * @throws Error if the entity has no option `live`.
+   */
+  readonly live: TestLive<L extends LiveTypes ? L : LiveTypes>
+  /** Advances the entity's clock, and runs the timers and ticks that become due. */
   advance(duration: Duration): void
   /**
    * Simulates that the receiver rejects the most recent message with this code.
@@ -59,9 +65,9 @@ const ZERO_DELAY_TIMERS_MAX = 10_000
  * expect(counter.call.add(2)).toBe(2)
  * ```
  */
-export function testEntity<S, E, C, V>(type: Entity<S, E, C, V>, id = 'test'): TestEntity<S, E, C, V> {
+export function testEntity<S, E, C, V, L>(type: Entity<S, E, C, V, L>, id = 'test'): TestEntity<S, E, C, V, L> {
   expectId('the id', id)
-  return new InMemoryEntity(definitionOf(type), id) as unknown as TestEntity<S, E, C, V>
+  return new InMemoryEntity(definitionOf(type), id) as unknown as TestEntity<S, E, C, V, L>
 }
 
 function withoutDeltas({ deltas: _, ...commit }: Commit): Commit {
@@ -76,6 +82,7 @@ class InMemoryEntity {
   /** The encoded snapshot of the latest revision. */
   #stored: Uint8Array
   #nowMs = EPOCH_MS
+  readonly #live: InMemoryLive | null
   readonly #watching = new Set<string>()
   /** When each caller who has disconnected stops being present, earliest first. */
   readonly #departures = new Map<string, number>()
@@ -85,6 +92,7 @@ class InMemoryEntity {
     this.#key = { shard: ['test', definition.type, 0], id }
     this.#machine = new EntityMachine(definition, this.#key, null, appLimits)
     this.#stored = encode(this.#machine.snapshot())
+    this.#live = definition.live === undefined ? null : new InMemoryLive(definition, this.#key, this)
   }
 
   get exists(): boolean {
@@ -101,6 +109,11 @@ class InMemoryEntity {
 
   get present(): ReadonlySet<string> {
     return new Set(this.#machine.pending.present)
+  }
+
+  get live(): InMemoryLive {
+    if (this.#live === null) throw new Error(`${this.#definition.type} has no option live`)
+    return this.#live
   }
 
   get call(): object {
@@ -135,6 +148,7 @@ class InMemoryEntity {
 
   disconnect(caller: string): void {
     if (!this.#watching.delete(caller)) throw new Error(`${caller} is not connected`)
+    this.#live?.removeInput(caller)
     this.#departures.set(caller, this.#nowMs + this.#definition.presence!.graceMs)
   }
 
@@ -157,7 +171,18 @@ class InMemoryEntity {
     }
   }
 
+  /** Ticks are due at multiples of their interval, after the timers that are due at the same time. */
   #advanceTo(endMs: number): void {
+    const intervalMs = this.#definition.live?.intervalMs ?? Number.POSITIVE_INFINITY
+    const nextTickMs = () => this.#nowMs + intervalMs - (this.#nowMs % intervalMs)
+    while (this.present.size > 0 && nextTickMs() <= endMs) {
+      this.#fireTimersUpTo(nextTickMs())
+      if (this.present.size > 0) this.#applyAndReload(() => this.live.runTick(this.#machine, this.#nowMs))
+    }
+    this.#fireTimersUpTo(endMs)
+  }
+
+  #fireTimersUpTo(endMs: number): void {
     for (let zeroDelayTimers = 0; this.#machine.pending.firstTimerMs <= endMs; zeroDelayTimers++) {
       const [name, dueMs] = [...this.#machine.pending.timers].sort(([, a], [, b]) => a - b)[0]!
       if (dueMs > this.#nowMs) zeroDelayTimers = 0
@@ -192,6 +217,7 @@ class InMemoryEntity {
         throw new Error(`after a rebuild the state would differ at ${difference}: ${rule}`)
       }
       this.#stored = stored
+      if (step?.commit.deleted) this.#live?.onDeleted()
       this.events.push(...(step?.commit.events ?? []))
     } finally {
       this.#machine = this.#load([])

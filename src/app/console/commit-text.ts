@@ -12,6 +12,7 @@ const PRESENT_NAMES_MAX = 50
 
 export function causeOf(commit: Commit): string {
   const { call, fired, settled, isDiscarded, deleted, rebuilt, sends } = commit
+  if (commit.ticked) return 'tick'
   if (commit.connected !== undefined) return `${commit.connected} connected`
   if (commit.disconnected !== undefined) return `${commit.disconnected} disconnected`
   if (commit.presenceCleared) return 'presence removed by a deploy'

@@ -23,6 +23,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   deployment: 'Show the app',
   noHost: 'Show hosts',
   timer: 'Inspect and retry',
+  tick: 'Inspect and retry',
   presence: 'Inspect and retry',
   load: 'Inspect and retry',
   suspended: 'Inspect and resume',
@@ -163,6 +164,7 @@ function repairUrl({ kind, app, type }: Problem): string {
     case 'noHost':
       return '/hosts'
     case 'timer':
+    case 'tick':
     case 'presence':
     case 'load':
     case 'suspended':

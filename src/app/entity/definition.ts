@@ -3,9 +3,21 @@ import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectSchema, type Schema } from '../../common/base/schema.js'
+import { liveDefinitionOf } from './live/definition.js'
+import type { LiveDefinition } from './live/types.js'
 import { type Outcome, RejectedError } from './outcome.js'
 import { type PresenceDefinition, presenceDefinition } from './presence.js'
-import type { Commands, Context, Entity, EntityBehavior, EntityModel, Reducers, Views } from './types.js'
+import type {
+  Commands,
+  Context,
+  Entity,
+  EntityBehavior,
+  EntityModel,
+  LiveTypes,
+  LiveViews,
+  Reducers,
+  Views,
+} from './types.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
@@ -46,6 +58,7 @@ export interface EntityDefinition {
   readonly onRejected: Handler | undefined
   /** Undefined if the type does not track who watches its entities. */
   readonly presence: PresenceDefinition | undefined
+  readonly live: LiveDefinition | undefined
   /**
    * For built-in types: receives the context, each settled `PendingMessage` and its `Outcome`, even a successful or
    * unknown one. Such a type has no dead letters.
@@ -62,6 +75,7 @@ export interface EntityDefinition {
 /** Names that commands cannot have: the methods of a handle, and properties that JavaScript looks up on any object. */
 export const RESERVED_NAMES: readonly string[] = [
   'as',
+  'live',
   'query',
   'stateAt',
   'watch',
@@ -103,11 +117,19 @@ const ID_LENGTH_MAX = 256
  * )
  * ```
  */
-export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V extends Views<S>>(
+export function entity<
+  S,
+  E extends Reducers<S>,
+  C extends Commands<S, E>,
+  V extends Views<S>,
+  W,
+  I,
+  LV extends LiveViews<W>,
+>(
   type: string,
   model: EntityModel<S, E>,
-  behavior: EntityBehavior<S, E, C, V>,
-): Entity<S, E, C, V> {
+  behavior: EntityBehavior<S, E, C, V, W, I, LV>,
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> {
   expectName('the entity type', type)
   expectOptions(model, {
     initialState: 'a function',
@@ -125,6 +147,7 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     views: 'an object or undefined',
     onRejected: 'a function or undefined',
     presence: 'an object or undefined',
+    live: 'an object or undefined',
   })
   const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1h', migrations = {} } = model
   if (shards > SHARDS_MAX) throw invalidArgument('shards', shards, `at most ${SHARDS_MAX}`)
@@ -156,7 +179,8 @@ export function entity<S, E extends Reducers<S>, C extends Commands<S, E>, V ext
     timers: handlerMap('timers', behavior.timers),
     views: handlerMap('views', behavior.views),
     onRejected: behavior.onRejected as Handler | undefined,
-    presence: behavior.presence && presenceDefinition(behavior.presence as never),
+    presence: (behavior.presence ?? behavior.live) && presenceDefinition((behavior.presence ?? {}) as never),
+    live: behavior.live && liveDefinitionOf(behavior.live),
   }
   return Object.assign(definition, { [BRAND]: COPY_VERSION })
 }

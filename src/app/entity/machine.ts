@@ -19,6 +19,7 @@ import { isAnyonePresentAfter, type PresenceChange } from './presence.js'
 import { retentionIndexRow, retentionIndexTime } from './retention.js'
 import {
   type Commit,
+  checkpointRow,
   type DeadLetterMessage,
   type EntityKey,
   entityName,
@@ -340,6 +341,23 @@ export class EntityMachine {
     return this.#runHandler(commit, what, (ctx) => this.definition.presence?.[handler]?.(ctx, caller))
   }
 
+  /**
+   * Runs a tick of the live state. Returns null if it has done nothing that needs a commit.
+   *
+   * @throws HoldfastError if the handler fails.
+   */
+  tick(handler: (ctx: HandlerContext) => void, nowMs: number, owner: Owner): Step | null {
+    const commit: Commit = { timeMs: this.#nextCommitTime(nowMs), ticked: true }
+    try {
+      HandlerContext.run(this, commit, handler, owner)
+      const hasEffects = (commit.events ?? commit.sends ?? commit.timers ?? commit.deleted) !== undefined
+      return hasEffects ? this.#buildHandlerStep(commit) : null
+    } catch (error) {
+      this.#abortStep(commit)
+      throw error instanceof ReceiverFullError ? error : this.#handlerError('the tick', error)
+    }
+  }
+
   /** Forgets the present callers, which an earlier release of the type has stored. */
   clearPresence(nowMs: number): Step {
     return this.#runHandler({ timeMs: this.#nextCommitTime(nowMs), presenceCleared: true }, 'a step', () => {})
@@ -609,6 +627,9 @@ export class EntityMachine {
     const refused = this.#gate && commit.sends?.find((each) => this.isOutboxExhausted || this.#gate!.isFull(each))
     if (refused) throw new ReceiverFullError(refused)
     const existed = this.exists
+    // Even a type without a live state may have a checkpoint, from an earlier release.
+    if ((commit.deleted || commit.presenceCleared) && this.definition.category === 'entity')
+      this.extraRows.push(checkpointRow(this.key, null))
     if (commit.deleted) this.#applyDeletion(commit)
     else {
       this.createdRevision ??= this.nextRevision
@@ -817,8 +838,11 @@ function outboxExhaustedError({ outboxBytesMax }: AppLimits): HoldfastError {
 }
 
 /** Returns whether a commit postpones the entity's expiry. */
-function isActivity({ call, fired, settled, connected, disconnected }: Commit): boolean {
-  return (call ?? settled ?? connected ?? disconnected) !== undefined || (fired !== undefined && fired !== EXPIRY_TIMER)
+function isActivity({ call, fired, settled, connected, disconnected, ticked }: Commit): boolean {
+  return (
+    (call ?? settled ?? connected ?? disconnected ?? ticked) !== undefined ||
+    (fired !== undefined && fired !== EXPIRY_TIMER)
+  )
 }
 
 /** Strips the state and the events from a tail, so that an entity that cannot be loaded can be deleted or rebuilt. */

@@ -16,6 +16,7 @@
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
+ * | `[S, ['live'], id]` | `Checkpoint`: the entity's live state, which each checkpoint overwrites |
  * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
  * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
@@ -142,6 +143,8 @@ export interface Commit {
   outcome?: Outcome
   /** The name of the timer that fired. It is no longer pending, unless `timers` sets it again. */
   fired?: string
+  /** Marks the commit of a tick. */
+  ticked?: true
   /** The id of a message whose receiver has responded. It is no longer pending. */
   settled?: string
   /** An operator has discarded the `settled` message, so its receiver has not responded. */
@@ -230,13 +233,13 @@ export interface Suspension {
   readonly quarantined?: readonly QuarantinedInput[]
 }
 
-/** A timer or presence handler that throws, a receiver that does not take messages, or a state that the code cannot load. */
-export type FailureKind = 'timer' | 'presence' | 'outbox' | 'load'
+/** A timer, tick or presence handler that throws, a receiver that does not take messages, or a state that the code cannot load. */
+export type FailureKind = 'timer' | 'tick' | 'presence' | 'outbox' | 'load'
 
 /** Why an entity cannot make progress. See `FailureIndex`. */
 export interface EntityFailure {
   readonly kind: FailureKind
-  /** The name of the timer or caller, or the receiver as `type/id`. It is empty for a load. */
+  /** The name of the timer or caller, or the receiver as `type/id`. It is empty for a tick or a load. */
   readonly subject: string
   /** The oldest message that waits for the receiver. */
   readonly messageId?: string
@@ -334,6 +337,7 @@ export type ShardIndex =
   | 'idempotency'
   | 'intents'
   | 'journal'
+  | 'live'
   | 'outbox'
   | 'output'
   | 'receipts'
@@ -400,6 +404,11 @@ export function hash(text: string): number {
 
 /** The value of index rows. */
 export const NO_VALUE = encode(null)
+
+/** Returns the write that stores an encoded checkpoint, or deletes it. */
+export function checkpointRow({ shard, id }: EntityKey, value: Uint8Array | null): RowWrite {
+  return { key: keys.index(shard, 'live', id), value, dedupKey: `live ${id}` }
+}
 
 /** Returns the writes that suspend an entity, or that resume it if `suspension` is null. */
 export function suspensionRows(entity: EntityKey, suspension: Suspension | null): RowWrite[] {

@@ -185,8 +185,50 @@ export interface PresenceOptions<S, E> {
   readonly grace?: Duration
 }
 
+/** The first argument of a tick. Using it to emit, send, set a timer or delete makes the tick a commit. */
+export interface TickContext<S, E, I> extends Context<S, E> {
+  /** The latest input of each present caller that has one. It is read-only. */
+  readonly inputs: ReadonlyMap<string, Immutable<I>>
+}
+
+/** Live views by name. Each computes a value from the live state `W`, for a caller or an anonymous viewer. */
+export type LiveViews<W> = Record<string, (state: Immutable<W>, viewer: string | null) => unknown>
+
+/**
+ * A second state `W` beside the durable one, which a tick changes at a fixed rate while someone is present. It is stored
+ * only in checkpoints. A crash rewinds it by at most `checkpoint` plus two seconds, and never past a tick's commit.
+ */
+export interface LiveOptions<S, E, W, I, LV> {
+  /** The schema of what a caller holds down, such as a direction: one value of at most 1 KiB. Without it, there are no inputs. */
+  readonly input?: Schema<I>
+  /**
+   * Creates the live state from the durable one: an object or array of values that `db.put` accepts, at most 256 KiB
+   * encoded. It runs again when the entity's `version` increases, and then gets the last live state as `old`.
+   */
+  initialState(state: Immutable<S>, old: unknown): W
+  /**
+   * Changes the live state in place. It is never replayed, so it may use randomness. A tick that throws changes nothing,
+   * and is retried like a timer. It also fails if it leaves a value that cannot be stored, or one object in two places.
+   */
+  readonly tick: (ctx: TickContext<S, E, I>, state: NoInfer<W>) => void
+  /** Read-only functions of the live state, for pages to watch. One without a `viewer` is computed once for all. */
+  readonly views: LV
+  /**
+   * The time between ticks, from 10 ms to one minute.
+   *
+   * @defaultValue `'50ms'`
+   */
+  readonly interval?: Duration
+  /**
+   * How often a changed live state is stored, at least `interval`.
+   *
+   * @defaultValue `'1s'`, or `interval` if that is longer
+   */
+  readonly checkpoint?: Duration
+}
+
 /** The handlers of an entity type. All of them must be synchronous. */
-export interface EntityBehavior<S, E, C, V> {
+export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = LiveViews<W>> {
   /**
    * The commands, by name. A command returns its reply or throws {@link RejectedError}. Commands are not replayed when
    * the entity is loaded, so they may use randomness.
@@ -212,12 +254,24 @@ export interface EntityBehavior<S, E, C, V> {
   readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
   /** Tracks which callers watch the entity. Pass `{}` if {@link Context.present} is all that you need. */
   readonly presence?: PresenceOptions<S, E>
+  /** Adds a live state and a game loop. It implies `presence`. */
+  readonly live?: LiveOptions<S, E, W, I, LV>
 }
 
 /** An entity type, as returned by {@link entity}. */
-export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown> {
+export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown, L = unknown> {
   /** The name of the entity type. */
   readonly type: string
   /** Carries the type parameters for the compiler. It is undefined at run time. */
-  readonly types?: { readonly state: S; readonly events: E; readonly commands: C; readonly views: V }
+  readonly types?: { readonly state: S; readonly events: E; readonly commands: C; readonly views: V; readonly live: L }
+}
+
+/** The types of an entity's live state, its input and its live views. */
+export interface LiveTypes<W = unknown, I = unknown, LV = unknown> {
+  /** The live state. */
+  readonly state: W
+  /** The input of one caller. */
+  readonly input: I
+  /** The live views, by name. */
+  readonly views: LV
 }

@@ -25,6 +25,7 @@ import { listDeadLetters, repairDeadLetter } from './caller/dead-letters.js'
 import { deleteEntity, listEntities, rebuildEntity } from './caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from './caller/handle.js'
 import { LeaseRenewer } from './caller/leases.js'
+import { LivePoller } from './caller/live.js'
 import { discardOutbox, listOutbox } from './caller/outbox.js'
 import { RequestTracker } from './caller/requests.js'
 import { invokeRun, RunHandle, startRun } from './caller/run.js'
@@ -135,6 +136,11 @@ export function leasesOf(app: App): LeaseRenewer {
   return (app as AppImpl).leases
 }
 
+/** Returns the component through which the sockets of this process watch live views. */
+export function livePollerOf(app: App): LivePoller {
+  return (app as AppImpl).livePoller
+}
+
 interface Hosting {
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
@@ -144,6 +150,7 @@ interface Hosting {
 /** Wires together the caller side of an app (router and requests) and, on a host, the shard owner and worker. */
 class AppImpl implements App {
   readonly leases: LeaseRenewer
+  readonly livePoller: LivePoller
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #context: AppContext
@@ -181,6 +188,7 @@ class AppImpl implements App {
         return prefix + calls
       },
     }
+    this.livePoller = new LivePoller(this.#context)
   }
 
   get host(): string | null {

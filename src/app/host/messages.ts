@@ -88,8 +88,6 @@ export interface PollRequest extends EntityAddress {
 
 /** How long a lease lasts without a renewal. */
 export const LEASE_MS = 10_000
-/** The maximum encoded size of a caller's input. */
-export const INPUT_BYTES_MAX = 1_024
 
 export interface LeaseInput {
   readonly value: Uint8Array
@@ -115,6 +113,29 @@ export interface LeasesRequest extends EntityAddress {
   readonly lapsed: readonly number[]
   /** The leases that end at once. */
   readonly released: readonly number[]
+}
+
+export const LIVE_WATCHES_MAX = 500
+
+/** A watcher of a live view. `feed` and `sequence` identify its current value, and `feed` is null if it has none. */
+export type LiveWatch = readonly [view: string, viewer: string | null, feed: string | null, sequence: number]
+
+/** A server's long poll for the live views of one entity. It returns once any of the watchers has a newer value. */
+export interface LivePollRequest extends EntityAddress {
+  readonly op: 'live'
+  readonly watches: readonly LiveWatch[]
+}
+
+/** What brings a watcher to the newest value: encoded patches to apply in order, or else an encoded `Outcome`. */
+export type LiveChange = { readonly patches: readonly Uint8Array[] } | { readonly outcome: Uint8Array }
+
+/** A change for the watchers at the positions `watches` of a `LivePollRequest`. */
+export type LiveUpdate = LiveChange & {
+  readonly watches: number[]
+  readonly feed: string
+  readonly sequence: number
+  /** Whether the watchers had no value of this feed. */
+  readonly isReset: boolean
 }
 
 /** A reader's long poll for a run's output. The reply is the outcome of an `OutputPage`. */
@@ -202,6 +223,7 @@ export type HostRequest =
   | CallsRequest
   | QueryRequest
   | PollRequest
+  | LivePollRequest
   | LeasesRequest
   | DeadLetterRequest
   | DiscardMessagesRequest
@@ -237,6 +259,7 @@ export type Success =
   | { readonly type: 'updates'; readonly feed: string; readonly updates: readonly Update[]; readonly upTo: number }
   /** The owner has applied a `LeasesRequest`, but did not know its server before. */
   | { readonly type: 'allLeasesNeeded' }
+  | { readonly type: 'live'; readonly updates: readonly LiveUpdate[] }
   | { readonly type: 'slots'; readonly count: number }
   | { readonly type: 'jobs'; readonly jobs: readonly Pick<Job, 'id' | 'name'>[] }
 
@@ -305,8 +328,13 @@ export function leaseBytes({ caller, input }: RenewedLease): number {
   return ITEM_BYTES + 3 * caller.length + (input?.value.length ?? 0)
 }
 
+export function liveUpdateBytes(update: LiveUpdate): number {
+  const parts = 'outcome' in update ? [update.outcome] : update.patches
+  return parts.reduce((sum, { length }) => sum + length, 2 * ITEM_BYTES)
+}
+
 export function isLongPoll({ op }: HostRequest): boolean {
-  return op === 'poll' || op === 'result' || op === 'output'
+  return op === 'poll' || op === 'live' || op === 'result' || op === 'output'
 }
 
 export function requestBytes(request: HostRequest): number {
@@ -316,6 +344,11 @@ export function requestBytes(request: HostRequest): number {
     const endedBytes = ITEM_BYTES * (request.lapsed.length + request.released.length)
     return request.renewed.reduce((sum, lease) => sum + leaseBytes(lease), bytes + endedBytes)
   }
+  if (request.op === 'live')
+    return request.watches.reduce(
+      (sum, [view, viewer]) => sum + ITEM_BYTES + 3 * (view.length + (viewer?.length ?? 0)),
+      bytes,
+    )
   if (request.op === 'report') return bytes + request.args.length
   return 'args' in request ? bytes + 3 * (request.view?.length ?? 0) + request.args.length : bytes
 }
@@ -336,6 +369,8 @@ export function replyBytes(reply: HostReply): number {
       return reply.outcomes.reduce((sum, { length }) => sum + length, ITEM_BYTES)
     case 'updates':
       return reply.updates.reduce((sum, { bytes }) => sum + ITEM_BYTES + bytes.length, ITEM_BYTES)
+    case 'live':
+      return reply.updates.reduce((sum, update) => sum + liveUpdateBytes(update), ITEM_BYTES)
     case 'slots':
     case 'allLeasesNeeded':
       return ITEM_BYTES

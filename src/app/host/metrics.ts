@@ -6,6 +6,7 @@ export type MemoryGauge =
   | 'entities'
   | 'outbox_bytes'
   | 'failing_timers'
+  | 'ticking_entities'
   | 'pending_bytes'
   | 'watchers'
   | 'tasks_running'
@@ -39,5 +40,8 @@ export interface HostMetrics {
   onCall(type: string, outcome: 'ok' | 'rejected' | 'failed'): void
   /** `code` is an error code, or 'OK'. `durationMs` is null for a long poll, which waits on purpose. */
   onRequest(type: string, code: string, durationMs: number | null): void
+  /** Called after each successful tick of a live state. */
+  onTick(type: string, durationMs: number): void
+  onTicksDropped(type: string, count: number): void
   onTaskAttempt(task: string, outcome: string, durationMs: number): void
 }

@@ -140,10 +140,11 @@ async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEntityType)
 }
 
 /** Also records the initial state, because no reducer of this host has run yet. */
-function membersOf({ initialState, events, timers, presence }: EntityDefinition): string[] {
+function membersOf({ initialState, events, timers, presence, live }: EntityDefinition): string[] {
   const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
   const parts = [...named('event', events.keys()), ...named('timer', timers.keys())]
   if (presence !== undefined) parts.push('option presence')
+  if (live !== undefined) parts.push('option live')
   try {
     const state = initialState('0')
     recordInitialState(state)

@@ -14,6 +14,7 @@ const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [
   entities: ['Entities and runs in memory', 'type'],
   outbox_bytes: ['Size of the undelivered messages of the entities in memory', 'type'],
   failing_timers: ['Timers that wait for a retry because their handler has failed', 'type'],
+  ticking_entities: ['Entities whose live state is ticking', 'type'],
   pending_bytes: ['Size of unanswered requests and uncommitted rows'],
   watchers: ['Long polls that wait for an update or a result'],
   tasks_running: ['Task attempts that are running on this host', 'task'],
@@ -44,6 +45,11 @@ export class PrometheusHostMetrics implements HostMetrics {
     ...this.#options('task_seconds', 'Duration of a task attempt', ['task']),
     buckets: exponentialBuckets(0.001, 3, 15),
   })
+  readonly #tickSeconds = new Histogram({
+    ...this.#options('tick_seconds', 'Duration of a successful tick of a live state', ['type']),
+    buckets: exponentialBuckets(0.000_025, 2, 13),
+  })
+  readonly #droppedTicks = new Counter(this.#options('ticks_dropped_total', 'Ticks that were due but lost', ['type']))
   readonly #gauges = new Map<string, Gauge>()
   readonly #clock: Clock
   #source: GaugeSource | null = null
@@ -70,6 +76,14 @@ export class PrometheusHostMetrics implements HostMetrics {
   onRequest(type: string, code: string, durationMs: number | null): void {
     this.#requests.inc({ type, code })
     if (durationMs !== null) this.#requestSeconds.observe({ type }, durationMs / 1_000)
+  }
+
+  onTick(type: string, durationMs: number): void {
+    this.#tickSeconds.observe({ type }, durationMs / 1_000)
+  }
+
+  onTicksDropped(type: string, count: number): void {
+    this.#droppedTicks.inc({ type }, count)
   }
 
   onTaskAttempt(task: string, outcome: string, durationMs: number): void {

@@ -44,6 +44,15 @@ it.each<[string, object, boolean]>([
   expect(isEnvelopeForHost(['request', 1, request, 1])).toBe(isValid)
 })
 
+it.each<[string, unknown[], boolean]>([
+  ['a viewer', [['world', 'ann', null, 0]], true],
+  ['the name of an entity as its viewer', [['world', 'room/a', null, 0]], false],
+  ['no position', [['world', null]], false],
+  ['too many watchers', upTo(501).map(() => ['world', null, 'feed', 1]), false],
+])('a host checks a poll for live views with %s', (_, watches, isValid) => {
+  expect(isEnvelopeForHost(['request', 1, { op: 'live', type: 'room', id: 'a', watches }, 1])).toBe(isValid)
+})
+
 it('the memory for view arguments is bounded, even after their watchers have left', () =>
   scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
     const watch = (id: number) => {

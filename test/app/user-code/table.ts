@@ -8,6 +8,7 @@ import { deployHook } from './places/deploy-hook.js'
 import { command, commandReply, message, onRejected, reducer, timer, view } from './places/entity-handlers.js'
 import { initialState, migration } from './places/entity-loading.js'
 import { authenticate, authorize, fetchRoute, route } from './places/http.js'
+import { inputSchema, liveInitialState, liveView, tick } from './places/live.js'
 import { onConnect, onDisconnect } from './places/presence.js'
 import { schema, schemaOverHttp } from './places/schema.js'
 import { stopHook } from './places/stop-hook.js'
@@ -34,6 +35,10 @@ export const TABLE: readonly Place[] = [
   onRejected,
   onConnect,
   onDisconnect,
+  tick,
+  liveInitialState,
+  liveView,
+  inputSchema,
   initialState,
   migration,
   schema,

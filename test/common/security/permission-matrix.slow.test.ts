@@ -172,6 +172,7 @@ function hostRows(): Row[] {
       ['watch a view', 'view', { ...poll, view: 'n' }],
       ['watch events', 'inspect', { ...poll, view: null, after: 0 }],
     ],
+    live: [['watch a live view', 'view', { watches: [] }]],
     leases: [['make callers present', 'call', { server: 'a', sequence: 1, renewed: [], lapsed: [], released: [] }]],
     state: [['the state', 'inspect', { revision: null }]],
     result: [['the result of a run', 'view', { type: 'waiting' }]],

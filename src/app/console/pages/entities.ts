@@ -23,6 +23,11 @@ const PROBLEM_LISTS = {
     advice: 'They are retried until they succeed. Deploy a fix, or correct the state with a command.',
     button: 'Retry now',
   },
+  tick: {
+    title: 'Failing ticks',
+    advice: 'A tick is retried while someone is present, and the live state stands still. Deploy a fix.',
+    button: 'Retry now',
+  },
   load: {
     title: 'Failed loads',
     advice: 'The stored state is unchanged. Deploy code that can load it.',

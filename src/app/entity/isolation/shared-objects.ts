@@ -81,6 +81,14 @@ export function expectUnshared(what: string, value: unknown, owner: Owner = Symb
   return hasOwnChange
 }
 
+/** Like `expectUnshared`, but leaves the children of a new object to the caller, which is visiting them anyway. */
+export function expectUnsharedPart(what: string, object: object, owner: Owner): void {
+  const record = findRecord(object)
+  if (record === undefined) {
+    if (isContainer(object)) addRecord(object, owner)
+  } else if (record.owner !== owner && !hasContents(object, record.contents)) expectUnshared(what, object, owner)
+}
+
 /** Excludes dates and bytes, which programs reuse on purpose, and objects that cannot be stored anyway. */
 function isContainer(object: object): boolean {
   return object.constructor === Object || Array.isArray(object) || isPlain(object) || isMap(object) || isSet(object)

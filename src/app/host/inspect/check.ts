@@ -93,6 +93,7 @@ const STUCK_MS = 20_000
  * - logs have no gaps, no call ran twice, and no timer fired early or twice;
  * - snapshots match their logs;
  * - the timer index covers all pending timers and messages;
+ * - every checkpoint of a live state belongs to an entity that exists;
  * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
  * - the journals of durable functions are complete, and none outlives its run;
  * - the rows of a transaction step exist only until its outcome is known;
@@ -174,6 +175,7 @@ class ShardCheck {
   readonly key: ShardKey
   readonly #context: CheckContext
   readonly #listed = new Set<string>()
+  readonly #checkpointed = new Set<string>()
   readonly #inRetentionIndex = new Set<string>()
   readonly #timerIndex = new Map<string, number>()
   readonly #overflowRows = new Map<string, PendingMessage[][]>()
@@ -211,6 +213,7 @@ class ShardCheck {
     this.#finishLog()
     for (const id of new Set([
       ...this.#listed,
+      ...this.#checkpointed,
       ...this.#timerIndex.keys(),
       ...this.#overflowRows.keys(),
       ...this.#outputs.idsWithoutLog,
@@ -245,6 +248,7 @@ class ShardCheck {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
     else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
+    else if (index === 'live') this.#checkpointed.add(id)
     else if (index === 'journal') this.#journals.addRow(rest, value)
     else if (index === 'intents') this.#intents.addRow(rest)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
@@ -291,6 +295,7 @@ class ShardCheck {
     if (listing !== null) this.#runIndexes.expect(id, listing)
     else if (this.#listed.delete(id) !== log.exists)
       report(log.exists ? 'it is missing from the index' : 'it does not exist, but is in the index')
+    if (this.#checkpointed.delete(id) && !log.exists) report('it does not exist, but has a live state')
     if (!log.exists && !this.#inRetentionIndex.has(id)) report('it does not exist, but its log will never be purged')
     if (firstMs !== null && (wakeAt === null || wakeAt > firstMs))
       report('its timer index entry is missing, or later than its pending work')
@@ -298,7 +303,8 @@ class ShardCheck {
       report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
     this.#checkTimers(id, pending?.timers ?? [])
     for (const failure of this.#failures.get(id) ?? [])
-      if (failure.kind === 'presence') this.#report('warnings', id, describeEntityFailure(failure))
+      if (failure.kind === 'presence' || failure.kind === 'tick')
+        this.#report('warnings', id, describeEntityFailure(failure))
     const messages = [...(pending?.messages.values() ?? [])]
     const run = listing && (state as RunEntityState).run
     if (run) this.#context.largeValues.add(entityName(log.key), run)

@@ -37,6 +37,7 @@ export async function* listFailures(
 
 export function describeEntityFailure({ kind, subject, error }: EntityFailure): string {
   if (kind === 'timer') return `the ${timerLabel(subject)} keeps failing: ${error}`
+  if (kind === 'tick') return `the tick keeps failing: ${error}`
   if (kind === 'presence') return `a presence handler keeps failing for ${subject}, in ${error}`
   return kind === 'outbox' ? `messages to ${subject} are waiting: ${error}` : error
 }

@@ -27,6 +27,7 @@ const CONCURRENT_SHARDS = 32
 /** The name of each kind of problem that is counted, in the singular and the plural. */
 const NAMES = {
   timer: ['entity with a failing timer', 'entities with failing timers'],
+  tick: ['entity with a failing tick', 'entities with failing ticks'],
   presence: ['entity with a failing presence handler', 'entities with failing presence handlers'],
   load: ['entity that cannot be loaded', 'entities that cannot be loaded'],
   suspended: ['suspended entity', 'suspended entities'],
@@ -72,7 +73,7 @@ type Check = (query: ProblemQuery, type: RegisteredType, records: Records) => Pr
 
 const COMMON_CHECKS = [findFailures('load'), findSuspended, findFailures('outbox')]
 const CHECKS: Record<EntityCategory, readonly Check[]> = {
-  entity: [findFailures('timer'), findFailures('presence'), ...COMMON_CHECKS, findDeadLetters],
+  entity: [findFailures('timer'), findFailures('tick'), findFailures('presence'), ...COMMON_CHECKS, findDeadLetters],
   workflow: [findStuckRuns, ...COMMON_CHECKS],
   consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
   scheduler: [findFailingSchedules, ...COMMON_CHECKS],

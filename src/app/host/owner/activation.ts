@@ -52,6 +52,8 @@ import { DeadLetterRepairs } from './dead-letters.js'
 import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
+import { LiveLoop } from './live/loop.js'
+import type { Ticker } from './live/ticker.js'
 import { EntityOutbox } from './outbox.js'
 import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
@@ -59,11 +61,11 @@ import { quarantineError } from './quarantine.js'
 import { rebuildState } from './rebuild.js'
 import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
-import { TimerRetries } from './timer-retries.js'
+import { HANDLER_BACKOFF, TimerRetries } from './timer-retries.js'
 import { EntityWatchers } from './watchers.js'
 
-/** The backoff before retrying a failed timer handler or driver step. */
-const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
+/** The name under which backpressure treats the tick as a timer. No timer of the user starts with a colon. */
+const TICK_TIMER = ':tick'
 /** While a log search is running, recent call ids are rotated only once in this many sweeps. */
 const SEARCH_SWEEPS = 15
 /** An entity fires at most this many timers before it waits for their commit, so that other entities get a turn. */
@@ -106,6 +108,7 @@ export interface ParentShard extends ShardServices {
   readonly activations: ReadonlyMap<string, Activation>
   readonly failures: FailureIndex
   readonly presenceSweeper: PresenceSweeper
+  readonly ticker: Ticker
   readonly justCommitted: Set<Activation>
   readonly storedIds: { onEmptyLoad(): void }
   evict(activation: Activation, createdByMs?: number): void
@@ -135,6 +138,8 @@ export class Activation implements ActiveEntity {
    */
   staysUnpacked = false
   uses = 0
+  /** Null if the entity type has no live state. */
+  readonly #live: LiveLoop | null
   #machine: EntityMachine | null = null
   /** Why the last load produced no machine, for example because the entity is suspended. */
   #loadFailure: Failure | null = null
@@ -165,6 +170,7 @@ export class Activation implements ActiveEntity {
     this.key = { shard: shard.key, id }
     const { presence } = shard.definition
     this.presence = presence === undefined ? null : new EntityPresence(this, presence.graceMs)
+    this.#live = shard.definition.live === undefined ? null : new LiveLoop(this)
     if (load === 'none') this.#install(NEW_ENTITY)
     else this.#load(load === 'last')
   }
@@ -196,11 +202,12 @@ export class Activation implements ActiveEntity {
 
   /** Leases count too: a host that kept taking them after losing the shard would hide them from the real owner. */
   get isWatched(): boolean {
-    return this.#watchers !== null || this.presence?.hasLeases === true
+    return this.#watchers !== null || this.presence?.hasLeases === true || this.#live?.watchers.isWatched === true
   }
 
   get bytes(): number {
-    return this.#machine === null ? 0 : this.#machine.bytes + this.#machine.pending.messageBytes
+    if (this.#machine === null) return 0
+    return this.#machine.bytes + this.#machine.pending.messageBytes + (this.#live?.bytes ?? 0)
   }
 
   serve(request: HostRequest, respond: Respond): void {
@@ -223,6 +230,10 @@ export class Activation implements ActiveEntity {
         if (machine === null) return this.#respondWithLoadFailure(respond)
         this.#watchers ??= new EntityWatchers(this)
         return this.#watchers.poll(machine, request, respond)
+      case 'live':
+        if (machine === null) return this.#respondWithLoadFailure(respond)
+        if (this.#live !== null) return this.#live.watchers.poll(request, respond)
+        return respond(failure(invalidArgument('the type', request.type, 'an entity type with a live state')))
       case 'state':
         return this.shard.read(() => this.#stateAt(request.revision), {
           done: (reply) =>
@@ -263,6 +274,7 @@ export class Activation implements ActiveEntity {
 
   onCommitted(): void {
     this.#watchers?.publish()
+    this.#live?.publish()
     this.processPendingWork()
   }
 
@@ -312,6 +324,17 @@ export class Activation implements ActiveEntity {
     const gate = this.#backpressure?.gateForTimer(machine, ':presence')
     const takeStep = () => machine.withGate(gate, () => machine.changePresence(change, this.shard.nowMs()))
     return this.#unlessFull(machine, () => this.#tryStep(machine, takeStep, invocation, onError)) === true
+  }
+
+  tryTick(machine: EntityMachine, tick: () => Step | null, onError: (error: HoldfastError) => void): boolean {
+    const backpressure = this.#backpressure
+    if (backpressure !== null && backpressure.timerReadyAtMs(machine, TICK_TIMER) > this.shard.nowMs()) return false
+    const takeStep = () => machine.withGate(backpressure?.gateForTimer(machine, TICK_TIMER), tick)
+    const invocation = { handler: 'the tick', input: '' }
+    const result = this.#unlessFull(machine, () => this.#tryStep(machine, takeStep, invocation, onError))
+    if (result instanceof ReceiverFullError)
+      backpressure!.onTimerRefused(machine, TICK_TIMER, result.receiver, this.shard.nowMs())
+    return result === true
   }
 
   onUndelivered(message: PendingMessage, reason: Failure): void {
@@ -378,6 +401,7 @@ export class Activation implements ActiveEntity {
       if (this.#recent!.rotate(machine)) machine.limits.onHit('recentCallsMs')
     }
     if (this.#watchers?.sweep(nowMs, retained) === false) this.#watchers = null
+    this.#live?.watchers.sweep(nowMs)
     // Retry a failed load. This host is not notified when a provisional suspension expires or the store recovers.
     if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended))
       this.#load()
@@ -471,6 +495,7 @@ export class Activation implements ActiveEntity {
       this.#waiting = null
       this.#loadFailure = loadFailure
       if (loadFailure === null) this.shard.driver?.onChange(this, 'loaded')
+      this.#live?.followPresence()
       this.processPendingWork()
       for (const action of waiting) this.whenLoaded(action)
     }
@@ -800,17 +825,18 @@ export class Activation implements ActiveEntity {
     }
   }
 
-  /** Takes a step for a timer, a message outcome or the driver. Returns false if the handler fails. */
+  /** Takes a step for a timer, a tick, a message outcome or the driver. Returns false if the handler fails. */
   #tryStep(
     machine: EntityMachine,
-    takeStep: () => Step,
+    takeStep: () => Step | null,
     invocation?: Invocation,
     onUserError?: (error: HoldfastError) => void,
   ): boolean {
     try {
       const refusal = invocation && this.#refusalOf(invocation)
       if (refusal) throw refusal
-      this.#record(machine, this.runUserCode(takeStep, invocation))
+      const step = this.runUserCode(takeStep, invocation)
+      if (step !== null) this.#record(machine, step)
       this.#handlerFailures = 0
       return true
     } catch (error) {
@@ -840,6 +866,7 @@ export class Activation implements ActiveEntity {
   #setSuspension(suspension: Suspension | null): void {
     this.#timerRetries = null
     this.presence?.retryNow()
+    this.#live?.retryNow()
     this.#handlerFailures = 0
     this.#pausedUntilMs = 0
     this.shard.commits.add(suspensionRows(this.key, suspension))
@@ -861,6 +888,8 @@ export class Activation implements ActiveEntity {
       if (shard.definition.warningOf !== undefined) this.#logWarnings(step)
     })
     this.#watchers?.record(machine, step)
+    if (commit.deleted) this.#live?.onDeleted()
+    this.#live?.followPresence()
     if (!machine.isStale) shard.driver?.onChange(this, step)
   }
 

@@ -12,6 +12,8 @@ interface Batch extends BatchStats {
   /** Maps each `dedupKey` to its position in `rows`. */
   positions: Map<string, number> | null
   bytes: number
+  /** The monotonic time at which the batch got its first rows. */
+  readonly createdMs: number
   readonly callbacks: (() => void)[]
 }
 
@@ -46,6 +48,11 @@ export class CommitBatcher {
   /** Whether there is a batch that has not been sent yet. */
   get hasQueuedBatch(): boolean {
     return this.#queued.length > 0
+  }
+
+  /** The monotonic time since which the oldest uncommitted row has been waiting, or Infinity. */
+  get waitingSinceMs(): number {
+    return (this.#inFlight ?? this.#queued[0])?.createdMs ?? Number.POSITIVE_INFINITY
   }
 
   addStep({ rows, commit, listingChange }: Step): void {
@@ -109,6 +116,7 @@ export class CommitBatcher {
       rows: [],
       positions: null,
       bytes: 0,
+      createdMs: this.#ports.clock.monotonicMs(),
       callbacks: [],
       lastCommitAt: 0,
       changes: 0,

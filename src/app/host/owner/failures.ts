@@ -66,6 +66,15 @@ export class FailureIndex {
     this.#remove(id, ({ kind, subject }) => kind === 'presence' && subject === caller)
   }
 
+  onTickFailed(id: string, error: HoldfastError): void {
+    const since = this.#failures.get(id)?.find(({ kind }) => kind === 'tick')?.since ?? this.#shard.nowMs()
+    this.#report(id, { kind: 'tick', subject: '', since, ...textsOf(error) })
+  }
+
+  onTicked(id: string): void {
+    if (this.#failures.has(id)) this.#remove(id, ({ kind }) => kind === 'tick')
+  }
+
   onUndelivered(id: string, { id: messageId, type, to, issuedAt }: PendingMessage, reason: string): void {
     if (this.#shard.nowMs() - issuedAt < BLOCKED_AFTER_MS) return
     this.#report(id, { kind: 'outbox', subject: `${type}/${to}`, messageId, since: issuedAt, error: clip(reason) })
@@ -122,7 +131,11 @@ export class FailureIndex {
   }
 }
 
-function isPending({ kind, subject, since, messageId }: EntityFailure, { timers, messages }: PendingWork): boolean {
+function isPending(
+  { kind, subject, since, messageId }: EntityFailure,
+  { timers, messages, present }: PendingWork,
+): boolean {
+  if (kind === 'tick') return present.size > 0
   if (kind === 'presence') return true
   if (kind === 'timer') return timers.get(subject) === since
   return kind === 'outbox' && messages.has(messageId!)

@@ -7,7 +7,7 @@ import { decode, encodeChecked } from '../../entity/values.js'
 import type { PollRequest, Respond, Update } from '../messages.js'
 
 /** A poll gets an empty reply after this long without updates, and a feed is dropped after this long without polls. */
-const LONG_POLL_MS = 10_000
+export const LONG_POLL_MS = 10_000
 /** The estimated memory overhead of an item. */
 const ITEM_BYTES = 256
 

@@ -25,12 +25,13 @@ export class HostGauges implements GaugeSource {
     const { load, shards, worker, dispatcher } = this.#owner
     yield ['pending_bytes', load.bytes]
     yield ['watchers', load.watchers]
-    for (const { definition, activations } of shards) {
+    for (const { definition, activations, ticker } of shards) {
       let outboxBytes = 0
       for (const { machine } of activations.values()) outboxBytes += machine?.pending.messageBytes ?? 0
       let failingTimers = 0
       for (const activation of activations.values()) failingTimers += activation.failingTimers
       yield ['failing_timers', failingTimers, definition.type]
+      if (definition.live !== undefined) yield ['ticking_entities', ticker.size, definition.type]
       yield ['shards', 1, definition.type]
       yield ['entities', activations.size, definition.type]
       yield ['outbox_bytes', outboxBytes, definition.type]

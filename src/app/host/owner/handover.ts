@@ -74,6 +74,8 @@ export class OutgoingHandovers {
       for (const action of waiting.splice(0)) action()
     }
     const cancel = this.#clock.setTimer(shard.phase === 'ended' ? 0 : LAST_BATCH_MS, notify)
+    // The last checkpoints must be in a batch that the next owner waits for.
+    shard.ticker.stop()
     shard.commits.afterCommit(() => this.#clock.defer(notify))
     shard.release()
   }

@@ -16,6 +16,7 @@ import { Activation, type LoadPriority, type ParentShard, type ShardDriver } fro
 import { CommitBatcher } from './commit-batcher.js'
 import { FailureIndex } from './failures.js'
 import { Fence } from './fence.js'
+import { Ticker } from './live/ticker.js'
 import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
 import type { OwnershipChecker } from './ownership-checker.js'
@@ -47,6 +48,7 @@ export class Shard implements ParentShard {
   readonly storedIds: StoredIds
   readonly presenceSweeper: PresenceSweeper
   readonly failures: FailureIndex = new FailureIndex(this)
+  readonly ticker: Ticker = new Ticker(this)
   readonly activations = new Map<string, Activation>()
   /** Entities take steps only in the phase 'owned'. */
   phase: ParentShard['phase'] = 'claiming'
@@ -273,6 +275,7 @@ export class Shard implements ParentShard {
   /** Gives up the shard gracefully: stops taking steps, waits for the last batch, and ends the claim. */
   release(): void {
     if (this.phase === 'releasing' || this.phase === 'ended') return
+    this.ticker.stop()
     this.phase = 'releasing'
     this.commits.afterCommit(() => this.end(null))
   }
@@ -290,6 +293,7 @@ export class Shard implements ParentShard {
     this.#stopLogCleaner()
     this.storedIds.close()
     this.presenceSweeper.stop()
+    this.ticker.stop()
     this.commits.discard()
     this.driver?.stop()
     this.trackViewBytes(-this.#viewBytes)

@@ -1,5 +1,8 @@
 import type { PendingWork } from '../../entity/pending-work.js'
 
+/** The backoff before retrying a failed timer handler, tick or driver step. */
+export const HANDLER_BACKOFF = { initialMs: 1_000, maxMs: 30_000 }
+
 interface Retry {
   /** The due time of the timer that failed. A timer that is set again starts without a backoff. */
   readonly dueMs: number

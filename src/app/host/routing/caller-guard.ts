@@ -135,6 +135,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'leases':
       return ['call']
     case 'query':
+    case 'live':
     case 'result':
     case 'output':
       return ['view']

@@ -7,11 +7,12 @@ import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } fr
 import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { isId } from '../../entity/definition.js'
 import { appLimits } from '../../entity/limits.js'
+import { INPUT_BYTES_MAX } from '../../entity/live/inputs.js'
 import {
   type Envelope,
   type HostRequest,
-  INPUT_BYTES_MAX,
   type Job,
+  LIVE_WATCHES_MAX,
   requestBytes,
   type WorkerRequest,
 } from '../messages.js'
@@ -54,10 +55,13 @@ const isCall = objectOf({
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
+/** Only entities have a slash in their name, and they have no sockets. */
+const isCallerName: Validator = (value) => isId(value) && !(value as string).includes('/')
+const isLiveWatchList = listOf(tupleOf(isId, orNull(isCallerName), orNull(isText), isCount))
+
 const isLease = objectOf({
   id: isCount,
-  // Only entities have a slash in their name, and they are never present.
-  caller: (value) => isId(value) && !(value as string).includes('/'),
+  caller: isCallerName,
   input: orNull(
     objectOf({ value: (value) => isValue(value) && value.length <= INPUT_BYTES_MAX, changedAt: Number.isFinite }),
   ),
@@ -74,6 +78,7 @@ const hasFieldsOfRequest = byOp(
       baseFeed: orNull(isText),
       isFirst: isFlag,
     },
+    live: { watches: (value: unknown) => isLiveWatchList(value) && (value as unknown[]).length <= LIVE_WATCHES_MAX },
     leases: {
       server: isId,
       sequence: isCount,

@@ -76,6 +76,7 @@ export class HostLink {
 
   send(request: HostRequest, minVersion: number | 'owned', respond: Respond): void {
     if (request.op === 'leases' && !this.knowsLeases) return respond(DONE)
+    if (request.op === 'live' && !this.knowsLeases) return respond(unavailable('the host is too old for live views'))
     this.#request(['request', this.#newRequestId(), request, minVersion], requestBytes(request), respond)
   }
 

@@ -2,7 +2,7 @@ import { inCleanContext } from '../../../app/async-context.js'
 import { DEFINITION_OPTION_TYPES } from '../../../app/entity/definition.js'
 import { appLimits } from '../../../app/entity/limits.js'
 import type { Entity } from '../../../app/entity/types.js'
-import { hostLoadOf, leasesOf, openApp } from '../../../app/host/app.js'
+import { hostLoadOf, leasesOf, livePollerOf, openApp } from '../../../app/host/app.js'
 import type { AppPorts } from '../../../app/host/ports.js'
 import { retryTransient } from '../../../app/host/timing.js'
 import type { App, AppDefinitions } from '../../../app/host/types.js'
@@ -64,6 +64,10 @@ export class SimHost implements SimulatedHost {
   /** Lets `leasesOf` treat this object like the app that it stands for. */
   get leases(): ReturnType<typeof leasesOf> {
     return leasesOf(this.#app)
+  }
+
+  get livePoller(): ReturnType<typeof livePollerOf> {
+    return livePollerOf(this.#app)
   }
 
   readonly entity: App['entity'] = (of: unknown, id: string) => this.#app.entity(of as string, id) as never

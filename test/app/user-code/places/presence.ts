@@ -11,7 +11,7 @@ const cells: Place['cells'] = {
 }
 
 /** Takes a lease on the user's own profile, as a socket that watches it does. */
-async function connect(client: Client, user: string) {
+export async function connect(client: Client, user: string) {
   const address = { type: 'profile', id: user }
   const leases = leasesOf(client.app)
   await profileOf(client, user).create!()

@@ -2,6 +2,8 @@ import {
   type Context,
   type Entity,
   entity,
+  type Immutable,
+  type LiveOptions,
   type PresenceOptions,
   RejectedError,
   type Schema,
@@ -17,6 +19,11 @@ const events = {
 }
 export type ProfileContext = Context<Output, typeof events>
 
+export interface ProfileLiveState {
+  output: Output | null
+}
+type ProfileLiveView = (state: Immutable<ProfileLiveState>, viewer: string | null) => unknown
+
 interface Parts {
   readonly save?: (ctx: ProfileContext, input: Input) => unknown
   readonly schema?: Schema
@@ -25,6 +32,7 @@ interface Parts {
   readonly timer?: (ctx: ProfileContext) => void
   readonly onRejected?: (ctx: ProfileContext, input: Input) => void
   readonly presence?: PresenceOptions<Output, typeof events>
+  readonly live?: LiveOptions<Output, typeof events, ProfileLiveState, Input, Record<string, ProfileLiveView>>
   readonly initialState?: (user: string) => Output
   readonly migration?: (old: Output) => Output
 }
@@ -54,6 +62,7 @@ export function defineProfile(parts: Parts = {}): Entity<Output, typeof events> 
       timers: { due: parts.timer ?? (() => {}) },
       views: { tags: (state) => state.tags, custom: (state, user: string) => parts.view?.(state as Output, user) },
       ...(parts.presence && { presence: parts.presence }),
+      ...(parts.live && { live: parts.live }),
       ...(onRejected && { onRejected: (ctx, { args }) => onRejected(ctx, args[0] as Input) }),
     },
   )

@@ -32,6 +32,14 @@ export class LazyHostMetrics implements HostMetrics {
     this.#record((metrics) => metrics.onRequest(...args))
   }
 
+  onTick(...args: Parameters<HostMetrics['onTick']>): void {
+    this.#record((metrics) => metrics.onTick(...args))
+  }
+
+  onTicksDropped(...args: Parameters<HostMetrics['onTicksDropped']>): void {
+    this.#record((metrics) => metrics.onTicksDropped(...args))
+  }
+
   onTaskAttempt(...args: Parameters<HostMetrics['onTaskAttempt']>): void {
     this.#record((metrics) => metrics.onTaskAttempt(...args))
   }

@@ -1,0 +1,17 @@
+import type { HoldfastError } from '../../../../common/base/errors.js'
+import type { EntityMachine, Step } from '../../../entity/machine.js'
+import type { Invocation } from '../../ports.js'
+import type { FailureIndex } from '../failures.js'
+import type { ActiveEntity, ShardServices } from '../services.js'
+import type { Ticker } from './ticker.js'
+
+/** What the live state of an entity uses of its `Activation`. */
+export interface LiveActivation extends ActiveEntity {
+  readonly shard: ShardServices & { readonly failures: FailureIndex; readonly ticker: Ticker }
+  /** Has the encoded inputs of the callers. A type with a live state always tracks presence. */
+  readonly presence: { inputs(): ReadonlyMap<string, Uint8Array> } | null
+  /** Runs user code under the watchdog, or throws if it has blocked a host before. */
+  runUnlessQuarantined<T>(action: () => T, invocation: Invocation): T
+  /** Runs a tick, and records its step if it has one. Returns false if it has failed, or must wait for a receiver. */
+  tryTick(machine: EntityMachine, tick: () => Step | null, onError: (error: HoldfastError) => void): boolean
+}

@@ -1,0 +1,102 @@
+import type { EntityDefinition } from '../app/entity/definition.js'
+import { encodeInput, Inputs, parseInput } from '../app/entity/live/inputs.js'
+import { LiveState } from '../app/entity/live/state.js'
+import { evaluateLiveView } from '../app/entity/live/view.js'
+import type { EntityMachine, Step } from '../app/entity/machine.js'
+import type { EntityKey } from '../app/entity/rows.js'
+import type { LiveTypes, Result } from '../app/entity/types.js'
+import { cloneValue } from '../app/entity/values.js'
+import { expectArgument } from '../common/base/arguments.js'
+
+/**
+ * The live state of a `TestEntity`.
+ *
+ * @example
+ * ```ts
+ * declare const room: TestEntity<unknown, unknown, unknown, unknown>
+ * room.connect('ann')
+ * room.live.setInput('ann', { dx: 1 })
+ * room.live.tick(3)
+ * ```
+ */
+export interface TestLive<L extends LiveTypes> {
+  /**
+   * A copy of the live state.
+   * @throws Error before the first tick.
+   */
+  readonly state: L['state']
+  /**
+   * Sets the input of a present caller, until it sets another or disconnects.
+   * @throws HoldfastError `INVALID_ARGUMENT` if the schema refuses the input, or `TOO_LARGE`.
+   */
+  setInput(caller: string, input: L['input']): void
+  /**
+   * Advances the entity's clock by `count` intervals, by default one.
+   * @throws Error if a tick fails, or if nobody is present.
+   */
+  tick(count?: number): void
+  /**
+   * Evaluates a live view for a caller, by default for an anonymous viewer.
+   * @throws Error if the view fails, or before the first tick.
+   */
+  query<Name extends keyof L['views'] & string>(view: Name, viewer?: string | null): Result<L['views'][Name]>
+}
+
+interface InMemoryLiveDeps {
+  readonly present: ReadonlySet<string>
+  advance(ms: number): void
+}
+
+export class InMemoryLive {
+  readonly #definition: EntityDefinition
+  readonly #key: EntityKey
+  readonly #entity: InMemoryLiveDeps
+  readonly #encodedInputs = new Map<string, Uint8Array>()
+  readonly #inputs: Inputs
+  #state: LiveState
+
+  constructor(definition: EntityDefinition, key: EntityKey, entity: InMemoryLiveDeps) {
+    this.#definition = definition
+    this.#key = key
+    this.#entity = entity
+    this.#inputs = new Inputs((bytes) => parseInput(definition, bytes))
+    this.#state = new LiveState(key, definition.schemaVersion)
+  }
+
+  get state(): unknown {
+    return cloneValue(this.#value())
+  }
+
+  setInput(caller: string, input: unknown): void {
+    if (!this.#entity.present.has(caller)) throw new Error(`${caller} is not present; create the entity, and connect`)
+    this.#encodedInputs.set(caller, encodeInput(this.#definition, input))
+  }
+
+  tick(count = 1): void {
+    expectArgument('count', count, 'a positive integer')
+    if (this.#entity.present.size === 0)
+      throw new Error('ticks run only while someone is present; create the entity, and connect a caller')
+    this.#entity.advance(count * this.#definition.live!.intervalMs)
+  }
+
+  query(view: string, viewer: string | null = null): unknown {
+    return cloneValue(evaluateLiveView({ definition: this.#definition, key: this.#key, view, viewer }, this.#value()))
+  }
+
+  runTick(machine: EntityMachine, nowMs: number): Step | null {
+    return this.#state.tick(machine, this.#inputs.update(this.#encodedInputs, machine.pending.present), nowMs)
+  }
+
+  removeInput(caller: string): void {
+    this.#encodedInputs.delete(caller)
+  }
+
+  onDeleted(): void {
+    this.#state = new LiveState(this.#key, this.#definition.schemaVersion)
+  }
+
+  #value(): object {
+    if (this.#state.value === null) throw new Error('there is no live state before the first tick')
+    return this.#state.value
+  }
+}
