@@ -3,6 +3,6 @@ standsFor: a paused holder that writes under the lock of its successor
 edits:
   - file: src/client/locks/claim.ts
     text: |-
-      const holder = Array.from({ length: 24 }, () => randomBelow(core.random, 36).toString(36)).join('')
+      const holder = randomId(core)
     replacement: |-
-      const holder = Array.from({ length: 0 }, () => randomBelow(core.random, 36).toString(36)).join('')
+      const holder = ''

@@ -3,6 +3,6 @@ standsFor: a busy holder that loses its lock
 edits:
   - file: src/client/locks/claim.ts
     text: |-
-      return (await this.#putIf(this.#isHeld, { ...call, isUrgent: true })) !== null
+      return (await this.#putIf([this.#isHeld], { ...call, isUrgent: true })) !== null
     replacement: |-
-      return (await this.#putIf(this.#isHeld, { ...call, isUrgent: false })) !== null
+      return (await this.#putIf([this.#isHeld], { ...call, isUrgent: false })) !== null

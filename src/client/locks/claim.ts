@@ -1,6 +1,6 @@
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
-import type { Key, Version } from '../../common/base/ids.js'
+import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
 import { randomBelow } from '../../common/base/ports.js'
 import type { Condition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
@@ -10,10 +10,11 @@ import { decodeOrBytes } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { decodeValue, encodeValue } from '../data/values.js'
 import { RawConditionError } from '../errors.js'
+import type { ScanCondition } from '../routing/write-parts.js'
 import type { Guard } from '../transactions/types.js'
 
 const CODEC = 'msgpack'
-const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN']
+const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN', 'CONFLICT']
 /** The pause after a transient error. */
 export const RETRY_MS = 100
 
@@ -27,6 +28,14 @@ export interface LockRequest {
   readonly key: Key
   readonly ttlMs: number
   readonly value: unknown
+}
+
+/** What a claim on a lock has to wait for. */
+export interface Turn {
+  /** The part of the lock's queue that must be empty. */
+  readonly ahead: { readonly start: Key; readonly end: Key }
+  /** The claimant's own waiter row, if it has one. Acquiring the lock deletes it. */
+  readonly row: Key | null
 }
 
 /**
@@ -46,7 +55,7 @@ export class Claim {
     this.#core = core
     this.key = key
     this.ttlMs = ttlMs
-    const holder = Array.from({ length: 24 }, () => randomBelow(core.random, 36).toString(36)).join('')
+    const holder = randomId(core)
     const record: LockRecord = value === undefined ? { holder } : { holder, value }
     const stored = { key, codec: CODEC, value: encodeValue(record, CODEC) } as const
     this.#put = { kind: 'put', ...stored, ttlMs }
@@ -61,37 +70,48 @@ export class Claim {
     return Math.max(0, this.renewedAtMs + this.ttlMs / 3 - this.#core.clock.monotonicMs())
   }
 
-  /** Returns the fencing token, or null if the key is taken. */
-  acquire(call: CoreCallOptions): Promise<Version | null> {
-    return this.#putIf({ kind: 'absent', key: this.key }, call)
+  /**
+   * Returns the fencing token, or null if the key is taken or an earlier waiter is left. Exclusion depends only on the
+   * key, so it also holds against clients that know nothing of the queue.
+   */
+  acquire(turn: Turn | null, call: CoreCallOptions): Promise<Version | null> {
+    const isFree: Condition = { kind: 'absent', key: this.key }
+    if (turn === null) return this.#putIf([isFree], call)
+    const { ahead, row } = turn
+    const isNext: ScanCondition = { kind: 'span', key: ahead.start, end: ahead.end, count: 0, since: NO_VERSION, keys: [] }
+    return this.#putIf([isFree, isNext], call, row === null ? [] : [{ kind: 'delete', key: row }])
   }
 
   /** Returns false if the lock is lost. It overtakes the holder's own backlog, which may be longer than the TTL. */
   async renew(call: CoreCallOptions): Promise<boolean> {
-    return (await this.#putIf(this.#isHeld, { ...call, isUrgent: true })) !== null
+    return (await this.#putIf([this.#isHeld], { ...call, isUrgent: true })) !== null
   }
 
   async release(): Promise<void> {
-    await this.#writeIf(this.#isHeld, { kind: 'delete', key: this.key }, {})
+    await this.#writeIf([this.#isHeld], [{ kind: 'delete', key: this.key }], {})
   }
 
-  async #putIf(condition: Condition, call: CoreCallOptions): Promise<Version | null> {
+  async #putIf(conditions: Condition[], call: CoreCallOptions, otherWrites: Write[] = []): Promise<Version | null> {
     const sentAtMs = this.#core.clock.monotonicMs()
-    const version = await this.#writeIf(condition, this.#put, call)
+    const version = await this.#writeIf(conditions, [this.#put, ...otherWrites], call)
     if (version !== null) this.renewedAtMs = sentAtMs
     return version
   }
 
-  async #writeIf(condition: Condition, write: Write, call: CoreCallOptions): Promise<Version | null> {
-    const returnCurrent = condition.kind === 'absent'
+  async #writeIf(conditions: Condition[], writes: Write[], call: CoreCallOptions): Promise<Version | null> {
+    const returnCurrent = conditions[0]!.kind === 'absent'
     try {
-      return (await this.#core.write({ conditions: [condition], writes: [write], returnCurrent }, call)).version
+      return (await this.#core.write({ conditions, writes, returnCurrent }, call)).version
     } catch (error) {
       if (!(error instanceof RawConditionError)) throw error
       for (const { value, codec } of error.failed) if (value !== null) decodeRecord({ key: this.key, value, codec })
       return null
     }
   }
+}
+
+export function randomId({ random }: ClientCore): string {
+  return Array.from({ length: 24 }, () => randomBelow(random, 36).toString(36)).join('')
 }
 
 /** @throws HoldfastError `FAILED_PRECONDITION` if the row is ordinary data, which a waiter would wait for forever. */

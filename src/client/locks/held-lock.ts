@@ -1,14 +1,37 @@
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
-import type { ClientCore } from '../core.js'
+import type { ClientCore, CoreCallOptions } from '../core.js'
 import type { Guard } from '../transactions/types.js'
-import { type Claim, isTransient, RETRY_MS } from './claim.js'
+import { parseDuration } from '../../common/base/duration.js'
+import { Claim, isTransient, type LockRequest, RETRY_MS, type Turn } from './claim.js'
 import type { Lock } from './types.js'
 
 /** The holder gives up after this part of the TTL. The rest allows for clock drift, and for stopping its work. */
 const TRUSTED_TTL_FRACTION = 0.8
 
-/** Renews an acquired lock until it is released or lost. */
+/** Makes one attempt to acquire a key with a new claim. Returns undefined if it is not free. */
+export async function tryHold(
+  core: ClientCore,
+  request: LockRequest & { readonly turn: Turn | null },
+  { timeout, signal }: CoreCallOptions,
+): Promise<HeldLock | undefined> {
+  const claim = new Claim(core, request)
+  let token: number | null = null
+  try {
+    token = await claim.acquire(request.turn, { timeout, signal })
+    if (token === null) return undefined
+    // After a slow put, little or nothing may be left of the TTL.
+    const renewal = { signal, timeout: Math.min(claim.ttlMs / 2, parseDuration(timeout ?? core.defaultTimeoutMs)) }
+    if (claim.msUntilRenewal === 0 && !(await claim.renew(renewal))) return undefined
+    return new HeldLock(core, claim, token)
+  } catch (error) {
+    // Nobody will use or renew this claim. If it cannot be withdrawn either, it expires.
+    if (token !== null || (error as HoldfastError).mayHaveBeenApplied) claim.release().catch(() => {})
+    throw error
+  }
+}
+
+/** Renews an acquired lock, or a waiter's row, until it is released or lost. */
 export class HeldLock implements Lock {
   readonly token: number
   readonly guard: Guard
@@ -40,6 +63,12 @@ export class HeldLock implements Lock {
       // The holder knows already. In a `finally` block, this error would replace the one that stopped its work.
       if (wasHeld) throw error
     }
+  }
+
+  /** Stops the renewals after another write has deleted the key. */
+  onDeleted(): void {
+    this.#isReleased = true
+    this.#end('CANCELLED', 'was released')
   }
 
   [Symbol.asyncDispose](): Promise<void> {

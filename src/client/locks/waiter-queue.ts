@@ -8,8 +8,8 @@ import { cancelled } from '../errors.js'
 const queuesByClient = new WeakMap<ClientCore, Map<Key, WaiterQueue>>()
 
 /**
- * One client's waiters for one lock. Only the first competes with other clients. Otherwise each release would make all
- * of them write, and a burst of n waiters would cost n² writes.
+ * One client's waiters for one lock. Only the first competes with other clients, and the next one then joins at the back
+ * of the lock's queue. So a burst in one client needs a single row and watch, and delays others by a single turn.
  */
 export class WaiterQueue {
   /** Why the first waiter has not got the lock. */

@@ -131,7 +131,7 @@ describe('a lock', () => {
     }
     const waiters = Array.from({ length: 60 }, (_, n) => n)
     await cluster.run(() => Promise.allSettled(waiters.map(hold)))
-    expect(write.mock.calls.length).toBeLessThan(4 * served.length)
+    expect(write.mock.calls.length).toBeLessThan(5 * served.length)
     expect(served).toEqual(waiters.filter((n) => n % 2 === 0))
   })
 

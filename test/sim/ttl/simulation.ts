@@ -14,7 +14,8 @@ export function randomTtlPlan(seed: number): { readonly store: FaultPlan } {
 export function simulateTtl(job: EntityJob): Promise<EntityOutcome> {
   return simulateWorkloads(job, {
     plan: randomTtlPlan(job.seed).store,
-    splits: ['b', 'c'],
+    // With every third seed, a split separates the lock from its queue.
+    splits: job.seed % 3 === 0 ? ['b', 'b/lock\0$', 'c'] : ['b', 'c'],
     workloads: (world) => [new ExpiringKeys(world), new LockHolders(world)],
   })
 }
