@@ -19,6 +19,7 @@ import type { WriteResults } from '../common/protocol/writes.js'
 import type { CallBody, CallResult, ChangesBody, Completion, CoreCallOptions } from './calls/call.js'
 import { validateGet, validatePage, validateWrite } from './calls/checks.js'
 import { GetCollector } from './calls/get-collector.js'
+import { rethrowWithUpgradeAdvice } from './calls/older-nodes.js'
 import { stampOf } from './calls/read-stamp.js'
 import { pageSpan } from './calls/requests.js'
 import { type PolledPage, pollCompletePage } from './changes/complete-page.js'
@@ -252,7 +253,9 @@ export class ClientCore {
   ): Promise<CoreWriteResult> {
     const rejection = validateWrite(write, this.limits)
     if (rejection !== null) return Promise.reject(rejection)
-    return this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
+    const written = this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
+    const isLarge = write.writes.length + write.conditions.length > this.limits.batchOperationsMax
+    return isLarge ? written.catch(rethrowWithUpgradeAdvice) : written
   }
 
   /** Sends a request in the background, and ignores its outcome. */

@@ -72,7 +72,7 @@ const known = {
   scan: { ...reads, ...query } satisfies Names<ScanOptions>,
   'a span': spans satisfies Names<SpanOptions>,
   deleteRange: { ...calls, ...spans } satisfies Names<SpanOptions & CallOptions>,
-  transaction: { ...calls, maxAttempts: 'any' } satisfies Names<TransactionOptions>,
+  transaction: { ...calls, maxAttempts: 'any', reserveFor: 'any' } satisfies Names<TransactionOptions>,
   'put in a transaction': { codec: 'any', ttl: 'strict', raw: 'any' } satisfies Names<
     TransactionWriteOptions & RawOptions
   >,

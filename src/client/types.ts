@@ -601,7 +601,8 @@ export interface Holdfast {
    *
    * @returns The version, and in `results` the new value of each increment, in order.
    * @throws ConditionFailedError if any condition does not hold. Nothing is written.
-   * @throws HoldfastError `TOO_LARGE` for more than 1,000 writes and conditions, or 4 MiB.
+   * @throws HoldfastError `TOO_LARGE` above 4 MiB. Each key beyond the first 1,000 counts as 256 bytes, which allows
+   * about 15,000 small writes.
    * @example
    * ```ts
    * const cart = ['cart', 7]
@@ -624,7 +625,7 @@ export interface Holdfast {
    *
    * @throws ConditionFailedError if a guard passed to `tx.check` does not hold.
    * @throws HoldfastError `CONFLICT` if the timeout or the attempts ran out. `DEADLINE_EXCEEDED` if `run` did not finish
-   * in time. `TOO_LARGE` above 1,000 writes, 1,000 keys and spans read, 10,000 rows scanned, or 4 MiB.
+   * in time. `TOO_LARGE` if its writes and the keys that it read exceed the size of a batch, or above 10,000 rows scanned.
    * `OUTCOME_UNKNOWN` if the commit was not answered: it was applied either completely or not at all.
    * @example
    * ```ts
@@ -639,7 +640,8 @@ export interface Holdfast {
   transaction<T>(run: (tx: Transaction) => T | Promise<T>, options?: TransactionOptions): Promise<T>
   /**
    * Acquires the lock stored under `key`, and renews it until it is released. It waits for the current holder, and
-   * through outages. Locks are not reentrant, and only the waiters of one client are served in order.
+   * through outages. Locks are not reentrant. Clients are served in order of arrival, and take turns if they have several
+   * waiters.
    *
    * @throws HoldfastError `DEADLINE_EXCEEDED` after `timeout`. `FAILED_PRECONDITION` if the key holds other data.
    * @example
@@ -653,7 +655,7 @@ export interface Holdfast {
    * ```
    */
   lock(key: KeyInput, options?: LockOptions): Promise<Lock>
-  /** Like `lock`, but returns undefined instead of waiting if the key is taken. */
+  /** Like `lock`, but returns undefined instead of waiting if the lock is held or has waiters. */
   tryLock(key: KeyInput, options?: LockOptions): Promise<Lock | undefined>
   /**
    * Returns the leader election stored under `key`. This call sends no request.

@@ -212,10 +212,10 @@ describe('batch', () => {
 
   it('is rejected before anything is sent if it exceeds a limit', async () => {
     const { cluster, db } = setUp()
-    const many = Array.from({ length: 1_001 }, (_, index) => ({ delete: `k${index}` }))
+    const many = Array.from({ length: 18_000 }, (_, index) => ({ delete: `k${index}` }))
     await expect(db.batch(many)).rejects.toMatchObject({
       code: 'TOO_LARGE',
-      message: expect.stringMatching(/1001.*1000/),
+      message: expect.stringMatching(/18000 writes.*4194304/),
     })
     const large = Array.from({ length: 5 }, (_, index) => ({
       put: `k${index}`,

@@ -3,6 +3,6 @@ standsFor: a row that is missing from a new unique index
 edits:
   - file: src/client/tables/index-writes.ts
     text: |-
-      const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(removed), key)
+      const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(entry), key)
     replacement: |-
-      const isOwner = !index.unique || index.state !== 'dropping' || isSameTuple(await tx.get(removed), key)
+      const isOwner = !index.unique || index.state !== 'dropping' || isSameTuple(await tx.get(entry), key)

@@ -3,6 +3,6 @@ standsFor: two users with one e-mail address
 edits:
   - file: src/client/tables/table-transaction.ts
     text: |-
-      const result = Promise.all([lastWrites.get(this.reader), this.#maintainedIndexes(), read()])
+      const result = Promise.all([lastWrites.get(this.reader), this.#maintainedIndexes(), prefetch()])
     replacement: |-
-      const result = Promise.all([null, this.#maintainedIndexes(), read()])
+      const result = Promise.all([null, this.#maintainedIndexes(), prefetch()])

@@ -51,6 +51,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/transactions/faults-and-limits.test.ts' },
     { file: 'test/sim/client/spans.test.ts' },
     { file: 'test/sim/client/transactions.slow.test.ts' },
+    { file: 'test/sim/client/long-transactions.test.ts' },
   ],
   workflows: [
     { file: 'test/app/workflow/large-values.test.ts' },
@@ -69,9 +70,13 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/durable/transactions.test.ts' },
     { file: 'test/app/durable/transaction-faults.test.ts' },
   ],
-  ttl: [{ file: 'test/sim/client/ttl.test.ts' }, { file: 'test/sim/client/locks.test.ts' }],
+  ttl: [
+    { file: 'test/sim/client/ttl.test.ts' },
+    { file: 'test/sim/client/locks.test.ts' },
+    { file: 'test/sim/client/fair-locks.test.ts' },
+  ],
   buckets: [{ file: 'test/sim/client/buckets.test.ts' }],
-  tables: [{ file: 'test/sim/client/tables.test.ts' }],
+  tables: [{ file: 'test/sim/client/tables.test.ts' }, { file: 'test/sim/client/unique-indexes.test.ts' }],
 }
 
 /** Randomised tests that compare the code with a simple model. */

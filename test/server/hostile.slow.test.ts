@@ -244,8 +244,8 @@ describe('for anything over a limit the SDK reports the value and the limit', ()
     [
       'keys of a batch',
       'TOO_LARGE',
-      () => db.batch(Array.from({ length: 1_001 }, (_, i) => ({ delete: `${i}` }))),
-      /1001 operations, expected at most 1000/,
+      () => db.batch(Array.from({ length: 18_000 }, (_, i) => ({ delete: `${i}` }))),
+      /18000 writes .* expected at most 4194304/,
     ],
     [
       'bytes of a batch',

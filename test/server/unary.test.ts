@@ -215,9 +215,9 @@ describe('a client that knows one node and the .proto', () => {
       ['Scan', { start: bytes('b'), end: bytes('a') }, 'INVALID_ARGUMENT', /reversed/],
       [
         'Batch',
-        { operations: Array.from({ length: 1_001 }, () => ({ delete: { key } })) },
+        { operations: Array.from({ length: 18_000 }, () => ({ delete: { key } })) },
         'TOO_LARGE',
-        /1001 .* at most 1000/,
+        /18000 writes .* at most 4194304/,
       ],
     ]
     for (const [method, request, code, message] of cases) {

@@ -47,7 +47,9 @@ export async function waitForLock(core: ClientCore, key: Key, options: LockOptio
       }
     }
   }
-  const lock = await within(core, options, (signal) => queue.run(signal, () => compete(signal).finally(() => contender.leave())))
+  const lock = await within(core, options, (signal) =>
+    queue.run(signal, () => compete(signal).finally(() => contender.leave())),
+  )
   if (lock !== undefined) return lock
   const waited = formatDuration(parseDuration(options.timeout))
   throw new HoldfastError(

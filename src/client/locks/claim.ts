@@ -14,7 +14,13 @@ import type { ScanCondition } from '../routing/write-parts.js'
 import type { Guard } from '../transactions/types.js'
 
 const CODEC = 'msgpack'
-const TRANSIENT: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'OVERLOADED', 'OUTCOME_UNKNOWN', 'CONFLICT']
+const TRANSIENT: readonly ErrorCode[] = [
+  'UNAVAILABLE',
+  'DEADLINE_EXCEEDED',
+  'OVERLOADED',
+  'OUTCOME_UNKNOWN',
+  'CONFLICT',
+]
 /** The pause after a transient error. */
 export const RETRY_MS = 100
 
@@ -78,7 +84,14 @@ export class Claim {
     const isFree: Condition = { kind: 'absent', key: this.key }
     if (turn === null) return this.#putIf([isFree], call)
     const { ahead, row } = turn
-    const isNext: ScanCondition = { kind: 'span', key: ahead.start, end: ahead.end, count: 0, since: NO_VERSION, keys: [] }
+    const isNext: ScanCondition = {
+      kind: 'span',
+      key: ahead.start,
+      end: ahead.end,
+      count: 0,
+      since: NO_VERSION,
+      keys: [],
+    }
     return this.#putIf([isFree, isNext], call, row === null ? [] : [{ kind: 'delete', key: row }])
   }
 

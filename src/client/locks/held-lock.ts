@@ -1,8 +1,8 @@
+import { parseDuration } from '../../common/base/duration.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import type { Guard } from '../transactions/types.js'
-import { parseDuration } from '../../common/base/duration.js'
 import { Claim, isTransient, type LockRequest, RETRY_MS, type Turn } from './claim.js'
 import type { Lock } from './types.js'
 

@@ -5,7 +5,7 @@ import { encodeScanCursor } from '../scans/cursor.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { Holdfast } from '../types.js'
 import type { IndexDescriptor, TableDescriptor } from './descriptor.js'
-import { indexWrites } from './index-writes.js'
+import { bufferChanges, indexChanges } from './index-writes.js'
 import { type AnyRow, CODEC, type TableLayout, type Tuple } from './layout.js'
 import { inChunks } from './reads.js'
 import type { MigrateOptions } from './types.js'
@@ -88,7 +88,7 @@ async function indexRows(
   // Prefetch the entries that the loop checks one by one.
   if (index.unique) await tx.getMany(rows.map((row) => layout.entryKey(index, row)).filter(Array.isArray))
   for (const after of rows)
-    tx.hooks.buffer(await indexWrites(tx, layout, index, { key: layout.keyOf(after), before: undefined, after }))
+    bufferChanges(tx, await indexChanges(tx, layout, index, { key: layout.keyOf(after), before: undefined, after }))
 }
 
 /** Another migration has finished or dropped the index that this one was building. */

@@ -1,9 +1,10 @@
+import type { Key } from '../../common/base/ids.js'
 import type { Write } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { putWrite } from '../data/writes.js'
-import type { Reader } from '../transactions/types.js'
+import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { IndexDescriptor } from './descriptor.js'
-import { UniqueViolationError } from './errors.js'
+import { type Duplicate, duplicatesOf } from './duplicates.js'
 import { type AnyRow, CODEC, isSameTuple, type TableLayout, type Tuple } from './layout.js'
 
 /** The change of one row. Undefined means that the row does not exist. */
@@ -13,31 +14,69 @@ export interface RowChange {
   readonly after: AnyRow | undefined
 }
 
+/** What adding or removing one index entry does to a transaction. */
+export interface EntryChange {
+  readonly write?: Write
+  /** The entry's key, and the rows that share it from now on. */
+  readonly duplicate?: readonly [Key, Duplicate]
+}
+
+/** One row's entry in an index. */
+interface RowEntry {
+  readonly index: IndexDescriptor
+  readonly entry: Tuple
+  readonly key: Tuple
+}
+
 /**
- * Returns the writes that keep an index in step with a row. An unchanged entry needs none, even if it is still missing,
+ * Returns the changes that keep an index in step with a row. An unchanged entry needs none, even if it is still missing,
  * because the backfill will then reach that row.
- *
- * @throws UniqueViolationError if another row has the new entry.
  */
-export async function indexWrites(
-  tx: Reader,
+export async function indexChanges(
+  tx: TransactionAttempt,
   layout: TableLayout,
   index: IndexDescriptor,
   { key, before, after }: RowChange,
-): Promise<Write[]> {
+): Promise<EntryChange[]> {
   const added = layout.entryKey(index, after)
   if (added instanceof Error) throw added
   const removed = layout.entryKey(index, before)
   if (isSameTuple(added, removed)) return []
-  const writes: Write[] = []
-  if (added !== null) {
-    const existingKey = index.unique ? await tx.get<Tuple>(added) : undefined
-    if (existingKey !== undefined && !isSameTuple(existingKey, key))
-      throw new UniqueViolationError({ table: layout.name, index: index.name, key, existingKey })
-    writes.push(putWrite(added, index.unique ? key : null, {}, CODEC))
+  const changes: EntryChange[] = []
+  if (added !== null) changes.push(await addition(tx, layout, { index, entry: added, key }))
+  if (Array.isArray(removed)) changes.push(await removal(tx, { index, entry: removed, key }))
+  return changes
+}
+
+/** Adds the changes to the transaction: all of them, or none if it throws. */
+export function bufferChanges(tx: TransactionAttempt, changes: readonly EntryChange[]): void {
+  tx.hooks.buffer(changes.flatMap(({ write }) => write ?? []))
+  for (const { duplicate } of changes) if (duplicate !== undefined) duplicatesOf(tx).set(...duplicate)
+}
+
+async function addition(
+  tx: TransactionAttempt,
+  layout: TableLayout,
+  { index, entry, key }: RowEntry,
+): Promise<EntryChange> {
+  const owner = index.unique ? await tx.get<Tuple>(entry) : undefined
+  if (owner === undefined || isSameTuple(owner, key))
+    return { write: putWrite(entry, index.unique ? key : null, {}, CODEC) }
+  const stored = encodeKey(entry)
+  const others = [...(duplicatesOf(tx).get(stored)?.others ?? []), key]
+  return { duplicate: [stored, { table: layout.name, index: index.name, owner, others }] }
+}
+
+async function removal(tx: TransactionAttempt, { index, entry, key }: RowEntry): Promise<EntryChange> {
+  const stored = encodeKey(entry)
+  const duplicate = duplicatesOf(tx).get(stored)
+  if (duplicate !== undefined && duplicate.others.length > 0) {
+    const others = duplicate.others.filter((other) => !isSameTuple(other, key))
+    if (!isSameTuple(duplicate.owner, key)) return { duplicate: [stored, { ...duplicate, others }] }
+    const owner = others.shift()!
+    return { write: putWrite(entry, owner, {}, CODEC), duplicate: [stored, { ...duplicate, owner, others }] }
   }
-  if (removed === null || removed instanceof Error) return writes
   // Until a unique index is complete, this row may be a duplicate of the one that owns the entry.
-  const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(removed), key)
-  return isOwner ? [...writes, { kind: 'delete', key: encodeKey(removed) }] : writes
+  const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(entry), key)
+  return isOwner ? { write: { kind: 'delete', key: stored } } : {}
 }

@@ -11,7 +11,7 @@ import { type AnyRow, type DefinedIndex, isSameTuple, keyValues, type TableLayou
 import type { RowPage, RowQuery, UniqueIndex } from './types.js'
 
 export const PAGE_ROWS = 100
-/** Each row of an index counts towards the keys that a transaction may read. */
+/** A page is read in one transaction, and each of its rows can cause a conflict. */
 const PAGE_ROWS_MAX = 500
 
 export type AnyQuery = RowQuery<readonly unknown[]>

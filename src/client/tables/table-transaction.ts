@@ -9,7 +9,7 @@ import type { TransactionAttempt, TransactionHooks } from '../transactions/attem
 import { type IndexDescriptor, indexesInForce, nextPossibleChange } from './descriptor.js'
 import type { DescriptorCache } from './descriptor-cache.js'
 import { formatRowKey, UniqueViolationError } from './errors.js'
-import { indexWrites, type RowChange } from './index-writes.js'
+import { bufferChanges, indexChanges, type RowChange } from './index-writes.js'
 import {
   type AnyRow,
   CODEC,
@@ -58,13 +58,14 @@ export class TableTransaction implements TableState {
     return this.#hooks.track(() => {
       const after = copyOf(this.#layout.parse(row))
       const key = this.#layout.keyOf(after)
-      return this.#withRow(key, async (before) => {
+      const write = async (before: AnyRow | undefined): Promise<void> => {
         if (mustBeNew && before !== undefined)
           throw new UniqueViolationError({ table: this.#layout.name, index: null, key, existingKey: key })
         // Existing rows stay writable, so that the duplicates which failed a migration can be fixed.
         if (before === undefined) await this.#descriptors.expectUniqueIndexes(this.#hooks.callOptions())
         await this.#write({ key, before, after })
-      })
+      }
+      return this.#withRow(key, write, after)
     })
   }
 
@@ -99,20 +100,33 @@ export class TableTransaction implements TableState {
     })
   }
 
-  /** Runs writes one at a time. Otherwise two inserts in a `Promise.all` could both find a unique value free. */
-  #withRow<T>(key: Tuple, write: (stored: AnyRow | undefined) => Promise<T>): Promise<T> {
+  /**
+   * Runs writes one at a time. Otherwise two inserts in a `Promise.all` could both find a unique value free. `after` is
+   * the new row, if that is known already.
+   */
+  #withRow<T>(key: Tuple, write: (stored: AnyRow | undefined) => Promise<T>, after?: AnyRow): Promise<T> {
     const read = () => this.reader.get<AnyRow>(this.#layout.rowKey(key))
-    // The first read only prefetches, so that concurrent writes share a round trip.
-    const result = Promise.all([lastWrites.get(this.reader), this.#maintainedIndexes(), read()])
+    // Prefetching lets concurrent writes share their round trips.
+    const prefetch = async () => this.#prefetchEntries({ key, before: await read(), after })
+    const result = Promise.all([lastWrites.get(this.reader), this.#maintainedIndexes(), prefetch()])
       .then(read)
       .then(write)
     lastWrites.set(this.reader, Promise.allSettled([lastWrites.get(this.reader), result]))
     return result
   }
 
+  async #prefetchEntries({ before, after }: RowChange): Promise<void> {
+    const entries: Tuple[] = []
+    for (const index of await this.#maintainedIndexes()) {
+      const added = index.unique ? this.#layout.entryKey(index, after) : null
+      if (Array.isArray(added) && !isSameTuple(added, this.#layout.entryKey(index, before))) entries.push(added)
+    }
+    if (entries.length > 0) await this.reader.getMany(entries)
+  }
+
   async #write(change: RowChange): Promise<void> {
     const indexes = await this.#maintainedIndexes()
-    const checks = indexes.map((index) => indexWrites(this.reader, this.#layout, index, change))
+    const checks = indexes.map((index) => indexChanges(this.reader, this.#layout, index, change))
     // If one check fails, the caller may catch that and commit, so no read of another may still be running.
     await Promise.allSettled(checks)
     const entries = await Promise.all(checks)
@@ -121,7 +135,7 @@ export class TableTransaction implements TableState {
       change.after === undefined
         ? { kind: 'delete', key }
         : { kind: 'put', key, codec: CODEC, value: encodeValue(change.after, CODEC) }
-    this.#hooks.buffer([row, ...entries.flat()])
+    bufferChanges(this.reader, [{ write: row }, ...entries.flat()])
   }
 
   /** The indexes in force when the attempt first needed them. It commits only at a version where they still are. */

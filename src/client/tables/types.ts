@@ -109,8 +109,11 @@ export interface TableReader<Row, Key extends readonly unknown[], Indexes extend
 
 /**
  * The reads and writes of a table. A write changes a row and its index entries atomically, and must be awaited even in
- * a transaction. If it fails, with a {@link UniqueViolationError} or with `INVALID_ARGUMENT` for an invalid row, it has
- * changed nothing, and the transaction may continue.
+ * a transaction. If it fails, because the row is invalid or `insert` finds its key taken, it has changed nothing, and the
+ * transaction may continue.
+ *
+ * Unique indexes are checked when the transaction commits, so rows can swap their values. If two rows still share values
+ * then, the transaction fails with a {@link UniqueViolationError}. Until then, the index lists only the earlier row.
  */
 export interface TableWriter<Row, Key extends readonly unknown[], Indexes extends IndexDefinitions<Row>>
   extends TableReader<Row, Key, Indexes> {

@@ -23,6 +23,7 @@ import { type SpanOptions, visibleSpans } from '../scans/spans.js'
 import { ObservedPromise } from './observed-promise.js'
 import { findStaleRead } from './part-errors.js'
 import { type CoveredPage, ReadSet } from './read-set.js'
+import { ReservationKeeper } from './reservation-keeper.js'
 import { RowReader } from './row-reader.js'
 import type { Guard, Transaction, TransactionWriteOptions } from './types.js'
 import { rowAfter, WriteBuffer } from './write-buffer.js'
@@ -34,6 +35,7 @@ export interface TransactionAttemptDeps {
   readonly core: ClientCore
   readonly codec: Codec
   readonly priority: Priority
+  readonly reserveForMs: number
   /** Returns the remaining timeout, the signal and the place in the client's call order. */
   callOptions(): CoreCallOptions
 }
@@ -43,6 +45,8 @@ export interface TransactionHooks extends Pick<TransactionAttemptDeps, 'core' | 
   buffer(writes: readonly Write[]): void
   /** Runs a write that must end before the transaction's callback returns. If it fails unnoticed, so does the commit. */
   track<T>(call: () => Promise<T>): Promise<T>
+  /** Calls `check` once the callback has returned. If it throws, nothing is written. */
+  beforeCommit(check: () => void): void
   /** Makes the commit a conflict unless its version is below the bound, which is computed just before the commit. */
   commitBefore(bound: () => Promise<Version>): void
 }
@@ -52,9 +56,11 @@ export class TransactionAttempt extends RowReader implements Transaction {
   readonly attempt: number
   readonly reads: ReadSet
   readonly #deps: TransactionAttemptDeps
+  readonly #reservations: ReservationKeeper
   readonly #writes: WriteBuffer
   readonly #guards: Condition[] = []
   readonly #versionBounds: (() => Promise<Version>)[] = []
+  readonly #finalChecks: (() => void)[] = []
   readonly #asyncWrites: ObservedPromise<unknown>[] = []
   /** The spans of the `deleteRange` calls that are still listing their keys. */
   readonly #deleting = new Set<Span>()
@@ -66,7 +72,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
     super()
     this.#deps = deps
     this.attempt = deps.priority.attempt
-    this.reads = new ReadSet(deps.core, deps.priority, deps.callOptions)
+    this.#reservations = new ReservationKeeper(deps.core, deps.priority, deps.reserveForMs)
+    this.reads = new ReadSet(deps.core, deps.priority, this.#reservations, deps.callOptions)
     this.#writes = new WriteBuffer(deps.core.limits)
   }
 
@@ -89,11 +96,16 @@ export class TransactionAttempt extends RowReader implements Transaction {
   deleteRange(span: SpanOptions): Promise<number> {
     const run = async (): Promise<number> => {
       checkOptions('a span', span)
-      const scan = { ...deletionScanOf(span), limit: this.#deps.core.limits.batchOperationsMax + 1 }
+      const scan = deletionScanOf(span)
       this.#deleting.add(scan)
       const keys: Key[] = []
       try {
         for await (const rows of this.scanRows(scan)) keys.push(...rows.map(({ key }) => key))
+      } catch (error) {
+        if ((error as HoldfastError).code !== 'TOO_LARGE') throw error
+        const problem = `tx.deleteRange exceeds the ${SCANNED_ROWS_MAX} rows that a transaction can scan`
+        const advice = 'delete smaller spans, or use db.deleteRange, which is not atomic'
+        throw new HoldfastError('TOO_LARGE', `${problem}; ${advice}`, { cause: error })
       } finally {
         this.#deleting.delete(scan)
       }
@@ -116,6 +128,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
       callOptions: this.#deps.callOptions,
       buffer: (writes) => this.#buffer(writes),
       track: (call) => this.#trackWrite(call),
+      beforeCommit: (check) => void this.#finalChecks.push(check),
       commitBefore: (bound) => void this.#versionBounds.push(bound),
     }
   }
@@ -130,6 +143,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     }
     // A callback may catch the failure of a write and go on. One that has forgotten an `await` must not commit without it.
     for (const write of this.#asyncWrites) if (!write.isObserved) await write
+    for (const check of this.#finalChecks) check()
     const { core, priority, callOptions } = this.#deps
     const writes = this.#writes.all
     // The reads showed one state that existed during this call, so on their own they need no commit.
@@ -152,7 +166,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
   /** Ends the attempt, whatever its outcome. A successful commit has ended the reservations already. */
   end(): void {
     this.#hasEnded = true
-    if (!this.#hasWritten) this.reads.release()
+    this.#reservations.stop()
+    if (!this.#hasWritten) this.#reservations.release()
   }
 
   protected override async getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {

@@ -1,8 +1,7 @@
 import type { Key } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 
-/** A holder that keeps others waiting for this long may be stuck, so the next one starts beside it. */
-const HOLD_MS_MAX = 1_000
+const HOLD_MS_DEFAULT = 1_000
 
 /** Waiting ends before the deadline, because a commit that the deadline cuts off has an unknown outcome. */
 const WAIT_FRACTION = 0.9
@@ -16,6 +15,8 @@ export interface Ticket {
 
 interface Member {
   readonly keys: readonly Key[]
+  /** If this member keeps others waiting for so long, it may be stuck, and the next one starts beside it. */
+  readonly holdMs: number
   settle: ((isAdmitted: boolean) => void) | null
 }
 
@@ -40,9 +41,9 @@ export class ContentionQueue {
   }
 
   /** Waits for the first of the keys that is taken, if any, and then also takes those that are free. */
-  enter(keys: readonly Key[], remainingMs: number): Ticket {
+  enter(keys: readonly Key[], remainingMs: number, holdMs = HOLD_MS_DEFAULT): Ticket {
     const busy = keys.find((key) => this.#queues.has(key))
-    const member: Member = { keys, settle: null }
+    const member: Member = { keys, holdMs, settle: null }
     const leave = () => this.#leave(member)
     if (busy === undefined) {
       this.#admit(member)
@@ -89,6 +90,6 @@ export class ContentionQueue {
   }
 
   #limitHold(key: Key, queue: KeyQueue): void {
-    queue.cancelTimer ??= this.#clock.setTimer(HOLD_MS_MAX, () => this.#passOn(key, queue))
+    queue.cancelTimer ??= this.#clock.setTimer(queue.holder.holdMs, () => this.#passOn(key, queue))
   }
 }

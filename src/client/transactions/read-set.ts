@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
 import { mergeSpans } from '../../common/base/span.js'
+import { chargedBytes, describeExcess } from '../../common/protocol/batch-size.js'
 import { spanOfCondition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { Priority } from '../../common/protocol/transactions.js'
@@ -14,7 +15,7 @@ import type { ScanCondition } from '../routing/write-parts.js'
 import type { Page, PageRequest } from '../scans/pages.js'
 import { findEmptyRanges, type PageAhead, ReadAhead } from '../scans/read-ahead.js'
 import type { ClientCondition } from './part-errors.js'
-import { reservesReads } from './priority.js'
+import type { ReservationKeeper } from './reservation-keeper.js'
 
 /** Reads that are repeated together. */
 type Observation = { readonly keys: readonly Key[] } | { readonly span: Span; readonly version: Version }
@@ -64,9 +65,9 @@ export class ReadSet {
   readonly #keys: Key[] = []
   readonly #observations: Observation[] = [{ keys: this.#keys }]
   readonly #resolvedByRange = new Map<string, Version>()
-  /** One key of each range in which reads have made reservations. */
-  readonly #reserved = new Map<string, Key>()
+  readonly #reservations: ReservationKeeper
   #readCount = 0
+  #keyBytes = 0
   #scannedRows = 0
   #nextRound: Round | null = null
   /** Resolves when all rounds so far have ended. */
@@ -75,7 +76,13 @@ export class ReadSet {
   failure: HoldfastError | null = null
 
   /** `callOptions` returns the remaining timeout, the signal and the place in the client's call order. */
-  constructor(core: ClientCore, priority: Priority, callOptions: () => CoreCallOptions) {
+  constructor(
+    core: ClientCore,
+    priority: Priority,
+    reservations: ReservationKeeper,
+    callOptions: () => CoreCallOptions,
+  ) {
+    this.#reservations = reservations
     this.#core = core
     this.#priority = priority
     this.#callOptions = callOptions
@@ -134,11 +141,6 @@ export class ReadSet {
     await Promise.all(observations.map((each) => ('keys' in each ? this.#repeatGet(each) : this.#repeatScan(each))))
   }
 
-  /** Ends the reservations, which would otherwise delay other writers until they expire. */
-  release(): void {
-    for (const key of this.#reserved.values()) this.#core.notify({ kind: 'release', key, priority: this.#priority })
-  }
-
   #joinRound(): Round {
     if (this.#nextRound !== null) return this.#nextRound
     const round: Round = { keys: new Set(), pages: [], done: this.idle.then(() => this.#run(round)) }
@@ -153,14 +155,14 @@ export class ReadSet {
     this.#nextRound = null
     if (this.failure !== null) throw this.failure
     const keys = [...round.keys].filter((key) => !this.#rows.has(key))
-    this.#readCount += keys.length
-    checkLimit('keys and spans', { count: this.#readCount, max: this.#core.limits.batchOperationsMax })
+    this.#countKeys(keys)
     const fresh: FreshObservation[] = []
     const [, ...pages] = await Promise.all([
       this.#fetchRows(keys, fresh),
       ...round.pages.map((request) => this.#fetchPage(request, fresh)),
     ])
-    checkLimit('rows of scans', { count: this.#scannedRows, max: SCANNED_ROWS_MAX })
+    if (this.#scannedRows > SCANNED_ROWS_MAX)
+      throw tooLarge(`${this.#scannedRows} rows of scans, expected at most ${SCANNED_ROWS_MAX}`)
     if (fresh.some(({ range, newest }) => newest > (this.#resolvedByRange.get(range) ?? -1))) {
       await this.revalidate(fresh.length === 1 ? this.#observations : [...this.#observations, ...fresh])
       for (const { range, resolved } of fresh) this.#resolvedByRange.set(range, resolved)
@@ -170,6 +172,16 @@ export class ReadSet {
       else this.#observations.push(each)
     }
     return pages
+  }
+
+  /** Each read becomes a condition of the commit, which has its key but not its value. */
+  #countKeys(keys: readonly Key[]): void {
+    const { limits } = this.#core
+    this.#readCount += keys.length
+    for (const key of keys) this.#keyBytes += key.length
+    const reads = { count: this.#readCount, bytes: this.#keyBytes }
+    if (chargedBytes(reads, limits) <= limits.batchBytesMax) return
+    throw tooLarge(`${reads.count} keys and spans, whose keys have ${describeExcess(reads, limits)}`)
   }
 
   async #fetchRows(keys: readonly Key[], fresh: FreshObservation[]): Promise<void> {
@@ -224,7 +236,7 @@ export class ReadSet {
   }
 
   #optionsFor(onReply: (stamp: ReadStamp, keys: readonly Key[]) => void, { omitValues = false } = {}): CoreCallOptions {
-    const isReserving = reservesReads(this.#priority)
+    const { isReserving } = this.#reservations
     const { timeout, signal, orderedAfter } = this.#callOptions()
     return {
       timeout,
@@ -232,15 +244,13 @@ export class ReadSet {
       orderedAfter,
       transaction: { reserve: isReserving ? this.#priority : null, omitValues },
       onStamp: (stamp, keys) => {
-        if (isReserving) this.#reserved.set(stamp.range, keys[0]!)
+        if (isReserving) this.#reservations.onReserved(stamp.range, keys[0]!)
         onReply(stamp, keys)
       },
     }
   }
 }
 
-function checkLimit(what: string, { count, max }: { count: number; max: number }): void {
-  if (count <= max) return
-  const message = `a transaction reads ${count} ${what}, expected at most ${max}; use snapshot() to read more`
-  throw new HoldfastError('TOO_LARGE', message)
+function tooLarge(what: string): HoldfastError {
+  return new HoldfastError('TOO_LARGE', `a transaction reads ${what}; use snapshot() to read more`)
 }

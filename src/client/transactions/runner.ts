@@ -1,7 +1,8 @@
 import { onAbort } from '../../common/base/abort.js'
-import { formatDuration, parseDuration } from '../../common/base/duration.js'
+import { durationMs, formatDuration, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
+import { RESERVATION_MS, RESERVATION_MS_MAX } from '../../common/protocol/release.js'
 import type { Priority } from '../../common/protocol/transactions.js'
 import type { ClientCore } from '../core.js'
 import { ConflictError, cancelled } from '../errors.js'
@@ -13,9 +14,13 @@ import type { Transaction, TransactionOptions } from './types.js'
 
 const TIMEOUT_MS_DEFAULT = 30_000
 const BACKOFF_MS_MAX = 100
-/** A reserving attempt that takes this long has lost its reservations, or nearly. */
-const SLOW_ATTEMPT_MS = 900
-const SLOW_ATTEMPT_HINT = '; keep the callback under a second, and let it write this key only through tx'
+const RESERVE_FOR_BOUNDS = { minMs: RESERVATION_MS, maxMs: RESERVATION_MS_MAX }
+/** This is below the default timeout of a write, which may have to wait that long. */
+const RESERVE_FOR_DEFAULT = '3s'
+/** A reserving attempt that takes this part of `reserveFor` has lost its reservations, or nearly. */
+const SLOW_ATTEMPT_FRACTION = 0.9
+const AMPLE_MS_MIN = 1_800
+const OWN_WRITE_HINT = 'let the callback write this key only through tx'
 
 type Outcome<T> = { readonly value: T } | { readonly conflict: HoldfastError }
 
@@ -26,6 +31,7 @@ export class TransactionRunner<T> {
   readonly #options: TransactionOptions & { readonly codec: Codec }
   readonly #timeoutMs: number
   readonly #deadlineAtMs: number
+  readonly #reserveForMs: number
   /** The client's latest call when the transaction began. */
   readonly #serialAtStart: number
   #lastConflict: HoldfastError | null = null
@@ -42,6 +48,7 @@ export class TransactionRunner<T> {
     this.#options = options
     this.#timeoutMs = parseDuration(options.timeout ?? TIMEOUT_MS_DEFAULT)
     this.#deadlineAtMs = core.clock.monotonicMs() + this.#timeoutMs
+    this.#reserveForMs = durationMs('reserveFor', options.reserveFor ?? RESERVE_FOR_DEFAULT, RESERVE_FOR_BOUNDS)
     this.#serialAtStart = core.serial
   }
 
@@ -63,7 +70,8 @@ export class TransactionRunner<T> {
       if ('value' in outcome) return outcome.value
       this.#lastConflict = outcome.conflict
       const elapsedMs = core.clock.monotonicMs() - startMs
-      this.#hasOutlastedReservation ||= reservesReads({ attempt }) && elapsedMs >= SLOW_ATTEMPT_MS
+      this.#hasOutlastedReservation ||=
+        reservesReads({ attempt }) && elapsedMs >= this.#reserveForMs * SLOW_ATTEMPT_FRACTION
       const backoffMs = core.random.next() * Math.min(BACKOFF_MS_MAX, 2 ** attempt)
       // An attempt that the deadline is likely to cut off could only turn a definite failure into an unknown outcome.
       const neededMs = backoffMs + Math.min(elapsedMs, this.#timeoutMs / 10)
@@ -77,7 +85,7 @@ export class TransactionRunner<T> {
   /** Waits for this client's other transactions that reserve the key. Returns false if the time runs out. */
   async #awaitTurn(conflict: HoldfastError): Promise<boolean> {
     if (!(conflict instanceof ConflictError)) return true
-    this.#ticket = this.#core.retryQueue.enter([conflict.key], this.#remainingMs)
+    this.#ticket = this.#core.retryQueue.enter([conflict.key], this.#remainingMs, this.#reserveForMs)
     const { wait, leave } = this.#ticket
     const stops = [onAbort(this.#options.signal, leave), onAbort(this.#core.closed, leave)]
     const isAdmitted = (await wait) ?? true
@@ -93,7 +101,8 @@ export class TransactionRunner<T> {
   }
 
   #gaveUp(attempt: number): HoldfastError {
-    const reason = this.#lastConflict!.message + (this.#hasOutlastedReservation ? SLOW_ATTEMPT_HINT : '')
+    const hint = `; keep the callback under ${formatDuration(this.#reserveForMs)} or raise reserveFor, and ${OWN_WRITE_HINT}`
+    const reason = this.#lastConflict!.message + (this.#hasOutlastedReservation ? hint : '')
     return new HoldfastError(
       'CONFLICT',
       `the transaction gave up after attempt ${attempt}, nothing was written: ${reason}`,
@@ -113,9 +122,15 @@ export class TransactionRunner<T> {
       if (timeout <= 0) throw this.#timedOut()
       return { timeout, signal, orderedAfter }
     }
-    const tx = new TransactionAttempt({ core: this.#core, codec, priority, callOptions })
+    const tx = new TransactionAttempt({
+      core: this.#core,
+      codec,
+      priority,
+      reserveForMs: this.#reserveForMs,
+      callOptions,
+    })
     // A shorter attempt may time out merely because it waits for a reservation.
-    const hasAmpleTime = this.#remainingMs > Math.max(this.#timeoutMs / 2, 2 * SLOW_ATTEMPT_MS)
+    const hasAmpleTime = this.#remainingMs > Math.max(this.#timeoutMs / 2, AMPLE_MS_MIN)
     const scope: CallbackScope = { isRunning: false, violation: null }
     let hasReturned = false
     try {
@@ -161,6 +176,9 @@ export class TransactionRunner<T> {
 
   #timedOut(): HoldfastError {
     const message = `the callback of a transaction did not finish within ${formatDuration(this.#timeoutMs)}; nothing was written`
-    return new HoldfastError('DEADLINE_EXCEEDED', message)
+    // A reserving attempt blocks its own callback if that writes one of its keys through a client.
+    const conflict = this.#lastConflict?.message
+    const hint = conflict === undefined ? '' : `. Before that, ${conflict}; ${OWN_WRITE_HINT}`
+    return new HoldfastError('DEADLINE_EXCEEDED', message + hint)
   }
 }

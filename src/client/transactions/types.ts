@@ -94,4 +94,12 @@ export interface TransactionOptions {
    * @defaultValue unlimited
    */
   readonly maxAttempts?: number | undefined
+  /**
+   * How long an attempt may keep other writers away from the keys that it has read, from 1 to 30 seconds. Attempts do so
+   * only after two conflicts. Raise this for a slow callback on busy keys. A write that cannot wait that long fails with
+   * `OVERLOADED`.
+   *
+   * @defaultValue `'3s'`
+   */
+  readonly reserveFor?: Duration | undefined
 }

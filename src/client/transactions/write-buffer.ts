@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import { type Key, NO_VERSION } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
+import { chargedBytes, describeExcess } from '../../common/protocol/batch-size.js'
 import { encodeInteger, sumOf } from '../../common/protocol/integers.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { type Increment, type Write, writeKind } from '../../common/protocol/writes.js'
@@ -30,12 +31,14 @@ export class WriteBuffer {
 
   /** Adds writes of distinct keys: all of them, or none if it throws. */
   add(writes: readonly Write[]): void {
-    const { batchOperationsMax, batchBytesMax } = this.#limits
+    const limits = this.#limits
     const combined = writes.map((write) => combine(this.get(write.key), write))
     const count = this.#writes.size + writes.filter(({ key }) => !this.#writes.has(key)).length
     const bytes = combined.reduce((sum, write) => sum + bytesOf(write) - bytesOf(this.get(write.key)), this.#bytes)
-    if (count > batchOperationsMax) throw tooLarge(`${count} keys`, batchOperationsMax)
-    if (bytes > batchBytesMax) throw tooLarge(`${bytes} bytes`, batchBytesMax)
+    if (chargedBytes({ count, bytes }, limits) > limits.batchBytesMax) {
+      const excess = describeExcess({ count, bytes }, limits)
+      throw new HoldfastError('TOO_LARGE', `a transaction writes ${count} keys with ${excess}; divide it into several`)
+    }
     for (const write of combined) this.#writes.set(write.key, write)
     this.#bytes = bytes
   }
@@ -74,8 +77,4 @@ function incremented(increment: Increment, current: Value | null): Value {
 
 function bytesOf(write: Write | undefined): number {
   return write === undefined ? 0 : write.key.length + writeKind(write).bytesOf(write)
-}
-
-function tooLarge(size: string, max: number): HoldfastError {
-  return new HoldfastError('TOO_LARGE', `a transaction writes ${size}, expected at most ${max}; divide it into several`)
 }

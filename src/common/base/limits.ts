@@ -7,6 +7,7 @@ const MiB = 1024 * KiB
 const defaults = {
   keyBytesMax: 4 * KiB,
   valueBytesMax: 1 * MiB,
+  /** The keys of one get. A batch may have more operations, but they count towards its size (see `chargedBytes`). */
   batchOperationsMax: 1_000,
   batchBytesMax: 4 * MiB,
   /** Largest gRPC message accepted. */

@@ -37,7 +37,8 @@ export interface TransactionPart {
 export interface TransactionRead {
   /**
    * Reserves the keys at the leader, so that plain writes and younger transactions wait: until a write with this
-   * priority, a `release`, or for a second. Ignored in a follower or stale read, and without any write permission.
+   * priority, a `release`, or for a second unless it is renewed.
+   * Ignored in a follower or stale read, and without any write permission.
    */
   readonly reserve: Priority | null
   /** Makes a get return empty values, because it only checks whether an earlier read is still current. */

@@ -1,6 +1,7 @@
 import type { Key } from '../base/ids.js'
 import { POLICY_KEY } from '../base/keyspace.js'
 import { limits as defaultLimits } from '../base/limits.js'
+import { chargedBytes, describeExcess } from './batch-size.js'
 import { checkWritable, invalid, tooLarge } from './checks.js'
 import {
   bytesOfCondition,
@@ -78,8 +79,8 @@ const SEQUENCES_MAX = 2 * defaultLimits.clientRequestsInFlightMax
 
 /** Every replica repeats a transaction's scans before it applies the next entry. */
 export const SCANNED_ROWS_MAX = 10_000
-/** Leaves room for scans, which count as one read but have a condition for each page. */
-const CONDITIONS_MAX = 2 * defaultLimits.batchOperationsMax
+/** A scan has a condition for each page, and every replica reads from its disk to check it. */
+const SPAN_CONDITIONS_MAX = 2 * defaultLimits.batchOperationsMax
 /** How far a transaction's anchor and participants may take a request beyond the size of a batch. */
 const PART_BYTES_MAX = 16 * 1024
 
@@ -229,14 +230,31 @@ function checkPart(body: WriteBody, context: CheckContext): void {
   if (size > max) tooLarge(`a commit has ${size} bytes with the bounds of its parts, expected at most ${max}`)
 }
 
-/** A transaction's writes and keys read are limited separately. Its spans do not count, because each split adds one. */
-function countOperations({
-  conditions,
-  writes,
-  transaction,
-}: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>): number {
-  if (transaction === undefined) return conditions.length + writes.length
-  return Math.max(conditions.filter(({ kind }) => kind !== 'span').length, writes.length)
+/**
+ * The operations that a batch is charged for. Most keys that are written have a condition too, so only the larger of the
+ * two numbers counts. Spans do not count, because each split adds one.
+ */
+export function countOperations({ conditions, writes }: Pick<WriteBody, 'conditions' | 'writes'>): number {
+  let keysRead = 0
+  for (const { kind } of conditions) if (kind !== 'span') keysRead++
+  return Math.max(keysRead, writes.length)
+}
+
+function checkSize(body: Pick<WriteBody, 'conditions' | 'writes' | 'transaction'>, { limits }: CheckContext): void {
+  const { conditions, writes } = body
+  // The size excludes `order`, which the SDK adds later. So a batch that passes this check in the SDK also passes it on
+  // the node.
+  const bytes = write.bytesOf({ kind: 'write', origin: null, conditions, writes, returnCurrent: false })
+  const operations = { count: countOperations(body), bytes }
+  if (!limits.exceeds('batchBytesMax', chargedBytes(operations, limits))) return
+  const excess = describeExcess(operations, limits)
+  if (body.transaction !== undefined) {
+    const what = `the ${conditions.length} reads and ${writes.length} writes of a transaction together have`
+    tooLarge(`${what} ${excess}; divide it into several`)
+  }
+  tooLarge(
+    `a batch with ${writes.length} writes and ${conditions.length} conditions has ${excess}; divide it into several`,
+  )
 }
 
 /**
@@ -247,20 +265,18 @@ export function checkOperations(
   context: CheckContext,
 ): void {
   const { conditions, writes } = body
-  const { limits, formatKey } = context
-  const count = countOperations(body)
+  const { formatKey } = context
   if (conditions.length + writes.length === 0) invalid('a batch has no operations, expected 1 or more')
-  if (limits.exceeds('batchOperationsMax', count)) {
-    tooLarge(`a batch has ${count} operations, expected at most ${limits.batchOperationsMax}`)
-  }
-  if (conditions.length > CONDITIONS_MAX) {
-    tooLarge(`a transaction has read ${conditions.length} keys and pages, expected at most ${CONDITIONS_MAX}`)
-  }
+  let spans = 0
   let rows = 0
   for (const condition of conditions) {
     checkCondition(condition, context)
-    if (condition.kind === 'span') rows += condition.count
+    if (condition.kind !== 'span') continue
+    spans++
+    rows += condition.count
   }
+  if (spans > SPAN_CONDITIONS_MAX)
+    tooLarge(`a transaction has scanned ${spans} pages, expected at most ${SPAN_CONDITIONS_MAX}`)
   if (rows > SCANNED_ROWS_MAX) tooLarge(`a transaction has scanned ${rows} rows, expected at most ${SCANNED_ROWS_MAX}`)
   for (const each of writes) {
     // The key of the users and roles is the one internal key that is written through this API. Permissions restrict it
@@ -268,12 +284,7 @@ export function checkOperations(
     if (each.key !== POLICY_KEY) checkWritable(each.key)
     writeKind(each).check(each, context)
   }
-  // The size excludes `order`, which the SDK adds later. So a batch that passes this check in the SDK also passes it on
-  // the node.
-  const size = write.bytesOf({ kind: 'write', origin: null, conditions, writes, returnCurrent: false })
-  if (limits.exceeds('batchBytesMax', size)) {
-    tooLarge(`a batch has ${size} bytes, expected at most ${limits.batchBytesMax}`)
-  }
+  checkSize(body, context)
   if (writes.length < 2) return
   const seen = new Set<Key>()
   for (const { key } of writes) {

@@ -40,6 +40,18 @@ function decline(): never {
 }
 
 describe('ctx.transaction', () => {
+  it('writes 10,000 keys', () =>
+    withRun(
+      (ctx) =>
+        ctx.transaction('import', (tx) => {
+          for (const n of upTo(10_000)) tx.put(['row', n], n)
+        }),
+      async (run, { cluster }) => {
+        await run.result()
+        expect(await cluster.db.getMany(upTo(10_000).map((n) => ['row', n]))).toEqual(upTo(10_000))
+      },
+    ))
+
   it('writes once, and returns its result live and in replay', () =>
     withRun(
       async (ctx) => {

@@ -198,7 +198,7 @@ describe('a bad request is rejected with the field and the value, and the stream
       'PERMISSION_DENIED',
       'keyspace 1 is reserved for internal use, expected 16 or above',
     ],
-    ['too many operations', batch(1_001, 1), 'TOO_LARGE', 'a batch has 1001 operations, expected at most 1000'],
+    ['too many operations', batch(18_000, 1), 'TOO_LARGE', 'a batch with 18000 writes'],
     ['large batch', batch(5, 900_000), 'TOO_LARGE', 'bytes, expected at most 4194304'],
     ['no operations', batch(0, 0), 'INVALID_ARGUMENT', 'a batch has no operations, expected 1 or more'],
     ['a key twice', twice(), 'INVALID_ARGUMENT', 'writes the key 0x000000106b twice'],

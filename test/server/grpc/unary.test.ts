@@ -284,9 +284,9 @@ describe('an error', () => {
     ['Batch', { operations: [{ check: { key: k } }] }, 'INVALID_ARGUMENT', 'Check.condition is missing'],
     [
       'Batch',
-      { operations: Array.from({ length: 1_001 }, () => ({ delete: { key: k } })) },
+      { operations: Array.from({ length: 35_000 }, () => ({ delete: { key: k } })) },
       'TOO_LARGE',
-      'there are 1001 operations, expected at most 1000',
+      'there are 35000 operations, expected at most 34768',
     ],
     [
       'Batch',

@@ -88,11 +88,13 @@ describe('a table', () => {
   )
 
   it(
-    'refuses one of two concurrent inserts of a transaction, which then commits without a trace of it',
+    'refuses one of two concurrent inserts of a row, and then commits without a trace of it',
     simulated(async ({ db }) => {
       await users.migrate(db)
       await db.transaction(async (tx) => {
-        const inserts = [1, 2].map((id) => users.in(tx).insert({ id, email: 'ann', city: 'Oslo', born: new Date(0) }))
+        const inserts = ['ann', 'bob'].map((email) =>
+          users.in(tx).insert({ id: 1, email, city: 'Oslo', born: new Date(0) }),
+        )
         expect(await idsOf(users.in(tx).index.byCity.scan())).toEqual([1])
         await expect(inserts[1]).rejects.toBeInstanceOf(UniqueViolationError)
       })

@@ -33,7 +33,7 @@ describe("a burst of one client's transactions", () => {
         await outsideTransaction(() => other.increment('q'))
       }
       const codes = Promise.all(Array.from({ length: 4 }, () => db.transaction(run).catch(({ code }) => code)))
-      await sleep(1_900)
+      await sleep(3_900)
       expect(hanging).toBe(2)
       await db.close()
       expect(await Promise.race([codes, sleep(1)])).toEqual(Array(4).fill('CANCELLED'))

@@ -48,15 +48,14 @@ describe('a transaction', () => {
     'points at its own callback if that writes a key that it has read',
     onOneNode(async ({ db }) => {
       for (const write of [() => db.put('a', 1), () => db.transaction((inner) => inner.put('a', 1))]) {
-        const outer = db.transaction(
-          (tx) =>
-            tx
-              .get('a')
-              .then(() => outsideTransaction<Promise<unknown>>(write))
-              .then(() => tx.put('b', 1)),
-          { timeout: '2s' },
-        )
-        await expect(outer).rejects.toMatchObject(failure('CONFLICT', 'write this key only through tx'))
+        const run = async (tx: Transaction) => {
+          await tx.get('a')
+          await outsideTransaction<Promise<unknown>>(write)
+          tx.put('b', 1)
+        }
+        const hint = 'write this key only through tx'
+        await expect(db.transaction(run, { timeout: '8s' })).rejects.toMatchObject(failure('CONFLICT', hint))
+        await expect(db.transaction(run, { timeout: '2s' })).rejects.toThrow(hint)
       }
     }),
   )

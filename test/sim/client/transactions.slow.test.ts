@@ -279,9 +279,9 @@ describe('a transaction', () => {
         [() => Promise.reject(new Error('mine')), { message: 'mine' }],
         [never, failure('DEADLINE_EXCEEDED', 'did not finish within 1s')],
         [(tx) => void tx.deleteRange({ prefix: 'a' }), failure('INVALID_ARGUMENT', 'await it')],
-        [(tx) => times(999, (n) => tx.delete([n])), failure('TOO_LARGE', 'writes 1001 keys')],
+        [(tx) => times(18_000, (n) => tx.delete([n])), failure('TOO_LARGE', 'a transaction writes')],
         [(tx) => times(5, (n) => tx.put([n], new Uint8Array(1e6))), failure('TOO_LARGE', 'bytes')],
-        [(tx) => tx.getMany(times(1_001, (n) => [n])), failure('TOO_LARGE', 'reads 1001')],
+        [(tx) => tx.getMany(times(18_000, (n) => [n])), failure('TOO_LARGE', 'reads 18000')],
         [(tx) => tx.put('b', 1, { ttl: 0 }), failure('INVALID_ARGUMENT', 'ttl is 0')],
         [(tx) => tx.get('b', { consistency: 'stale' } as never), failure('INVALID_ARGUMENT', 'no option')],
         [() => Promise.all([stop.abort(), never()]), failure('CANCELLED', 'cancelled')],
@@ -303,7 +303,7 @@ describe('a transaction', () => {
   )
 
   it(
-    'may write 1,000 keys and read as many, but not scan more than 10,000 rows',
+    'may not scan more than 10,000 rows',
     onThreeRanges(
       async ({ db }) => {
         const keys = times(1_000, (n) => `${'aq'[n % 2]}${n}`)

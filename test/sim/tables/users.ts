@@ -1,6 +1,6 @@
 import { deepStrictEqual } from 'node:assert'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
-import { type CallOptions, type Holdfast, HoldfastError } from '../../../src/client/index.js'
+import { type CallOptions, type Holdfast, HoldfastError, type Transaction } from '../../../src/client/index.js'
 import { type MigrateOptions, table, UniqueViolationError } from '../../../src/client/tables/index.js'
 import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import type { Workload, World } from '../transactions/world.js'
@@ -46,7 +46,7 @@ export class Users implements Workload {
     const writers = world.repeat(3, (caller) =>
       world.random.chance(0.15)
         ? caller.call('audit', audit)
-        : caller.call('write', (db, options) => this.#write(db, options)),
+        : caller.call('write', (db, options) => this.#write(db, options).catch((error) => this.#countViolation(error))),
     )
     return Promise.all([writers, migrator(), migrator()])
   }
@@ -107,13 +107,27 @@ export class Users implements Workload {
           () => t.update([row.id], (old) => ({ ...old, city: row.city })),
           () => t.delete([row.id]),
         ])
-        await write().catch((error) =>
-          error instanceof UniqueViolationError ? world.count('unique violations') : Promise.reject(error),
-        )
+        await write().catch((error) => this.#countViolation(error))
       }
-      await Promise.all(Array.from({ length: 1 + random.below(2) }, writeOne))
+      if (random.chance(0.3)) await this.#swap(tx)
+      else await Promise.all(Array.from({ length: 1 + random.below(2) }, writeOne))
       await world.jitter()
     }, options)
+  }
+
+  /** Exchanges the unique values of two rows, which are duplicates in between. */
+  async #swap(tx: Transaction): Promise<void> {
+    const t = users.in(tx)
+    const [a, b] = await Promise.all([0, 1].map(() => t.get([this.#world.random.below(ROWS)])))
+    if (a === undefined || b === undefined) return
+    await t.put({ ...a, email: b.email, phone: b.phone })
+    await t.put({ ...b, email: a.email, phone: a.phone })
+    this.#world.count('swaps')
+  }
+
+  #countViolation(error: unknown): void {
+    if (!(error instanceof UniqueViolationError)) throw error
+    this.#world.count('unique violations')
   }
 
   async check(): Promise<void> {

@@ -3,7 +3,18 @@ import { DISRUPTION_EVENTS } from './disruptions.js'
 import { randomTransactionPlan } from './simulation.js'
 import { CLIENT_FAULTS } from './world.js'
 
-const CALLS = ['transfer', 'close account', 'audit', 'batch', 'snapshot', 'append', 'transaction', 'get', 'deleteRange']
+const CALLS = [
+  'transfer',
+  'close account',
+  'audit',
+  'batch',
+  'snapshot',
+  'append',
+  'transaction',
+  'get',
+  'deleteRange',
+  'slow copy',
+]
 
 await runSuite({
   name: 'transactions',

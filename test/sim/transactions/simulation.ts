@@ -15,6 +15,7 @@ import { Bank } from './bank.js'
 import { DisruptionCounter } from './disruptions.js'
 import { Lists } from './lists.js'
 import { Registers } from './registers.js'
+import { SlowCopier } from './slow-copier.js'
 import { faultsForStalls, runStalls, stall } from './stalls.js'
 import { World } from './world.js'
 
@@ -77,11 +78,13 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
   await cluster.start()
   injector.begin()
   const workload = new Workload(world)
+  const copier = new SlowCopier(world)
   const watcher = createWatcher(world)
   const backups = plan.backups ? new BackupWorkload(cluster, random.fork('backups')) : null
   watcher.run().catch(report)
   const ended = Promise.all([
     workload.run(),
+    copier.run(),
     backups?.run(),
     runStalls(world),
     skewRangeClocks(world, splits),
@@ -106,6 +109,7 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
     await checkRestores(cluster, backups, random.fork('restores'))
   }
   await cluster.run(() => workload.check(cluster.client()))
+  await copier.check()
   await cluster.run(() => commitBesidePuts(world))
   await expectRecovery(cluster)
   cluster.checkConverged()
@@ -153,12 +157,12 @@ async function commitBesidePuts(world: World): Promise<void> {
   const [writer, db] = [world.cluster.client(), world.cluster.client()]
   let isCommitted = false
   const overwrite = async (): Promise<void> => {
-    while (!isCommitted) await writer.put('hot', world.next()).then(() => world.sleep(10))
+    while (!isCommitted) await writer.put('hot', world.next()).then(() => world.sleep(250))
   }
   const commit = async (): Promise<void> => {
     await db.transaction(async (tx) => {
       tx.put('00/copy', (await tx.get('hot')) ?? 0)
-      await world.sleep(100)
+      await world.sleep(1_500)
     })
     isCommitted = true
   }

@@ -1,4 +1,5 @@
 import { limits } from '../../../common/base/limits.js'
+import { operationsMax } from '../../../common/protocol/batch-size.js'
 import { invalid, tooLarge } from '../../../common/protocol/checks.js'
 import type * as proto from '../../../common/protocol/generated/holdfast.js'
 import type { RequestOf } from '../../../common/protocol/wire/runtime.js'
@@ -34,7 +35,8 @@ export const requestChecks = {
   },
   increment: checkKey,
   batch({ operations }) {
-    checkCount('operations', operations.length)
+    // Each key may have a check and a write. The exact limit depends on their sizes, and is checked when they are sent.
+    checkCount('operations', operations.length, 2 * operationsMax(limits))
     let bytes = 0
     for (const operation of operations) {
       bytes += checkKey(operation)
@@ -82,10 +84,9 @@ function checkBounds({ start, end }: { start: Uint8Array; end: Uint8Array | null
   checkSize('end', end?.length ?? 0, USER_KEY_BYTES_MAX + 1)
 }
 
-function checkCount(what: string, count: number): void {
+function checkCount(what: string, count: number, countMax = limits.batchOperationsMax): void {
   if (count === 0) invalid(`there are no ${what}, expected 1 or more`)
-  if (count > limits.batchOperationsMax)
-    tooLarge(`there are ${count} ${what}, expected at most ${limits.batchOperationsMax}`)
+  if (count > countMax) tooLarge(`there are ${count} ${what}, expected at most ${countMax}`)
 }
 
 function toHex(key: Uint8Array): string {

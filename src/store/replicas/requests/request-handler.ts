@@ -418,7 +418,10 @@ export class RequestHandler {
   #release(request: ReleaseRequest, sink: ReplySink): void {
     const replica = this.#leaderFor(request, sink)
     if (replica === null) return
-    this.#deps.lockWaits.release(replica, request.priority)
+    const { priority, renewNextMs } = request
+    this.#deps.lockWaits.release(replica, priority)
+    if (renewNextMs !== undefined)
+      this.#deps.lockWaits.renew(replica, { ...priority, attempt: priority.attempt + 1 }, renewNextMs)
     this.#deps.markActive(replica)
     this.#deps.outbox.reply(sink, { kind: 'released', id: request.id, version: replica.clock })
   }

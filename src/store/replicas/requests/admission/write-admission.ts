@@ -1,7 +1,9 @@
 import { AdmissionQueue, shedTime } from '../../../../common/base/admission-queue.js'
 import { FairPool } from '../../../../common/base/fair-pool.js'
 import type { Limits } from '../../../../common/base/limits.js'
+import { chargedBytes } from '../../../../common/protocol/batch-size.js'
 import { clientOf, type ReplySink, type WriteRequest } from '../../../../common/protocol/requests.js'
+import { countOperations } from '../../../../common/protocol/write.js'
 import type { StateStore } from '../../../storage/types.js'
 import type { StoreOutbox } from '../../base/outbox.js'
 import { errorReply, overloaded } from '../../base/replies.js'
@@ -60,13 +62,13 @@ export class WriteAdmission {
 
   /** Call this when the write has ended or waits for a lock. Later calls do nothing. */
   release(write: PendingWrite): void {
-    if (write.isCharged) this.#inProgress.remove(clientOf(write.sink), costBytes(write))
+    if (write.isCharged) this.#inProgress.remove(clientOf(write.sink), costBytes(write, this.#deps.limits))
     write.isCharged = false
   }
 
   #start(write: PendingWrite): void {
     write.isCharged = true
-    this.#inProgress.add(clientOf(write.sink), costBytes(write))
+    this.#inProgress.add(clientOf(write.sink), costBytes(write, this.#deps.limits))
     this.#deps.execute(write)
   }
 
@@ -84,8 +86,10 @@ export class WriteAdmission {
   }
 }
 
-function costBytes({ request, bytes }: PendingWrite): number {
-  return bytes + WRITE_OVERHEAD_BYTES + scanCostBytes(request)
+function costBytes({ request, bytes }: PendingWrite, limits: Limits): number {
+  return (
+    chargedBytes({ count: countOperations(request), bytes }, limits) + WRITE_OVERHEAD_BYTES + scanCostBytes(request)
+  )
 }
 
 /** The cost of validating a write's scans, expressed in bytes. They are small to send, but stall the whole range. */

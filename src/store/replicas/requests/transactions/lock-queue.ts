@@ -13,11 +13,14 @@ import { type Footprint, footprintOf } from '../../../kv/transactions/footprint.
 import { FootprintIndex } from '../../../kv/transactions/footprint-index.js'
 import { estimateLockBytes, type Lock } from '../../../kv/transactions/table.js'
 import type { Replica } from '../../replica/replica.js'
-import { RESERVATION_MS, Reservations } from './reservations.js'
+import { Reservations } from './reservations.js'
 import type { Resolver } from './resolver.js'
 
 /** A lock of this age may be stuck. Those who wait for it no longer hold back requests for other keys. */
 const STUCK_MS = 1_000
+
+/** A write that has waited this long goes ahead of new reservations, which could otherwise overlap without end. */
+const STARVING_MS = 1_000
 
 /** A request that may have to wait. */
 export interface Waiter {
@@ -113,7 +116,7 @@ export class LockQueue {
 
   /** Queues the request if it is blocked. Reservations are granted only by `advance`, which knows all candidates. */
   maybeAdd(waiter: Waiter): boolean {
-    const blocker = waiter.kind === 'reserve' ? RESERVATION : this.#findBlocker(waiter, waiter.sinceMs)
+    const blocker = waiter.kind === 'reserve' ? RESERVATION : this.#findBlocker(waiter)
     if (blocker === null) return false
     this.#waiters.set(waiter, blocker)
     this.#index.add(waiter, waiter.footprint)
@@ -185,26 +188,33 @@ export class LockQueue {
     if (last === FULL_TABLE && this.#isTableFull) return last
     if (last.kind === 'lock' && this.#replica.machine.transactions.has(last.lock.version)) return last
     if (last.kind === 'proposed' && this.#proposed.has(last.request)) return last
-    return (last.kind === 'waiter' ? this.#behind(last.waiter) : null) ?? this.#findBlocker(waiter, nowMs)
+    return (last.kind === 'waiter' ? this.#behind(last.waiter) : null) ?? this.#findBlocker(waiter)
   }
 
   #tryReserve({ footprint, priority }: Waiter, last: Blocker, nowMs: number): Blocker | null {
     const { offered, count } = this.#replica.proposals
     if (last.kind === 'earlierWrites') return offered - count < last.offered ? last : null
     if (this.reservations.blocks(footprint.reads, priority)) return RESERVATION
+    if (!this.reservations.has(priority!) && this.#hasStarvingWrite(footprint, nowMs)) return RESERVATION
     this.reservations.add(priority!, footprint.reads, nowMs)
     return count === 0 ? null : { kind: 'earlierWrites', offered }
   }
 
-  #findBlocker(waiter: Waiter, nowMs: number): Blocker | null {
+  /** Only plain writes count. A transaction that keeps losing eventually is the oldest, which no reservation blocks. */
+  #hasStarvingWrite(footprint: Footprint, nowMs: number): boolean {
+    const matches = (other: Waiter) =>
+      other.priority === null && this.#waiters.get(other) === RESERVATION && nowMs - other.sinceMs >= STARVING_MS
+    return this.#index.findConflict(footprint, { matches }) !== undefined
+  }
+
+  #findBlocker(waiter: Waiter): Blocker | null {
     const { footprint, at } = waiter
     const lock = this.#replica.machine.transactions.findConflict(footprint)
     if (lock !== undefined && (at === null || lock.version < at)) return { kind: 'lock', lock }
     if (waiter.kind === 'read') return null
     const request = this.#proposed.findConflict(footprint)
     if (request !== undefined) return { kind: 'proposed', request }
-    const isPatient = nowMs < Math.min(waiter.sinceMs + RESERVATION_MS, waiter.shedAtMs)
-    const reservation = isPatient && this.reservations.blocks(footprint.writes, waiter.priority) ? RESERVATION : null
+    const reservation = this.reservations.blocks(footprint.writes, waiter.priority) ? RESERVATION : null
     // Otherwise all writers of a reserved key would be compared with each other in every iteration.
     if (this.#waiters.get(waiter) === reservation) return reservation
     const matches = (other: Waiter) => mustFollow(waiter, other) && this.#behind(other) !== null

@@ -102,6 +102,10 @@ export class LockWaits {
     this.#queues.get(replica)?.reservations.release(priority)
   }
 
+  renew(replica: Replica, priority: Priority, forMs: number): void {
+    this.#queues.get(replica)?.reservations.renew(priority, { nowMs: this.#deps.monotonicMs(), forMs })
+  }
+
   afterApply(replica: Replica): void {
     const queue = this.#queues.size > 0 ? this.#queues.get(replica) : undefined
     queue?.advance(this.#deps.monotonicMs())

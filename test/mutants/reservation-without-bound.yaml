@@ -1,0 +1,9 @@
+breaks: renewals extend a reservation only up to a bound
+standsFor: a hanging client that blocks a key for ever
+simulation: transactions
+edits:
+  - file: src/store/replicas/requests/transactions/reservations.ts
+    text: |-
+      each.sinceMs + RESERVATION_MS_MAX)
+    replacement: |-
+      nowMs + RESERVATION_MS_MAX)
