@@ -1,6 +1,6 @@
 import { entity, RejectedError } from 'holdfast/app'
 
-interface Listing {
+export interface Listing {
   table: string
   players: number
 }

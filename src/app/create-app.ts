@@ -303,6 +303,7 @@ export async function startApp(
     tracer,
     userCode,
     limits: gatewayLimits,
+    random,
     newRunId: randomUUID,
     graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,
   }

@@ -14,7 +14,8 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/store': { imports: ['src/common/protocol', 'src/common/range'] },
   'src/client': { imports: ['src/common'] },
   'src/server': { imports: ['src/common', 'src/store', 'src/client'] },
-  'src/app': { imports: ['src/common', 'src/client'] },
+  'src/app': { imports: ['src/common', 'src/client', 'src/browser/protocol.ts'] },
+  'src/browser': { imports: ['src/app/entity/patch/apply.ts'], types: ['src/app/entity/types.ts'] },
   'src/testing': { imports: ['src'] },
   cli: { imports: ['src/common', 'src/client', 'src/app', 'src/server', 'src/store/storage/lock.ts'] },
 
@@ -74,9 +75,9 @@ function forbiddenImports({ path, imports }: SourceFile): string[] {
 }
 
 describe('imports between folders', () => {
-  it('src has six folders', () => {
+  it('src has seven folders', () => {
     const folders = new Set(readSources('src').map(({ path }) => path.split('/')[1]))
-    expect([...folders]).toEqual(['app', 'client', 'common', 'server', 'store', 'testing'])
+    expect([...folders]).toEqual(['app', 'browser', 'client', 'common', 'server', 'store', 'testing'])
   })
 
   it('a folder imports only the layers below it', () => {

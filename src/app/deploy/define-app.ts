@@ -2,6 +2,7 @@ import type { Holdfast } from '../../client/types.js'
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { CreateAppOptions } from '../create-app.js'
+import type { Exposure } from '../http/expose.js'
 import { expectFetchOrFallback, HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
 import type { ScalingSettings } from './manifest.js'
 
@@ -57,7 +58,7 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
 
 /**
  * Configures an app for `holdfast deploy`. Make the result the default export of the file that exports the app's
- * functions, workflows and entities. An app without one gets the defaults.
+ * functions, workflows and entities. An app without one gets the defaults. A page passes its type to `connect`.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
  * @example
@@ -65,7 +66,9 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
  * const config = defineApp({ maxHosts: 8, idleTimeout: '1m', memoryMb: 1024 })
  * ```
  */
-export function defineApp(config: AppConfig): AppConfig {
+export function defineApp<Exposed extends readonly Exposure[] = []>(
+  config: Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined },
+): Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined } {
   parseConfig(config)
   return Object.defineProperty({ ...config }, BRAND, { value: true })
 }

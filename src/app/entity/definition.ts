@@ -119,6 +119,21 @@ const ID_LENGTH_MAX = 256
  */
 export function entity<
   S,
+  E,
+  C extends Commands<S, E>,
+  V extends Views<S>,
+  W,
+  I,
+  LV extends LiveViews<W>,
+  Type extends string = string,
+>(
+  type: Type,
+  // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
+  model: EntityModel<S, E> & { readonly events: Reducers<S> },
+  behavior: EntityBehavior<S, E, C, V, W, I, LV>,
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type }
+export function entity<
+  S,
   E extends Reducers<S>,
   C extends Commands<S, E>,
   V extends Views<S>,

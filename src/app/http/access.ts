@@ -6,14 +6,23 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../entity/definition.js'
 import { watchForChanges } from '../entity/isolation/shared-objects.js'
 import { RejectedError } from '../entity/outcome.js'
-import type { Exchange } from './exchange.js'
+import { every } from '../host/timing.js'
+import type { ServiceState } from './exchange.js'
 import type { ExposeOptions, HttpAccess } from './expose.js'
 import type { GatewayGuard } from './guard.js'
 import { callHook } from './hooks.js'
 import type { HttpHandlerOptions } from './options.js'
 import { hasOwner, isOwnedBy } from './run-ids.js'
+import type { Transport } from './transport.js'
 
-interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenticate'> {
+/** Where a request comes from: an HTTP exchange, or a socket with its handshake. */
+export interface RequestSource {
+  readonly shared: ServiceState
+  readonly transport: Pick<Transport, 'request' | 'native'>
+  readBody?(): Promise<Buffer>
+}
+
+export interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'authenticate'> {
   /** Only a gateway with TLS has one. */
   readonly guard: GatewayGuard | null | undefined
   readonly type: string
@@ -29,22 +38,32 @@ export class Access {
   caller: string | null = null
   #expiresAtMs = Number.POSITIVE_INFINITY
   #principal: Principal | undefined
-  readonly #exchange: Exchange
+  readonly #exchange: RequestSource
   readonly #policy: AccessPolicy
 
-  constructor(exchange: Exchange, policy: AccessPolicy) {
+  constructor(exchange: RequestSource, policy: AccessPolicy) {
     this.#exchange = exchange
     this.#policy = policy
+  }
+
+  get shared(): ServiceState {
+    return this.#exchange.shared
+  }
+
+  /** When the caller's authentication expires, in cluster time. */
+  get expiresAtMs(): number {
+    return this.#expiresAtMs
   }
 
   /** Identifies the caller and returns the body. Every route starts with this. */
   async admit(): Promise<Buffer> {
     const { guard, permission, type } = this.#policy
-    const { transport, request } = this.#exchange
+    const { transport } = this.#exchange
     // Check the permission before buffering the body, and everything afterwards: a client could delay its body until
     // its access is revoked.
     this.#principal = await guard?.admit(transport.native as IncomingMessage, permission, type)
-    const body = ['GET', 'HEAD'].includes(request.method) ? Buffer.alloc(0) : await this.#exchange.readBody()
+    const hasBody = !['GET', 'HEAD'].includes(transport.request.method)
+    const body = (hasBody ? await this.#exchange.readBody?.() : undefined) ?? Buffer.alloc(0)
     this.caller = await this.#authenticate()
     await this.expectValid()
     return body
@@ -83,6 +102,19 @@ export class Access {
       throw new HoldfastError('UNAUTHENTICATED', 'the authentication has ended; log in again')
     await this.expectValid(permission)
     await this.authorize(action)
+  }
+
+  /** Calls `renew` periodically. A check that hangs counts as failed. Returns a function that stops this. */
+  keepRenewing(action: Action, onDenied: (error: unknown) => void): () => void {
+    const { clock, limits } = this.shared
+    let isChecking = false
+    return every(clock, limits.reauthenticateMs, () => {
+      if (isChecking) return onDenied(new HoldfastError('UNAVAILABLE', "the caller's access was not confirmed in time"))
+      isChecking = true
+      this.renew(action).then(() => {
+        isChecking = false
+      }, onDenied)
+    })
   }
 
   /** Authorizes, makes and audits a change. */

@@ -1,10 +1,9 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { EntityDefinition } from '../entity/definition.js'
-import { validateArguments } from '../entity/schema.js'
 import { STREAM_MODES, sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
-import { validateCopy } from './hooks.js'
+import { prepareCommand, viewCall } from './operations.js'
 import { idempotencyKeyOf, lastEventId, parseArguments, wantsStream } from './request.js'
 import type { Route, RouteContext } from './route.js'
 
@@ -41,17 +40,12 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
   return [...commands.map(commandRoute), ...views.map(viewRoute)]
 }
 
-async function serveCommand({ app, exchange, access, id }: RouteContext, definition: EntityDefinition, name: string) {
+async function serveCommand(context: RouteContext, definition: EntityDefinition, name: string) {
+  const { exchange, access, id } = context
   const args = parseArguments('the body', await access.admit())
-  // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
-  const schemas = definition.commandSchemas.get(name)
-  const input = await validateCopy(exchange.shared, args, (copy) => validateArguments(name, schemas, copy))
-  const { caller } = access
-  const idempotencyKey = idempotencyKeyOf(exchange.request, caller)
-  const handle = app.entity(definition.type, id).withOptions({ idempotencyKey })
-  const call = () => (caller === null ? handle : handle.as(caller))[name]!(...args)
-  const reply = await access.change({ operation: 'command', id, name, input }, call)
-  await exchange.sendJson(200, valueToJson(reply ?? null))
+  const idempotencyKey = idempotencyKeyOf(exchange.request, access.caller)
+  const call = await prepareCommand(context, definition, { id, name, args, idempotencyKey })
+  await exchange.sendJson(200, valueToJson((await call()) ?? null))
 }
 
 async function serveView({ app, exchange, access, id, query }: RouteContext, type: string, name: string) {
@@ -60,7 +54,7 @@ async function serveView({ app, exchange, access, id, query }: RouteContext, typ
   await access.authorize(action)
   const mode = STREAM_MODES.find((it) => it === (query.get('mode') ?? 'values'))
   if (mode === undefined) throw invalidArgument('mode', query.get('mode'), 'values, patches or splices')
-  const view = [name, access.caller, ...parseArguments('args', query.get('args') ?? '')] as const
+  const view = viewCall(access, name, parseArguments('args', query.get('args') ?? ''))
   const handle = app.entity(type, id)
   if (!wantsStream(exchange.request)) {
     const value = await handle.query(...view)

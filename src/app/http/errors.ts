@@ -1,7 +1,7 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
-import { RejectedError } from '../entity/outcome.js'
+import { messageOf, RejectedError } from '../entity/outcome.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
@@ -40,8 +40,16 @@ const statuses: Partial<Record<ErrorCode, number>> = {
  * Whether the message must be hidden from clients. It may quote an exception, which could reveal entity state or
  * another caller's arguments.
  */
-export function hasPrivateMessage(error: RejectedError | HoldfastError): boolean {
+function hasPrivateMessage(error: RejectedError | HoldfastError): boolean {
   return error instanceof HoldfastError && ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL'].includes(error.code)
+}
+
+/** Returns the error to tell a client about, and logs the original if the client does not get its message. */
+export function toKnownError(error: unknown, logError: (error: unknown) => void): RejectedError | HoldfastError {
+  const isKnown = error instanceof RejectedError || error instanceof HoldfastError
+  // The reason for a suspension was already logged by the entity's host.
+  if (!isKnown || (hasPrivateMessage(error) && error.code !== 'SUSPENDED')) logError(error)
+  return isKnown ? error : new HoldfastError('INTERNAL', messageOf(error))
 }
 
 /** Maps an error to its HTTP status and JSON body. */

@@ -1,5 +1,4 @@
 import { valueToJson } from '../../client/data/value-json.js'
-import { HoldfastError } from '../../common/base/errors.js'
 import { type DiffOptions, diff } from '../entity/patch/diff.js'
 import { every } from '../host/timing.js'
 import type { Access, Action } from './access.js'
@@ -46,7 +45,7 @@ export async function sendEvents(exchange: Exchange, stream: EventStream): Promi
   const timerCancels = [
     every(clock, limits.keepAliveMs, () => void exchange.send('write', ':\n\n')),
     clock.setTimer(streamMsMax, () => exchange.interrupt()),
-    keepRenewingAccess(exchange, stream, (error) => {
+    stream.access.keepRenewing(stream.action, (error) => {
       denial ??= error
       exchange.interrupt()
     }),
@@ -63,18 +62,6 @@ export async function sendEvents(exchange: Exchange, stream: EventStream): Promi
   }
   if (denial !== undefined) throw denial
   await exchange.send('end', '')
-}
-
-/** Checks the caller's access periodically. A check that hangs counts as failed. Returns a function that stops this. */
-function keepRenewingAccess({ shared }: Exchange, { access, action }: EventStream, onDenied: (error: unknown) => void) {
-  let isChecking = false
-  return every(shared.clock, shared.limits.reauthenticateMs, () => {
-    if (isChecking) return onDenied(new HoldfastError('UNAVAILABLE', "the caller's access was not confirmed in time"))
-    isChecking = true
-    access.renew(action).then(() => {
-      isChecking = false
-    }, onDenied)
-  })
 }
 
 /**

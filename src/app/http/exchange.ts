@@ -8,8 +8,8 @@ const SLOW_UPLOAD_MS = 1_000
 /** A long body is written in parts of this size, so that `stallMs` limits each part and not the whole. */
 const WRITE_BYTES_MAX = 64 * 1024
 
-/** A request body that is still arriving. */
-interface Upload {
+/** A request body that is still arriving, or the buffers of a socket. */
+export interface Upload {
   readonly startedMs: number
   bytes: number
   /** Fails the request, and frees its bytes. */
@@ -212,7 +212,7 @@ export class Exchange {
  * clients could hold all memory by trickling the ends of large bodies. A quota per address would not help, because behind
  * a proxy all clients have the same one.
  */
-function makeRoom(shared: ServiceState, own: Upload | null): boolean {
+export function makeRoom(shared: ServiceState, own: Upload | null): boolean {
   const isFull = () => shared.heldBytes > shared.limits.heldBytesMax
   if (!isFull()) return true
   const slowBeforeMs = shared.clock.monotonicMs() - SLOW_UPLOAD_MS
@@ -224,7 +224,7 @@ function makeRoom(shared: ServiceState, own: Upload | null): boolean {
   return !isFull()
 }
 
-function overloadedError(): HoldfastError {
+export function overloadedError(): HoldfastError {
   return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
 }
 

@@ -3,7 +3,7 @@ import { definitionOf, expectName, handlerOf } from '../entity/definition.js'
 import type { Entity } from '../entity/types.js'
 import { expectPriority } from '../limit/priority.js'
 import type { Priority } from '../limit/types.js'
-import type { AnySignals, Workflow } from '../workflow/types.js'
+import type { Workflow } from '../workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =
@@ -21,6 +21,8 @@ export type RunOperation =
   | 'complete'
   | 'rerun'
   | 'restart'
+
+export const DEFAULT_OPERATIONS = ['start', 'result'] as const
 
 /** The permission that each operation requires at the gateway of a cluster with TLS. */
 export const RUN_PERMISSIONS = {
@@ -75,25 +77,27 @@ export interface ExposeOptions {
 }
 
 /** The parts of an entity type to serve. Both lists are empty by default. */
-export interface ExposeEntityOptions<C, V> extends ExposeOptions {
+export interface ExposeEntityOptions<Command extends string = string, View extends string = string>
+  extends ExposeOptions {
   /** Served as `POST /type/id/command`. */
-  readonly commands?: readonly (keyof C & string)[] | undefined
+  readonly commands?: readonly Command[] | undefined
   /** Served as `GET /type/id/view`. */
-  readonly views?: readonly (keyof V & string)[] | undefined
+  readonly views?: readonly View[] | undefined
 }
 
 /** The parts of a workflow or function to serve, under `/-/runs/name`. */
-export interface ExposeWorkflowOptions<Signals = AnySignals> extends ExposeOptions {
+export interface ExposeWorkflowOptions<Signal extends string = string, Operation extends RunOperation = RunOperation>
+  extends ExposeOptions {
   /**
    * What clients may do with runs.
    * @defaultValue `['start', 'result']`
    */
-  readonly operations?: readonly RunOperation[] | undefined
+  readonly operations?: readonly Operation[] | undefined
   /**
    * The signals that clients may send.
    * @defaultValue none
    */
-  readonly signals?: readonly (keyof Signals & string)[] | undefined
+  readonly signals?: readonly Signal[] | undefined
   /**
    * The priority of the runs that clients start. Clients cannot choose it, and their fairness key is their name.
    * @defaultValue 3
@@ -102,9 +106,11 @@ export interface ExposeWorkflowOptions<Signals = AnySignals> extends ExposeOptio
 }
 
 /** An item of the `expose` option, as returned by {@link expose}. */
-export interface Exposure extends ExposeEntityOptions<never, never>, ExposeWorkflowOptions {
+export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWorkflowOptions {
   /** The entity type, workflow or function. */
   readonly definition: Entity
+  /** Carries the types of what is exposed, for the browser client. It does not exist at run time. */
+  readonly api?: Api
 }
 
 /**
@@ -116,13 +122,34 @@ export interface Exposure extends ExposeEntityOptions<never, never>, ExposeWorkf
  * expose(Counter, { commands: ['add'], views: ['count'], authorize: ({ caller, id }) => caller === id })
  * ```
  */
-export function expose<S, E, C, V>(entity: Entity<S, E, C, V>, options: NoInfer<ExposeEntityOptions<C, V>>): Exposure
+export function expose<
+  S,
+  E,
+  C,
+  V,
+  Type extends string,
+  Command extends keyof C & string = never,
+  View extends keyof V & string = never,
+>(
+  entity: Entity<S, E, C, V> & { readonly type: Type },
+  options: ExposeEntityOptions<Command, View>,
+): Exposure<{ entity: Type; commands: Pick<C, Command>; views: Pick<V, View> }>
 /** Serves a workflow or function over HTTP. By default, clients can only start runs and read their results. */
-export function expose<Signals>(
-  workflow: Workflow<never, unknown, Signals>,
-  options?: NoInfer<ExposeWorkflowOptions<Signals>>,
-): Exposure
-export function expose(target: Entity, options: Omit<Exposure, 'definition'> = {}): Exposure {
+export function expose<
+  Target extends Workflow<never, unknown, unknown>,
+  Signal extends keyof NonNullable<Target['signalTypes']> & string = never,
+  Operation extends RunOperation = 'start' | 'result',
+>(
+  workflow: Target,
+  options?: ExposeWorkflowOptions<Signal, Operation>,
+): Exposure<{
+  workflow: Target['type']
+  input: Parameters<NonNullable<Target['signature']>>[0]
+  result: ReturnType<NonNullable<Target['signature']>>
+  signals: Pick<NonNullable<Target['signalTypes']>, Signal>
+  operations: Record<Operation, true>
+}>
+export function expose(target: Entity, options: Omit<Exposure, 'definition' | 'api'> = {}): Exposure {
   const definition = definitionOf(target, 'the first argument of expose')
   const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const
   const { commands = [], views = [], signals = [], operations = [] } = options

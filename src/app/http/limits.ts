@@ -24,6 +24,18 @@ export const gatewayLimits = {
   keepAliveMs: 15_000,
   /** How often the caller of an open stream is authenticated and authorized again. */
   reauthenticateMs: 5_000,
+  /** The open requests and watches of one socket. */
+  socketRequestsMax: 256,
+  /** Above this much memory, a socket's requests get `OVERLOADED`. At twice as much, it is closed. */
+  socketBytesMax: 16 * MiB,
+  /** Reading from a socket pauses above this rate. An empty frame counts as a message, and so does every 4 KiB. */
+  socketMessagesPerSecondMax: 1_000,
+  /** A socket without requests or watches is closed after this time, so that it does not keep a deployed app awake. */
+  socketIdleMs: 30_000,
+  /** The sockets of one named caller. */
+  callerSocketsMax: 32,
+  /** The distinct views and arguments with which one caller watches one entity. */
+  callerFeedsMax: 16,
 }
 
 export type GatewayLimits = Readonly<typeof gatewayLimits>

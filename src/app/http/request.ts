@@ -67,6 +67,10 @@ export function parseValue(what: string, text: string | Buffer): unknown {
 /** Parses a JSON array of arguments. Empty text means no arguments. */
 export function parseArguments(what: string, text: string | Buffer): unknown[] {
   const args = text.length === 0 ? [] : parseValue(what, text)
+  return expectArguments(what, args)
+}
+
+export function expectArguments(what: string, args: unknown): unknown[] {
   if (Array.isArray(args) && args.length <= ARGUMENTS_MAX) return args
   throw invalidArgument(what, args, `a JSON array of up to ${ARGUMENTS_MAX} arguments, such as [50]`)
 }
@@ -74,7 +78,10 @@ export function parseArguments(what: string, text: string | Buffer): unknown[] {
 /** Hashes the Idempotency-Key with the caller, so that any string gives a valid key or run id of the caller's own. */
 export function idempotencyKeyOf({ headers }: Request, caller: string | null): string | undefined {
   const key = headers.get('idempotency-key')
-  if (!key) return undefined
+  return key ? scopedKey(key, caller) : undefined
+}
+
+export function scopedKey(key: string, caller: string | null): string {
   return createHash('sha256')
     .update(`${caller ?? ''}/${key}`)
     .digest('hex')

@@ -5,19 +5,17 @@ import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../entity/outcome.js'
-import { validate } from '../entity/schema.js'
 import type { RunHandle } from '../host/caller/run.js'
 import type { Run, RunSummary } from '../host/run-types.js'
 import { journalToJson } from '../journal-file.js'
 import type { RunStatus } from '../workflow/types.js'
 import type { WorkflowDefinition } from '../workflow/workflow.js'
 import { toErrorResponse } from './errors.js'
-import { currentNameOf, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
-import { validateCopy } from './hooks.js'
+import { currentNameOf, DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { prepareStart, publicRunError, sendSignal } from './operations.js'
 import { serveOutput } from './output-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
-import { generatedRunId } from './run-ids.js'
 
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
@@ -37,7 +35,7 @@ interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
 }
 
 export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Route[] {
-  const { operations = ['start', 'result'], signals = [], priority } = exposure
+  const { operations = DEFAULT_OPERATIONS, signals = [], priority } = exposure
   const { type } = workflow
   const toRoute = ({ method, path, serve, ...description }: RunRoute, permission: Route['permission']): Route => ({
     method,
@@ -133,7 +131,7 @@ function repairRoute(
   }
 }
 
-function signalRoute({ type, runSchemas }: WorkflowDefinition, name: string): RunRoute {
+function signalRoute({ runSchemas }: WorkflowDefinition, name: string): RunRoute {
   const schema = runSchemas.signals.get(name)
   return {
     method: 'POST',
@@ -143,26 +141,20 @@ function signalRoute({ type, runSchemas }: WorkflowDefinition, name: string): Ru
     parameters: ['Idempotency-Key'],
     body: { value: schema },
     statuses: [204],
-    async serve({ app, exchange, access, id }) {
+    async serve(context) {
+      const { exchange, access, workflow, id } = context
       const data = parseValue('the body', await access.admit())
-      const input = await validateCopy(exchange.shared, data, (copy) => validate(`the signal ${name}`, schema, copy))
-      const idempotencyKey = idempotencyKeyOf(exchange.request, access.caller)
-      const send = () => app.getRun(type, id).signal(name, data, { idempotencyKey })
-      await access.change({ operation: 'signal', id, name, input }, send)
+      await sendSignal(context, workflow, { id, name, data, key: idempotencyKeyOf(exchange.request, access.caller) })
       await exchange.sendNoContent()
     },
   }
 }
 
 async function serveStart(context: RunContext): Promise<void> {
-  const { app, exchange, access, workflow } = context
+  const { exchange, access, workflow } = context
   const body = parseValue('the body', await access.admit())
-  const input = await validateCopy(exchange.shared, body, (copy) =>
-    validate('the input', workflow.runSchemas.input, copy),
-  )
-  const id =
-    context.id ||
-    generatedRunId(access.caller, idempotencyKeyOf(exchange.request, access.caller) ?? exchange.shared.newRunId())
+  const key = idempotencyKeyOf(exchange.request, access.caller)
+  const { id, start } = await prepareStart(context, workflow, { id: context.id, body, key, priority: context.priority })
   const waitMs = waitMsOf(context)
   if (waitMs > 0) {
     if (!context.operations.includes('result'))
@@ -170,8 +162,7 @@ async function serveStart(context: RunContext): Promise<void> {
     await access.expectValid('view')
     await access.authorize({ operation: 'result', id })
   }
-  const options = { id, fairnessKey: access.caller ?? undefined, priority: context.priority }
-  const run = await access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, options))
+  const run = await start()
   exchange.headers.Location = `${context.basePath}/-/runs/${workflow.type}/${encodeURIComponent(id)}/result`
   if (waitMs === 0) return exchange.sendJson(202, { id })
   // The run has started, so an error in waiting for it must not tell the client that nothing has happened.
@@ -197,16 +188,8 @@ async function sendResult({ exchange, access }: RunContext, run: Run, timeout?: 
   const error = outcome.reason as HoldfastError | RejectedError
   if (exchange.signal.aborted || error.code === 'DEADLINE_EXCEEDED') return exchange.sendJson(202, { id })
   if (!(error instanceof RejectedError) || error.code === 'NOT_FOUND') throw error
-  const { body } = toErrorResponse(new RejectedError(error.code, publicDetailsOf(error)))
+  const { body } = toErrorResponse(publicRunError(error))
   return exchange.sendJson(409, { ...body, mayHaveBeenApplied: exchange.request.method !== 'GET' })
-}
-
-/** Omits the message, which could reveal private data, and the code of an unexpected exception. */
-function publicDetailsOf({ details }: RejectedError): object | undefined {
-  const { step, name, code } = Object(details)
-  if (step === undefined) return undefined
-  const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
-  return isExpected && code !== undefined ? { step, code } : { step }
 }
 
 async function serveRead(

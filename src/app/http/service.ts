@@ -2,16 +2,17 @@ import { TrieRouter } from 'hono/router/trie-router'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import type { Random } from '../../common/base/ports.js'
 import { CHALLENGE } from '../../common/security/http.js'
 import { definitionOf } from '../entity/definition.js'
-import { messageOf, RejectedError } from '../entity/outcome.js'
+import { messageOf } from '../entity/outcome.js'
 import type { Tracer } from '../host/tracing.js'
 import type { App } from '../host/types.js'
 import { workflowOf } from '../workflow/workflow.js'
 import { Access } from './access.js'
 import { Assets } from './assets.js'
 import { entityRoutes } from './entity-routes.js'
-import { hasPrivateMessage, toErrorResponse } from './errors.js'
+import { toErrorResponse, toKnownError } from './errors.js'
 import { failStream } from './event-stream.js'
 import { Exchange, type ServiceState } from './exchange.js'
 import type { Exposure } from './expose.js'
@@ -23,6 +24,8 @@ import { OriginPolicy } from './origins.js'
 import { decodeId, wantsStream } from './request.js'
 import type { Route } from './route.js'
 import { runRoutes } from './run-routes.js'
+import type { SocketEvents, SocketHandshake, SocketPort } from './socket/port.js'
+import { SocketServer } from './socket/server.js'
 import type { Transport } from './transport.js'
 
 export interface HttpDeps extends HookDeps {
@@ -31,6 +34,7 @@ export interface HttpDeps extends HookDeps {
   /** Checks cluster permissions. Only a gateway with TLS has one. */
   readonly guard?: GatewayGuard | null
   readonly tracer?: Tracer | undefined
+  readonly random: Random
   /** Returns an id that other clients cannot guess. */
   readonly newRunId: () => string
   /** How long `close` waits for requests in flight. */
@@ -61,6 +65,7 @@ export class HttpService {
   readonly #options: HttpHandlerOptions
   readonly #origins: OriginPolicy
   readonly #shared: ServiceState
+  readonly #sockets: SocketServer
   readonly #router = new TrieRouter<Route>()
   readonly #exchanges = new Set<Exchange>()
   #isClosed = false
@@ -92,6 +97,7 @@ export class HttpService {
         throw new HoldfastError('INVALID_ARGUMENT', `${route.method} ${route.path} is exposed twice; remove one`)
       this.#router.add(route.method, route.path, route)
     }
+    this.#sockets = new SocketServer({ ...deps, shared: this.#shared }, options)
   }
 
   openapi(basePath = this.basePath): object {
@@ -162,7 +168,12 @@ export class HttpService {
     this.#exchanges.delete(exchange)
   }
 
-  /** Ends event streams, which clients resume elsewhere, and gives other requests the grace period to finish. */
+  /** Serves a WebSocket that a transport has opened. The session authenticates its client. */
+  acceptSocket(port: SocketPort, handshake: SocketHandshake): SocketEvents {
+    return this.#sockets.accept(port, handshake)
+  }
+
+  /** Ends event streams and sockets, which clients resume elsewhere, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#isClosed = true
     const exchanges = [...this.#exchanges]
@@ -174,8 +185,10 @@ export class HttpService {
       for (const { transport } of this.#exchanges) transport.destroy()
     })
     for (const exchange of exchanges) exchange.drain()
+    const socketsClosed = this.#sockets.close()
     for (const { transport } of exchanges) await transport.closed
     cancel()
+    await socketsClosed
   }
 
   async #traced(exchange: Exchange, route: string, serve: () => Promise<void>): Promise<void> {
@@ -210,10 +223,7 @@ export class HttpService {
   }
 
   #sendError(exchange: Exchange, error: unknown): Promise<void> {
-    const isKnown = error instanceof RejectedError || error instanceof HoldfastError
-    // The reason for a suspension was already logged by the entity's host.
-    if (!isKnown || (hasPrivateMessage(error) && error.code !== 'SUSPENDED')) this.#shared.logError(error)
-    const problem = toErrorResponse(isKnown ? error : new HoldfastError('INTERNAL', messageOf(error)))
+    const problem = toErrorResponse(toKnownError(error, this.#shared.logError))
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
     if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))
       return failStream(exchange, problem)

@@ -25,16 +25,16 @@ export interface Fn<Input = never, Result = unknown> extends Task<[Input], Resul
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function fn<Input = void, Result = void>(
-  name: string,
+export function fn<Input = void, Result = void, Name extends string = string>(
+  name: Name,
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
-): Fn<Input, Result>
+): Fn<Input, Result> & { readonly type: Name }
 /** Defines a function with its own timeout, retry policy or retention. See {@link FnOptions}. */
-export function fn<Input = void, Result = void>(
-  name: string,
+export function fn<Input = void, Result = void, Name extends string = string>(
+  name: Name,
   options: FnOptions<Input>,
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
-): Fn<Input, Result>
+): Fn<Input, Result> & { readonly type: Name }
 export function fn(name: string, ...rest: unknown[]): Fn {
   const [options, handler] = optionsAndFunction<FnOptions>(rest)
   expectArgument('the options', options, 'an object')

@@ -82,16 +82,16 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function workflow<Input = void, Result = void>(
-  name: string,
+export function workflow<Input = void, Result = void, Name extends string = string>(
+  name: Name,
   build: (w: WorkflowBuilder, input: Input) => Result,
-): Workflow<Input, Result extends Ref<infer Value> ? Value : Result>
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
 /** Defines a workflow with its own retention, version or number of shards. See {@link WorkflowOptions}. */
-export function workflow<Input = void, Result = void, Signals = AnySignals>(
-  name: string,
+export function workflow<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+  name: Name,
   options: WorkflowOptions<Input, Signals>,
   build: (w: WorkflowBuilder<Signals>, input: Input) => Result,
-): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals>
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals> & { readonly type: Name }
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
   expectArgument('the options', options, 'an object')

@@ -1,21 +1,11 @@
 import { invalidArgument } from './arguments.js'
+import { DAY_MS, type Duration, parseDuration, UNIT_MS } from './parse-duration.js'
 
-/** A length of time: a number of milliseconds, or a string such as `'500ms'`, `'5s'`, `'10m'`, `'1h'` or `'30d'`. */
-export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
+export { type Duration, parseDuration }
 
-const DAY_MS = 86_400_000
-const UNIT_MS: Readonly<Record<string, number>> = { d: DAY_MS, h: 3_600_000, m: 60_000, s: 1_000, ms: 1 }
 export const DURATION_MS_MAX = 36_525 * DAY_MS
 /** Node's timers overflow at 2^31 ms, a little under 25 days, and then fire immediately. */
 const TIMEOUT_MS_MAX = 24 * DAY_MS
-
-/** Converts a {@link Duration} to milliseconds. Returns NaN for any other value. */
-export function parseDuration(value: unknown): number {
-  if (typeof value === 'number') return value
-  if (typeof value !== 'string') return Number.NaN
-  const [, amount, unit = ''] = /^([\d.]+(?:e[+-]?\d+)?)(ms|[smhd])$/.exec(value) ?? []
-  return Math.round(Number(amount) * (UNIT_MS[unit] ?? Number.NaN))
-}
 
 /** Formats milliseconds in the largest unit that divides them: 90,000 becomes `90s`. */
 export function formatDuration(ms: number): string {

@@ -161,7 +161,7 @@ function isArrayIndex(name: string): boolean {
 }
 
 /** Estimates the size of a value as JSON. It stops counting at `limit`. */
-function sizeOf(value: unknown, limit: number): number {
+export function sizeOf(value: unknown, limit: number): number {
   if (typeof value === 'string' || value instanceof Uint8Array) return value.length + 2
   if (typeof value !== 'object' || value === null || value instanceof Date) return String(value).length
   let size = 2

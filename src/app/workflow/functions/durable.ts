@@ -24,16 +24,16 @@ const CONCURRENCY_DEFAULT = 1_000
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function durable<Input = void, Result = void>(
-  name: string,
+export function durable<Input = void, Result = void, Name extends string = string>(
+  name: Name,
   handler: (ctx: DurableContext<Input>, input: Input) => PromiseLike<Result>,
-): Workflow<Input, Result>
+): Workflow<Input, Result> & { readonly type: Name }
 /** Defines a durable function with its own failure policy, signals or version. See {@link DurableOptions}. */
-export function durable<Input = void, Result = void, Signals = AnySignals>(
-  name: string,
+export function durable<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+  name: Name,
   options: DurableOptions<Input, Signals>,
   handler: (ctx: DurableContext<Input, Signals>, input: Input) => PromiseLike<Result>,
-): Workflow<Input, Result, Signals>
+): Workflow<Input, Result, Signals> & { readonly type: Name }
 export function durable(name: string, ...rest: unknown[]): Workflow {
   const [options, handler] = optionsAndFunction<DurableOptions>(rest)
   expectArgument('the options', options, 'an object')

@@ -52,6 +52,7 @@ export class SimulatedWorld implements World {
       logger: { log: (_, message) => this.log.push(message) },
       userCode: { runEntity: (_, action) => action(), runHandler: (_, action) => action() },
       limits: gatewayLimits,
+      random: { next: () => 0 },
       newRunId: () => this.app.idempotencyKey(),
     }
     const handler = createHandler(new HttpService(deps, this.program.http!))

@@ -1,0 +1,105 @@
+/** What clients can do with entities and runs. HTTP routes and sockets share this, and differ only in their formats. */
+import { invalidArgument } from '../../common/base/arguments.js'
+import type { EntityDefinition } from '../entity/definition.js'
+import { RejectedError } from '../entity/outcome.js'
+import { validate, validateArguments } from '../entity/schema.js'
+import type { OutputBatch } from '../host/caller/output.js'
+import type { RunHandle } from '../host/caller/run.js'
+import type { OutputEvent, OutputOptions, Run } from '../host/run-types.js'
+import type { App } from '../host/types.js'
+import type { Priority } from '../limit/types.js'
+import type { WorkflowDefinition } from '../workflow/workflow.js'
+import type { Access } from './access.js'
+import { validateCopy } from './hooks.js'
+import { generatedRunId } from './run-ids.js'
+
+/** Child runs are nested at most this deep. */
+const LINKS_MAX = 16
+
+interface OperationContext {
+  readonly app: App
+  /** It has admitted the request. */
+  readonly access: Access
+}
+
+/** Validates a command's arguments, and returns a function that authorizes and makes the call. */
+export async function prepareCommand(
+  { app, access }: OperationContext,
+  definition: EntityDefinition,
+  { id, name, args, idempotencyKey }: { id: string; name: string; args: unknown[]; idempotencyKey: string | undefined },
+): Promise<() => Promise<unknown>> {
+  // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
+  const schemas = definition.commandSchemas.get(name)
+  const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
+  const { caller } = access
+  const handle = app.entity(definition.type, id).withOptions({ idempotencyKey })
+  const call = () => (caller === null ? handle : handle.as(caller))[name]!(...args)
+  return () => access.change({ operation: 'command', id, name, input }, call)
+}
+
+/** A view gets the caller as its first argument, which a client thus cannot forge. */
+export function viewCall({ caller }: Access, name: string, args: readonly unknown[]): [string, ...unknown[]] {
+  return [name, caller, ...args]
+}
+
+/**
+ * Validates a run's input, and returns the run's id and a function that authorizes and starts it. If `id` is empty, the
+ * run belongs to the caller, and `key` determines the rest of its id.
+ */
+export async function prepareStart(
+  { app, access }: OperationContext,
+  workflow: WorkflowDefinition,
+  request: { id: string; body: unknown; key: string | undefined; priority: Priority | undefined },
+): Promise<{ id: string; start(): Promise<Run> }> {
+  const { body, key, priority } = request
+  const { shared, caller } = access
+  const input = await validateCopy(shared, body, (copy) => validate('the input', workflow.runSchemas.input, copy))
+  const id = request.id || generatedRunId(caller, key ?? shared.newRunId())
+  const options = { id, fairnessKey: caller ?? undefined, priority }
+  const start = () => access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, options))
+  return { id, start }
+}
+
+export async function sendSignal(
+  { app, access }: OperationContext,
+  { type, runSchemas }: WorkflowDefinition,
+  { id, name, data, key }: { id: string; name: string; data: unknown; key: string | undefined },
+): Promise<void> {
+  const schema = runSchemas.signals.get(name)
+  const input = await validateCopy(access.shared, data, (copy) => validate(`the signal ${name}`, schema, copy))
+  const send = () => app.getRun(type, id).signal(name, data, { idempotencyKey: key })
+  await access.change({ operation: 'signal', id, name, input }, send)
+}
+
+/** Describes how a run has failed. It omits the message, which could reveal private data, and the code of a bug. */
+export function publicRunError(error: RejectedError): RejectedError {
+  const { step, name, code } = Object(error.details)
+  if (step === undefined) return new RejectedError(error.code)
+  const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
+  return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
+}
+
+/** Opens the output of a run that the caller may read, or of the descendant to which `child` leads. */
+export async function openOutput(
+  { app }: OperationContext,
+  workflow: string,
+  { id, child, ...options }: OutputOptions & { id: string; child: string | undefined },
+): Promise<{ batches: AsyncGenerator<OutputBatch>; links: readonly string[] }> {
+  const links = child?.split('.', LINKS_MAX + 1) ?? []
+  let run = app.getRun(workflow, id)
+  for (const link of links) run = app.getRun(...(await childAt(run, link)))
+  return { batches: (run as RunHandle).outputBatches(options), links }
+}
+
+/** Finds a child in its parent's stream. A client can thus reach only the descendants of a run that it may read. */
+async function childAt(parent: Run, link: string): Promise<[workflow: string, id: string]> {
+  const event = await (parent as RunHandle).outputEventAt(link)
+  if (event?.type !== 'child') throw invalidArgument('child', link, 'the field "child" of an event of this stream')
+  return [event.workflow, event.id]
+}
+
+/** What a client learns about an event other than a chunk. It gets a link to a child, instead of the child's id. */
+export function publicFieldsOf(event: Exclude<OutputEvent, { type: 'chunk' }>, links: readonly string[]): object {
+  const { step, position } = event
+  return event.type === 'reset' ? { step } : { step, item: event.item, child: [...links, position].join('.') }
+}

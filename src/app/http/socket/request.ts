@@ -1,0 +1,103 @@
+import type { RequestMessage, Update } from '../../../browser/protocol.js'
+import { valueToJson } from '../../../client/data/value-json.js'
+import { onAbort } from '../../../common/base/abort.js'
+import type { App } from '../../host/types.js'
+import type { Access, Action } from '../access.js'
+import { overloadedError } from '../exchange.js'
+import type { FeedQuota } from './feed-quota.js'
+import type { Wire } from './wire.js'
+
+/**
+ * Why a request is over, as the reason of its signal. It is `lost` if the client is expected to make it again, as after a
+ * broken socket or a transient error.
+ */
+export type EndReason = 'ended' | 'lost'
+
+/** What a request needs from its session. */
+export interface RequestHost {
+  readonly app: App
+  readonly wire: Wire
+  readonly feeds: FeedQuota
+  /** Distinguishes the session from the others of its server. */
+  readonly number: number
+  hasRoom(): boolean
+  trackMemory(bytes: number): void
+}
+
+/** One open request of a socket. */
+export class SocketRequest {
+  readonly session: RequestHost
+  readonly message: RequestMessage
+  readonly access: Access
+  /** Set once a change has a result that all its attempts get. */
+  hasOutcome = false
+  /** The error that has ended the request from outside its handler. */
+  failure: unknown
+  readonly #ended = new AbortController()
+  #heldBytes = 0
+
+  constructor(session: RequestHost, message: RequestMessage, access: Access) {
+    this.session = session
+    this.message = message
+    this.access = access
+  }
+
+  get app(): App {
+    return this.session.app
+  }
+
+  /** Aborted with an `EndReason` when the request is over. */
+  get signal(): AbortSignal {
+    return this.#ended.signal
+  }
+
+  end(reason: EndReason): void {
+    this.#ended.abort(reason)
+  }
+
+  /** Stops the handler, and answers with `error`. */
+  fail(error: unknown): void {
+    if (this.signal.aborted) return
+    this.failure = error
+    this.end((error as { code?: string }).code === 'UNAVAILABLE' ? 'lost' : 'ended')
+  }
+
+  /** Authorizes a stream now, and periodically until it ends. */
+  async authorizeStream(action: Action): Promise<void> {
+    await this.access.authorize(action)
+    if (this.signal.aborted) return
+    const stop = this.access.keepRenewing(action, (error) => this.fail(error))
+    onAbort(this.signal, stop)
+  }
+
+  push({ body, isReset }: Update): void {
+    if (!this.signal.aborted)
+      this.session.wire.send({ op: 'update', n: this.message.n, body: valueToJson(body), isReset })
+  }
+
+  /** Calls `action` once the socket's congestion has ended, unless the request ends first. */
+  whenWritable(action: () => void): void {
+    if (this.signal.aborted) return
+    const cancel = this.session.wire.whenWritable(() => {
+      unlisten()
+      try {
+        action()
+      } catch (error) {
+        this.fail(error)
+      }
+    })
+    const unlisten = onAbort(this.signal, cancel)
+  }
+
+  /**
+   * Says how much memory the handler holds.
+   *
+   * @throws HoldfastError `OVERLOADED` if that is more than before, and the socket has no room.
+   */
+  hold(bytes: number): void {
+    const growth = bytes - this.#heldBytes
+    this.#heldBytes = bytes
+    this.session.trackMemory(growth)
+    if (growth > 0 && !this.session.hasRoom()) throw overloadedError()
+  }
+}

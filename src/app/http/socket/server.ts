@@ -1,0 +1,66 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { HttpHandlerOptions } from '../options.js'
+import { endpointKey, endpointsOf } from './endpoints.js'
+import { FeedQuota } from './feed-quota.js'
+import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
+import { MOVE_SPREAD_MS, type SessionDeps, SocketSession } from './session.js'
+
+/** At shutdown, moves are this far apart on average, so that a server with few sockets stops at once. */
+const MOVE_GAP_MS = 10
+/** At shutdown, a client has this long to move. There may be no other server to move to. */
+const DRAIN_MS = 2_000
+
+type SocketServerDeps = Pick<SessionDeps, 'app' | 'shared' | 'random'> &
+  Partial<Pick<SessionDeps, 'guard' | 'tracer'>> & { readonly graceMs: number }
+
+/** The sockets of one HTTP service. */
+export class SocketServer {
+  readonly #deps: SessionDeps
+  readonly #graceMs: number
+  readonly #sessions = new Set<SocketSession>()
+  readonly #socketsByCaller = new Map<string, number>()
+  #nextNumber = 1
+  #isClosed = false
+
+  constructor(deps: SocketServerDeps, { expose = [], authenticate }: HttpHandlerOptions) {
+    const { app, shared, random, guard, tracer } = deps
+    const endpoints = new Map(expose.flatMap(endpointsOf).map((endpoint) => [endpointKey(endpoint), endpoint]))
+    const feeds = new FeedQuota(shared)
+    const admitCaller = (caller: string) => this.#admitCaller(caller)
+    this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, admitCaller }
+    this.#graceMs = deps.graceMs
+  }
+
+  accept(port: SocketPort, handshake: SocketHandshake): SocketEvents {
+    const refusal = this.#isClosed ? new HoldfastError('UNAVAILABLE', 'the server is stopping') : handshake.refusal
+    const session = new SocketSession(this.#deps, port, { ...handshake, refusal }, this.#nextNumber++)
+    this.#sessions.add(session)
+    void session.closed.then(() => this.#sessions.delete(session))
+    return session
+  }
+
+  /** Asks all clients to move, and resolves when their sockets have closed. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    const sessions = [...this.#sessions]
+    const spreadMs = Math.min(MOVE_SPREAD_MS, this.#graceMs / 2, MOVE_GAP_MS * sessions.length)
+    const withinMs = Math.min(DRAIN_MS, this.#graceMs / 2)
+    for (const session of sessions) session.move({ inMs: this.#deps.random.next() * spreadMs, withinMs })
+    for (const session of sessions) await session.closed
+    this.#deps.feeds.close()
+  }
+
+  #admitCaller(caller: string): () => void {
+    const { callerSocketsMax } = this.#deps.shared.limits
+    const counts = this.#socketsByCaller
+    const count = counts.get(caller) ?? 0
+    if (count >= callerSocketsMax)
+      throw new HoldfastError('OVERLOADED', `${caller} has ${count} sockets on this server; close some pages`)
+    counts.set(caller, count + 1)
+    return () => {
+      const left = counts.get(caller)! - 1
+      if (left === 0) counts.delete(caller)
+      else counts.set(caller, left)
+    }
+  }
+}

@@ -1,0 +1,173 @@
+import {
+  CLOSE_CODES,
+  FrameReader,
+  MESSAGE_LENGTH_MAX,
+  type ServerMessage,
+  toFrames,
+} from '../../../browser/protocol.js'
+import type { ServiceState } from '../exchange.js'
+import type { SocketPort } from './port.js'
+
+/** Streams wait while a frame has been unacknowledged for this long, or this much text is. */
+const CONGESTION = { ms: 500, length: 1024 * 1024 }
+/** This much text counts as one message toward the rate limit. */
+const MESSAGE_COST_LENGTH = 4 * 1024
+
+interface WireEvents {
+  onMessage(line: string): void
+  /** The client has broken the protocol, or has stalled. */
+  onFault(code: number, reason: string): void
+  /** `heldBytes` may have changed. */
+  onBuffered(): void
+}
+
+/**
+ * The server's end of a socket's two streams of messages. It frames them, and limits the rate of one and the backlog of
+ * the other. The backlog is measured by acknowledgements, because the port does not see the buffers of proxies and kernels.
+ */
+export class Wire {
+  /** When the newest frame that the client has acknowledged was sent, on the monotonic clock. */
+  acknowledgedSentMs = Number.NEGATIVE_INFINITY
+  readonly #shared: ServiceState
+  readonly #port: SocketPort
+  readonly #events: WireEvents
+  readonly #reader = new FrameReader()
+  readonly #unacknowledged: { readonly sentMs: number; readonly length: number }[] = []
+  /** Callbacks that wait for the congestion to end, oldest first. */
+  readonly #waiters = new Set<() => void>()
+  #acknowledged = 0
+  #unacknowledgedLength = 0
+  #outgoing = ''
+  /** When the client last acknowledged a frame, or sent more of a long message, behind which its acknowledgements queue. */
+  #progressMs: number
+  #partialSinceMs = 0
+  /** The time at which the messages read so far are within the rate limit. */
+  #paidUntilMs = Number.NEGATIVE_INFINITY
+  #cancelPause: (() => void) | null = null
+  #isClosed = false
+
+  constructor(shared: ServiceState, port: SocketPort, events: WireEvents) {
+    this.#shared = shared
+    this.#port = port
+    this.#events = events
+    this.#progressMs = shared.clock.monotonicMs()
+  }
+
+  get heldBytes(): number {
+    return this.#reader.partial.length + this.#backlog
+  }
+
+  get isCongested(): boolean {
+    const oldestMs = this.#unacknowledged[0]?.sentMs ?? Number.POSITIVE_INFINITY
+    return this.#backlog >= CONGESTION.length || this.#shared.clock.monotonicMs() - oldestMs >= CONGESTION.ms
+  }
+
+  /** The port's count exposes a client that acknowledges frames without reading them. */
+  get #backlog(): number {
+    return this.#outgoing.length + Math.max(this.#unacknowledgedLength, this.#port.bufferedBytes)
+  }
+
+  /** Calls `waiter` once the congestion has ended. Returns a function that cancels this. */
+  whenWritable(waiter: () => void): () => void {
+    this.#waiters.add(waiter)
+    return () => void this.#waiters.delete(waiter)
+  }
+
+  /** Queues a message. Those of one turn of the event loop share their frames. */
+  send(message: ServerMessage): void {
+    if (this.#isClosed) return
+    const line = `${JSON.stringify(message)}\n`
+    if (this.#outgoing === '') this.#shared.clock.defer(() => this.#outgoing !== '' && this.#flush())
+    this.#outgoing += line
+    this.#events.onBuffered()
+  }
+
+  /** Sends a frame, even an empty one, and checks that the client keeps up. */
+  heartbeat(): void {
+    const { clock, limits } = this.#shared
+    const nowMs = clock.monotonicMs()
+    const { length } = this.#reader.partial
+    const uploadMs = limits.stallMs + (1_000 * length) / limits.uploadBytesPerSecondMin
+    if (nowMs - this.#progressMs >= limits.stallMs) return this.#events.onFault(CLOSE_CODES.reconnect, 'silent')
+    if (length > 0 && nowMs - this.#partialSinceMs >= uploadMs)
+      return this.#events.onFault(CLOSE_CODES.reconnect, 'a message is incomplete')
+    this.#flush()
+    this.#wakeWaiters()
+    this.#events.onBuffered()
+  }
+
+  onFrame(text: string | null): void {
+    if (this.#isClosed) return
+    const hadPartial = this.#reader.partial !== ''
+    const frame = text === null ? null : this.#reader.read(text)
+    if (frame === null) return this.#onViolation('a frame is binary or malformed')
+    const { header, lines } = frame
+    if ([...lines, this.#reader.partial].some(({ length }) => length > MESSAGE_LENGTH_MAX))
+      return this.#onViolation(`a message exceeds ${MESSAGE_LENGTH_MAX} characters`)
+    const count = header - this.#acknowledged
+    if (count < 0 || count > this.#unacknowledged.length) return this.#onViolation('an acknowledgement is out of range')
+
+    const nowMs = this.#shared.clock.monotonicMs()
+    if (!hadPartial || lines.length > 0) this.#partialSinceMs = nowMs
+    if (count > 0 || (hadPartial && lines.length === 0)) this.#progressMs = nowMs
+    this.#acknowledge(count)
+    this.#limitRate(Math.max(1, lines.length) + Math.floor(text!.length / MESSAGE_COST_LENGTH))
+    for (const line of lines) if (!this.#isClosed) this.#events.onMessage(line)
+    this.#wakeWaiters()
+    this.#events.onBuffered()
+  }
+
+  /** Sends what is queued, and stops. */
+  close(): void {
+    if (this.#outgoing !== '') this.#flush()
+    this.#isClosed = true
+    this.#reader.partial = ''
+    this.#waiters.clear()
+    this.#cancelPause?.()
+    // The closing handshake has to be read.
+    this.#port.resume()
+  }
+
+  #onViolation(reason: string): void {
+    this.#events.onFault(CLOSE_CODES.protocolError, reason)
+  }
+
+  #flush(): void {
+    const sentMs = this.#shared.clock.monotonicMs()
+    const frames = toFrames(Math.floor(this.#shared.nowMs()), this.#outgoing)
+    this.#outgoing = ''
+    for (const frame of frames) {
+      this.#unacknowledged.push({ sentMs, length: frame.length })
+      this.#unacknowledgedLength += frame.length
+      this.#port.send(frame)
+    }
+  }
+
+  #acknowledge(count: number): void {
+    this.#acknowledged += count
+    for (const { sentMs, length } of this.#unacknowledged.splice(0, count)) {
+      this.#unacknowledgedLength -= length
+      this.acknowledgedSentMs = sentMs
+    }
+  }
+
+  #wakeWaiters(): void {
+    for (const waiter of this.#waiters) {
+      if (this.isCongested) return
+      this.#waiters.delete(waiter)
+      waiter()
+    }
+  }
+
+  /** A token bucket that allows a burst of one second. */
+  #limitRate(messages: number): void {
+    const { clock, limits } = this.#shared
+    const nowMs = clock.monotonicMs()
+    const costMs = (1_000 * messages) / limits.socketMessagesPerSecondMax
+    this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - 1_000) + costMs
+    if (this.#paidUntilMs <= nowMs) return
+    this.#port.pause()
+    this.#cancelPause?.()
+    this.#cancelPause = clock.setTimer(this.#paidUntilMs - nowMs, () => this.#port.resume())
+  }
+}

@@ -1,0 +1,118 @@
+import { parseDuration } from '../common/base/parse-duration.js'
+import { clientError } from './errors.js'
+import { readOutput } from './output.js'
+import type { ClientPorts } from './ports.js'
+import type { RequestFields } from './protocol.js'
+import { Requests } from './requests.js'
+import type { Client, ClientOptions, RunOutputOptions, UntypedConfig, WatchOptions } from './types.js'
+import { toJson } from './values.js'
+import { STORE_OF } from './view-store.js'
+import { Views } from './views.js'
+
+/** The server accepts a key for two minutes. */
+const TIMEOUT_MS_MAX = 60_000
+
+/** What the handles of one client share. */
+interface ClientContext {
+  readonly requests: Requests
+  readonly views: Views
+  readonly timeoutMs: number
+}
+
+type Address = Pick<RequestFields, 'type' | 'id'>
+
+/** Implements `connect`, on any ports. */
+export function createClient<Config = UntypedConfig>(ports: ClientPorts, options: ClientOptions = {}): Client<Config> {
+  const { token, timeout = '10s' } = options
+  const timeoutMs = parseDuration(timeout)
+  if (!(timeoutMs >= 1 && timeoutMs <= TIMEOUT_MS_MAX))
+    throw clientError('INVALID_ARGUMENT', `timeout is ${timeout}; expected a duration of at most '1m'`)
+  if (token !== undefined && typeof token !== 'function')
+    throw clientError('INVALID_ARGUMENT', 'token must be a function that returns the token')
+  const requests = new Requests(ports, token)
+  const { connection } = requests
+  const context = { requests, views: new Views(requests), timeoutMs }
+  const client = {
+    get status() {
+      return connection.status
+    },
+    get caller() {
+      return connection.caller
+    },
+    onStatus(listener: () => void) {
+      connection.statusListeners.add(listener)
+      return () => void connection.statusListeners.delete(listener)
+    },
+    entity: (type: string, id: string) => entityHandle(context, { type, id }),
+    getRun: (type: string, id: string) => runHandle(context, { type, id }),
+    async start(type: string, input?: unknown, { id }: { id?: string } = {}) {
+      const startedId = await change(context, { op: 'start', type, id, body: input })
+      return runHandle(context, { type, id: startedId as string })
+    },
+    reconnect: () => connection.reconnect(),
+    close: () => requests.close(),
+  }
+  return client as unknown as Client<Config>
+}
+
+function entityHandle(context: ClientContext, address: Address): object {
+  const { timeoutMs } = context
+  const methods = {
+    ...watchMethods(context, { op: 'watch', ...address }),
+    query: (name: string, ...body: unknown[]) => ask(context, { op: 'query', ...address, name, body }, { timeoutMs }),
+  }
+  // Every other name is a command, except those by which `await` and `JSON.stringify` probe an object.
+  return new Proxy(methods, {
+    get(target, name) {
+      if (typeof name === 'symbol' || name in target || name === 'then' || name === 'toJSON')
+        return Reflect.get(target, name)
+      return (...body: unknown[]) => change(context, { op: 'call', ...address, name, body })
+    },
+  })
+}
+
+function watchMethods({ views }: ClientContext, target: RequestFields): object {
+  const fieldsOf = (view: string | unknown[]) => {
+    const [name, ...args] = typeof view === 'string' ? [view] : view
+    return { ...target, name: name as string, body: toJson(args) }
+  }
+  return {
+    watch: (view: string, onValue: () => void, options?: WatchOptions) => views.watch(fieldsOf(view), onValue, options),
+    [STORE_OF]: (view: string) => views.storeOf(fieldsOf(view)),
+  }
+}
+
+function runHandle(context: ClientContext, address: Address): object {
+  return {
+    workflow: address.type,
+    id: address.id,
+    result: ({ signal }: { signal?: AbortSignal } = {}) => ask(context, { op: 'result', ...address }, { signal }),
+    output: (options?: RunOutputOptions) => readOutput(context.requests, address, options),
+    signal: (name: string, body: unknown) => change(context, { op: 'signal', ...address, name, body }),
+    cancel: () => change(context, { op: 'cancel', ...address }),
+  }
+}
+
+function change(context: ClientContext, fields: RequestFields): Promise<unknown> {
+  return ask(context, fields, { isChange: true, timeoutMs: context.timeoutMs })
+}
+
+/** Makes a request that has one reply. Its body is copied at once, so that every attempt sends the same. */
+function ask(
+  { requests }: ClientContext,
+  fields: RequestFields,
+  { signal, ...options }: { isChange?: boolean; timeoutMs?: number; signal?: AbortSignal | undefined },
+): Promise<unknown> {
+  let onAbort = () => {}
+  const reply = new Promise((onReply, onError) => {
+    signal?.throwIfAborted()
+    const encoded = { ...fields, body: toJson(fields.body) }
+    const stop = requests.add({ ...options, fields: () => encoded, onReply, onError })
+    onAbort = () => {
+      stop()
+      onError(signal!.reason)
+    }
+    signal?.addEventListener('abort', onAbort)
+  })
+  return reply.finally(() => signal?.removeEventListener('abort', onAbort))
+}

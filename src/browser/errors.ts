@@ -1,0 +1,42 @@
+import type { WireError } from './protocol.js'
+
+/**
+ * The error of every failed request. Branch on its `code`.
+ *
+ * @example
+ * ```ts
+ * const isNotMyTurn = (error: unknown) => error instanceof ClientError && error.code === 'NOT_YOUR_TURN'
+ * ```
+ */
+export class ClientError extends Error {
+  /** Always `'ClientError'`. */
+  override readonly name = 'ClientError'
+  /** The app's own code if `isRejection` is set, and otherwise one of those in docs/reference/errors.md. */
+  readonly code: string
+  /** Whether a command or view has thrown `RejectedError`, or a run is missing or has ended without a result. */
+  readonly isRejection: boolean
+  /** The details of a rejection, or `{ issues }` for a value that has failed its schema. */
+  readonly details: unknown
+  /** True if the code is `OUTCOME_UNKNOWN`. Otherwise the request has changed nothing. */
+  readonly mayHaveBeenApplied: boolean
+
+  constructor(error: Pick<WireError, 'code' | 'message' | 'details' | 'isRejection'>) {
+    super(error.message)
+    this.code = error.code
+    this.isRejection = error.isRejection === true
+    this.details = error.details
+    this.mayHaveBeenApplied = error.code === 'OUTCOME_UNKNOWN' && !this.isRejection
+  }
+}
+
+export function clientError(code: string, message: string): ClientError {
+  return new ClientError({ code, message })
+}
+
+/**
+ * Calls a page's listener in a microtask. It may thus call the client, and its exception is reported as an unhandled
+ * rejection without disturbing the client.
+ */
+export function notify<T>(listener: (value: T) => void, value: T): void {
+  void Promise.resolve().then(() => listener(value))
+}

@@ -1,0 +1,27 @@
+/**
+ * React hooks for the client of `holdfast/browser`.
+ *
+ * @packageDocumentation
+ */
+import { useMemo, useSyncExternalStore } from 'react'
+import type { ViewSelector, ViewState, ViewValue } from './types.js'
+import { LOADING, STORE_OF, type ViewStore } from './view-store.js'
+
+const NO_VIEW: ViewStore = { owner: LOADING, key: '', subscribe: () => () => {}, getSnapshot: () => LOADING }
+
+/**
+ * Watches a view while the component is mounted, and renders it again when the view changes. Components that watch the
+ * same view share one watch, and neither argument needs to be memoized. On the server, the view has no value.
+ *
+ * @param entity - The result of `client.entity`, or null to watch nothing.
+ * @param view - The name of the view, or an array of its name and its arguments.
+ */
+export function useView<Views, Name extends keyof Views & string>(
+  entity: { readonly '~views'?: Views } | null | undefined,
+  view: ViewSelector<NoInfer<Views>, Name>,
+): ViewState<ViewValue<Views, Name>> {
+  const latest = entity ? (entity as { [STORE_OF](view: unknown): ViewStore })[STORE_OF](view) : NO_VIEW
+  // biome-ignore lint/correctness/useExhaustiveDependencies: Stores with the same owner and key are interchangeable.
+  const { subscribe, getSnapshot } = useMemo(() => latest, [latest.owner, latest.key])
+  return useSyncExternalStore(subscribe, getSnapshot, NO_VIEW.getSnapshot) as ViewState<ViewValue<Views, Name>>
+}

@@ -1,0 +1,230 @@
+import { Connection } from './connection.js'
+import { ClientError, clientError } from './errors.js'
+import { backoffMs, type ClientPorts } from './ports.js'
+import { MESSAGE_LENGTH_MAX, type RequestFields, type Response, type Update, type WireError } from './protocol.js'
+import type { ClientOptions } from './types.js'
+import { fromJson } from './values.js'
+
+/** The changes to one entity that may be in flight at once. */
+const PIPELINE_MAX = 64
+/** Room in a message for the fields that are added to each attempt. */
+const ENVELOPE_LENGTH = 200
+
+/** A request, with the callbacks for its responses. They must not run a page's code synchronously. */
+export interface RequestSpec {
+  /** Called for each attempt. */
+  fields(): RequestFields
+  /** A change gets an idempotency key, and stays in order with the other changes to its entity or run. */
+  readonly isChange?: boolean
+  /** Without it, the request is retried until it ends. */
+  readonly timeoutMs?: number
+  onReply(value: unknown): void
+  onError(error: ClientError): void
+  /** `isFirst` marks the first update of an attempt. */
+  onUpdate?(update: Update, isFirst: boolean): void
+  /** An attempt has ended, and another will follow. A request that has this callback also outlasts a refused login. */
+  onInterrupted?(error?: ClientError): void
+}
+
+interface Pending {
+  readonly spec: RequestSpec
+  /** The changes to one entity or run, oldest first. Any other request is alone in its queue. */
+  readonly queue: Pending[]
+  readonly queueName: unknown
+  /** The number of the attempt in flight. */
+  n?: number | undefined
+  key?: string
+  /** Whom a change was made as. Keys are deduplicated per caller, so it must not be sent as anybody else. */
+  caller: string | null | undefined
+  /** Whether an attempt has ended without saying that it changed nothing. */
+  mayHaveRun?: boolean
+  hasUpdate?: boolean
+  /** Set once its predecessor has failed. Otherwise each failure in a long queue would resend the whole rest. */
+  mustBeFirst?: boolean
+  failures: number
+  lastError?: ClientError
+  cancelBackoff?: (() => void) | undefined
+  cancelTimeout?: () => void
+}
+
+/** Sends requests, and sends them again after a transient error and on each new socket. */
+export class Requests {
+  readonly connection: Connection
+  readonly #ports: ClientPorts
+  readonly #queues = new Map<unknown, Pending[]>()
+  readonly #inFlight = new Map<number, Pending>()
+  /** The watches that the new socket of a move has yet to answer. */
+  readonly #moving = new Set<Pending>()
+  #nextNumber = 1
+
+  constructor(ports: ClientPorts, getToken: ClientOptions['token']) {
+    this.#ports = ports
+    this.connection = new Connection(ports, getToken, {
+      hasRequests: () => this.#queues.size > 0,
+      onDetached: (isMove) => this.#onDetached(isMove),
+      onAttached: () => this.#onAttached(),
+      onResponse: (response) => this.#onResponse(response),
+      onRefused: (error) => this.#onRefused(error),
+    })
+  }
+
+  /**
+   * Starts a request, and returns a function that ends it without any further callback.
+   *
+   * @throws ClientError `CANCELLED` if the client is closed, or `TOO_LARGE`.
+   */
+  add(spec: RequestSpec): () => void {
+    const { connection } = this
+    const fields = spec.fields()
+    if (connection.status === 'closed') throw closedError()
+    if (JSON.stringify(fields).length + ENVELOPE_LENGTH > MESSAGE_LENGTH_MAX)
+      throw clientError('TOO_LARGE', `the request exceeds ${MESSAGE_LENGTH_MAX} characters; send less at once`)
+    const queueName = spec.isChange && fields.id !== undefined ? `${fields.type}/${fields.id}` : spec
+    const queue = this.#queues.get(queueName) ?? []
+    const pending: Pending = { spec, queue, queueName, caller: connection.caller, failures: 0 }
+    this.#queues.set(queueName, queue)
+    queue.push(pending)
+    if (spec.timeoutMs !== undefined) {
+      pending.cancelTimeout = this.#ports.clock.setTimer(spec.timeoutMs, () => {
+        this.#fail(pending, pending.lastError ?? clientError('DEADLINE_EXCEEDED', 'the server did not answer in time'))
+      })
+    }
+    connection.demand()
+    this.#send(queue)
+    return () => this.#remove(pending)
+  }
+
+  close(): void {
+    this.connection.close()
+    for (const pending of this.#all()) this.#fail(pending, closedError())
+  }
+
+  #all(): Pending[] {
+    return [...this.#queues.values()].flat()
+  }
+
+  /** Sends what is due in a queue. Each change names its predecessor, so that the server can keep their order. */
+  #send(queue: readonly Pending[]): void {
+    const { link, caller } = this.connection
+    if (link === null) return
+    let after: number | undefined
+    for (const pending of queue.slice(0, PIPELINE_MAX)) {
+      if (pending.n === undefined) {
+        if (pending.cancelBackoff !== undefined || (pending.mustBeFirst && after !== undefined)) return
+        if (this.#isForeign(pending)) return
+        if (pending.spec.isChange) pending.key ??= `${this.#randomText()}@${link.nowMs()}`
+        pending.n = this.#nextNumber++
+        pending.caller = caller
+        pending.hasUpdate = false
+        this.#inFlight.set(pending.n, pending)
+        link.send({ ...pending.spec.fields(), n: pending.n, key: pending.key, after })
+      }
+      after = pending.n
+    }
+  }
+
+  #isForeign({ spec, caller }: Pending): boolean {
+    return spec.isChange === true && caller !== undefined && caller !== this.connection.caller
+  }
+
+  #randomText(): string {
+    return Array.from({ length: 4 }, () => Math.floor(this.#ports.random.next() * 2 ** 32).toString(36)).join('-')
+  }
+
+  #onDetached(isMove: boolean): void {
+    this.#moving.clear()
+    for (const pending of this.#inFlight.values()) {
+      pending.n = undefined
+      pending.mayHaveRun = true
+      if (pending.spec.onInterrupted === undefined) continue
+      if (isMove) this.#moving.add(pending)
+      else pending.spec.onInterrupted()
+    }
+    this.#inFlight.clear()
+  }
+
+  #onAttached(): void {
+    for (const pending of this.#all()) {
+      pending.cancelBackoff?.()
+      pending.cancelBackoff = undefined
+      if (this.#isForeign(pending)) this.#fail(pending, clientError('UNAUTHENTICATED', 'the login has changed'))
+    }
+    for (const queue of this.#queues.values()) this.#send(queue)
+    if (this.#moving.size === 0) this.connection.finishMove()
+  }
+
+  #onRefused(error: ClientError): void {
+    for (const pending of this.#all()) {
+      if (pending.spec.onInterrupted === undefined) this.#fail(pending, error)
+      else pending.spec.onInterrupted(error)
+    }
+  }
+
+  #onResponse(response: Response): void {
+    const pending = this.#inFlight.get(response.n)
+    if (pending === undefined) return
+    this.#markMoved(pending)
+    if (response.op === 'update') {
+      const isFirst = !pending.hasUpdate
+      pending.hasUpdate = true
+      pending.failures = 0
+      pending.spec.onUpdate?.({ body: fromJson(response.body), isReset: response.isReset }, isFirst)
+      return
+    }
+    this.#inFlight.delete(response.n)
+    pending.n = undefined
+    if (response.op === 'error') return this.#onError(pending, response.error)
+    this.#remove(pending)
+    pending.spec.onReply(fromJson(response.body))
+  }
+
+  #onError(pending: Pending, wire: WireError): void {
+    const error = new ClientError({ ...wire, details: fromJson(wire.details) })
+    if (wire.isOutcome) pending.mayHaveRun = false
+    if (wire.mayHaveBeenApplied) pending.mayHaveRun = true
+    if (!wire.isRetryable) return this.#fail(pending, error)
+    if (wire.code === 'OUT_OF_ORDER') {
+      pending.mustBeFirst = true
+      return this.#send(pending.queue)
+    }
+    pending.lastError = error
+    pending.cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports, pending.failures), () => {
+      pending.cancelBackoff = undefined
+      this.#send(pending.queue)
+    })
+    pending.failures++
+    pending.spec.onInterrupted?.(error)
+  }
+
+  /** An error describes only the last attempt of a change, so it is not passed on if another may have run. */
+  #fail(pending: Pending, error: ClientError): void {
+    const { spec, mayHaveRun, n } = pending
+    const isUnknown = spec.isChange && (mayHaveRun || n !== undefined) && !error.mayHaveBeenApplied
+    this.#remove(pending)
+    spec.onError(isUnknown ? clientError('OUTCOME_UNKNOWN', `the request may have run: ${error.message}`) : error)
+  }
+
+  #remove(pending: Pending): void {
+    const { queue, n } = pending
+    const at = queue.indexOf(pending)
+    if (at < 0) return
+    queue.splice(at, 1)
+    if (queue.length === 0) this.#queues.delete(pending.queueName)
+    pending.cancelBackoff?.()
+    pending.cancelTimeout?.()
+    this.#markMoved(pending)
+    if (n !== undefined) {
+      this.#inFlight.delete(n)
+      this.connection.link?.send({ op: 'end', n })
+    }
+    this.#send(queue)
+  }
+
+  #markMoved(pending: Pending): void {
+    if (this.#moving.delete(pending) && this.#moving.size === 0) this.connection.finishMove()
+  }
+}
+
+function closedError(): ClientError {
+  return clientError('CANCELLED', 'the client is closed')
+}

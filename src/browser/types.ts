@@ -1,0 +1,219 @@
+import type { Arguments, Immutable, Result } from '../app/entity/types.js'
+import type { Duration } from '../common/base/parse-duration.js'
+import type { ClientError } from './errors.js'
+
+/** The options of {@link connect}. */
+export interface ClientOptions {
+  /**
+   * Returns the user's token, which `authenticate` finds in the header `Authorization: Bearer`. It is called for each
+   * new socket. Cookies need no option.
+   * @defaultValue no token
+   */
+  readonly token?: (() => string | null | undefined | Promise<string | null | undefined>) | undefined
+  /**
+   * How long a command, query, start or signal is retried, at most `'1m'`.
+   * @defaultValue `'10s'`
+   */
+  readonly timeout?: Duration | undefined
+  /**
+   * The WebSocket class. Before Node 22, pass that of the package `ws`.
+   * @defaultValue the global one
+   */
+  readonly WebSocket?: (new (url: string, protocols: string[]) => object) | undefined
+}
+
+/**
+ * The state of a client's socket. It is `idle` while none is needed, and `connecting` also after a failure. It is
+ * `refused` if the server has rejected the login, until `token` returns a new value, the page makes another request, or
+ * it calls `reconnect`.
+ */
+export type ClientStatus = 'idle' | 'connecting' | 'connected' | 'refused' | 'closed'
+
+/** Anything that has the option `expose`, such as the result of `defineApp`. */
+export interface ServerConfig {
+  /** The results of `expose()`. */
+  readonly expose?: readonly { readonly api?: unknown }[] | undefined
+}
+
+/** The configuration of a client that has no types, and accepts every name. */
+export interface UntypedConfig {
+  /** Stands for any entity type and any workflow. */
+  readonly expose: readonly {
+    readonly api?:
+      | {
+          entity: string
+          commands: Record<string, (ctx: never, ...args: unknown[]) => unknown>
+          views: Record<string, (state: never, caller: never, ...args: unknown[]) => unknown>
+        }
+      | {
+          workflow: string
+          input: unknown
+          result: unknown
+          signals: Record<string, unknown>
+          operations: Record<'start' | 'result' | 'output' | 'cancel', true>
+        }
+  }[]
+}
+
+/** The union of what the items of `expose` offer. */
+export type ApiOf<Config> = Config extends { readonly expose?: readonly (infer Item)[] | undefined }
+  ? Item extends { readonly api?: infer Api }
+    ? Api
+    : never
+  : never
+
+/** The names of the entity types or workflows in `Api`. */
+export type NamesIn<Api, Kind extends string> = Api extends Record<Kind, infer Name extends string> ? Name : never
+
+/** A part of the entity type or workflow `Name`, merged from all items of `expose` that list it. */
+export type PartOf<Api, Kind extends string, Name, Part extends string> = (
+  Api extends Record<Kind, infer Own> & Record<Part, infer Value>
+    ? Name extends Own
+      ? (part: Value) => void
+      : never
+    : never
+) extends (part: infer Merged) => void
+  ? Merged
+  : never
+
+/** The arguments that a client passes to a view: those after the state and the caller. */
+export type ViewArguments<View> =
+  Arguments<View> extends [] ? [] : Arguments<View> extends [unknown?, ...infer Rest] ? Rest : []
+
+/** The name of a view, or an array of its name and its arguments. */
+export type ViewSelector<Views, Name extends keyof Views> =
+  | readonly [Name, ...ViewArguments<Views[Name]>]
+  | (Name & ([] extends ViewArguments<Views[Name]> ? unknown : never))
+
+/** The value of a view. It is read-only, because later values share its unchanged parts. */
+export type ViewValue<Views, Name extends keyof Views> = Immutable<Result<Views[Name]>>
+
+/** What is known about a watched view. */
+export interface ViewState<Value> {
+  /** Undefined before the first value, after a final error, and while the login is refused. */
+  readonly value: Value | undefined
+  /** Why the watch has ended, or why its last attempt has failed. */
+  readonly error: ClientError | undefined
+  /** Whether the value is missing or may be outdated, for example while the client reconnects. */
+  readonly isStale: boolean
+}
+
+/** The options of {@link Watchable.watch}. */
+export interface WatchOptions {
+  /**
+   * Called when the watch fails. After a transient error or a refused login, it resumes by itself.
+   * @defaultValue `console.error`
+   */
+  readonly onError?: ((error: ClientError) => void) | undefined
+}
+
+/** Something with views that can be watched. */
+export interface Watchable<Views> {
+  /** Carries the types for the compiler. Do not use it at run time. */
+  readonly '~views'?: Views
+  /**
+   * Calls `onValue` with the value of a view, and again whenever it changes. Returns a function that stops this. A slow
+   * connection skips values, but a view never goes back. `isReset` marks the first value from each socket.
+   */
+  watch<Name extends keyof Views & string>(
+    view: ViewSelector<Views, Name>,
+    onValue: (value: ViewValue<Views, Name>, info: { readonly isReset: boolean }) => void,
+    options?: WatchOptions,
+  ): () => void
+}
+
+/** The methods that every entity of a client has. */
+export interface RemoteEntityMethods<Views> extends Watchable<Views> {
+  /** Evaluates a view. The result reflects every command that completed before the query. */
+  query<Name extends keyof Views & string>(
+    view: Name,
+    ...args: ViewArguments<Views[Name]>
+  ): Promise<Result<Views[Name]>>
+}
+
+/**
+ * An entity, with an async method for each exposed command. The commands of one client to one entity run exactly once
+ * and in order, across reconnects and deploys. One that fails has changed nothing, unless the code of its
+ * {@link ClientError} is `OUTCOME_UNKNOWN`: it may then have run, or may still run after later ones.
+ */
+export type RemoteEntity<Commands, Views> = RemoteEntityMethods<Views> & {
+  readonly [Name in keyof Commands]: (...args: Immutable<Arguments<Commands[Name]>>) => Promise<Result<Commands[Name]>>
+}
+
+/** The options of {@link RemoteRunMethods.output}. */
+export interface RunOutputOptions {
+  /**
+   * Resumes after the event with this position.
+   * @defaultValue the start of the output
+   */
+  readonly after?: string | undefined
+  /** Reads the output of a child run instead. Pass the field `child` of an event. */
+  readonly child?: string | undefined
+  /** Ends the iteration, without an error. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** An event of a run's output. After a `reset`, the step starts again, so discard its chunks. */
+export type RunOutputEvent = { readonly step: string; readonly position: string } & (
+  | { readonly type: 'chunk'; readonly chunk: unknown }
+  | { readonly type: 'reset' }
+  | { readonly type: 'child'; readonly child: string; readonly item?: number }
+)
+
+/** The operations on a run that can be exposed to a client. */
+export interface RemoteRunMethods<Value> {
+  /**
+   * Waits for the result, for as long as it takes.
+   * @throws ClientError with `isRejection` if the run has failed or was cancelled.
+   */
+  result(options?: { readonly signal?: AbortSignal | undefined }): Promise<Value>
+  /** Yields each event of the output once, across reconnects, until the run has ended. */
+  output(options?: RunOutputOptions): AsyncIterable<RunOutputEvent>
+  /** Cancels the run. */
+  cancel(): Promise<void>
+}
+
+/** A run of the workflow or function `Name`, with the operations and signals that are exposed. */
+export type RemoteRun<Api, Name> = Pick<
+  RemoteRunMethods<PartOf<Api, 'workflow', Name, 'result'>>,
+  keyof PartOf<Api, 'workflow', Name, 'operations'> & keyof RemoteRunMethods<unknown>
+> & {
+  readonly workflow: Name
+  readonly id: string
+  /** Sends a signal. Signals to one run arrive exactly once and in order, like commands. */
+  signal<Signal extends keyof PartOf<Api, 'workflow', Name, 'signals'> & string>(
+    name: Signal,
+    data?: PartOf<Api, 'workflow', Name, 'signals'>[Signal],
+  ): Promise<void>
+}
+
+/** The arguments of {@link Client.start} after the name. */
+export type StartArguments<Input> = undefined extends Input
+  ? [input?: Input, options?: { readonly id?: string | undefined }]
+  : [input: Input, options?: { readonly id?: string | undefined }]
+
+/** A connection to the entities and workflows that a server exposes, as returned by {@link connect}. */
+export interface Client<Config = UntypedConfig> {
+  /** The state of the socket. */
+  readonly status: ClientStatus
+  /** The name that `authenticate` has returned, or null for an anonymous caller. Undefined until that is known. */
+  readonly caller: string | null | undefined
+  /** Calls `listener` whenever `status` has changed. Returns a function that stops this. */
+  onStatus(listener: (status: ClientStatus) => void): () => void
+  /** Returns a handle to an entity, without any I/O. */
+  entity<Type extends NamesIn<ApiOf<Config>, 'entity'>>(
+    type: Type,
+    id: string,
+  ): RemoteEntity<PartOf<ApiOf<Config>, 'entity', Type, 'commands'>, PartOf<ApiOf<Config>, 'entity', Type, 'views'>>
+  /** Starts one run of a workflow or function. Without an `id`, the run belongs to the caller. */
+  start<Name extends NamesIn<Extract<ApiOf<Config>, { operations: { start: true } }>, 'workflow'>>(
+    workflow: Name,
+    ...rest: StartArguments<PartOf<ApiOf<Config>, 'workflow', Name, 'input'>>
+  ): Promise<RemoteRun<ApiOf<Config>, Name>>
+  /** Returns a handle to an existing run, without any I/O. */
+  getRun<Name extends NamesIn<ApiOf<Config>, 'workflow'>>(workflow: Name, id: string): RemoteRun<ApiOf<Config>, Name>
+  /** Replaces the socket. Call it after a login or logout, because a socket keeps the credentials of its handshake. */
+  reconnect(): void
+  /** Closes the socket for good. Watches end, and unanswered requests fail with `CANCELLED` or `OUTCOME_UNKNOWN`. */
+  close(): void
+}

@@ -1,0 +1,112 @@
+import { applyPatch, type Patch } from '../app/entity/patch/apply.js'
+import { type ClientError, notify } from './errors.js'
+import type { RequestFields } from './protocol.js'
+import type { Requests } from './requests.js'
+import type { ViewState, WatchOptions } from './types.js'
+import { LOADING, type ViewStore } from './view-store.js'
+
+interface Change {
+  readonly state: ViewState<unknown>
+  readonly isReset: boolean
+}
+
+type Listener = (change: Change) => void
+
+/** A watch on the server, which all listeners of the same view and arguments share. */
+interface SharedWatch {
+  state: ViewState<unknown>
+  readonly listeners: Set<Listener>
+  /** Undefined before the watch has started, and after it has failed for good. */
+  stop?: (() => void) | undefined
+}
+
+/** The views that a client watches. */
+export class Views {
+  readonly #requests: Requests
+  readonly #watches = new Map<string, SharedWatch>()
+
+  constructor(requests: Requests) {
+    this.#requests = requests
+  }
+
+  /** Implements `watch` of an entity. */
+  watch(
+    fields: RequestFields,
+    onValue: (value: unknown, info: { isReset: boolean }) => void,
+    { onError = console.error }: WatchOptions = {},
+  ): () => void {
+    let lastCode: string | undefined
+    return this.#subscribe(fields, ({ state: { value, error, isStale }, isReset }) => {
+      const isNewError = error !== undefined && error.code !== lastCode
+      lastCode = error?.code
+      if (isNewError) onError(error)
+      else if (!isStale) onValue(value, { isReset })
+    })
+  }
+
+  storeOf(fields: RequestFields): ViewStore {
+    const key = JSON.stringify(fields)
+    return {
+      owner: this,
+      key,
+      subscribe: (onChange) => this.#subscribe(fields, onChange),
+      getSnapshot: () => this.#watches.get(key)?.state ?? LOADING,
+    }
+  }
+
+  #subscribe(fields: RequestFields, onChange: Listener): () => void {
+    const key = JSON.stringify(fields)
+    const watch = this.#watches.get(key) ?? { state: LOADING, listeners: new Set() }
+    // A change may have been queued before the listener is removed.
+    const listener: Listener = (change) => {
+      if (watch.listeners.has(listener)) onChange(change)
+    }
+    this.#watches.set(key, watch)
+    watch.listeners.add(listener)
+    if (watch.stop === undefined) this.#start(watch, fields)
+    else notify(listener, { state: watch.state, isReset: true })
+    return () => {
+      watch.listeners.delete(listener)
+      // React unsubscribes and subscribes again in one step, which should not restart the watch.
+      notify(() => this.#maybeStop(key), undefined)
+    }
+  }
+
+  #maybeStop(key: string): void {
+    const watch = this.#watches.get(key)
+    if (watch?.listeners.size !== 0) return
+    this.#watches.delete(key)
+    watch.stop?.()
+  }
+
+  #start(watch: SharedWatch, fields: RequestFields): void {
+    const publish = (state: ViewState<unknown>, isReset = false) => {
+      watch.state = state
+      for (const listener of watch.listeners) notify(listener, { state, isReset })
+    }
+    const onError = (error: unknown) => {
+      watch.stop = undefined
+      // Closing the client ends its watches, which is no news to the page.
+      if ((error as ClientError).code === 'CANCELLED' && !watch.state.error) publish({ ...watch.state, isStale: true })
+      else publish({ ...LOADING, error: error as ClientError })
+    }
+    try {
+      watch.stop = this.#requests.add({
+        fields: () => fields,
+        onUpdate({ body, isReset }, isFirst) {
+          const value = applyPatch(watch.state.value, body as Patch)
+          publish({ value, error: undefined, isStale: false }, isFirst || isReset)
+        },
+        onInterrupted: (error) => {
+          // A page must not go on showing what a user could see before logging out.
+          const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value
+          publish({ value, error, isStale: true })
+        },
+        onReply() {},
+        onError,
+      })
+    } catch (error) {
+      onError(error)
+    }
+  }
+}
