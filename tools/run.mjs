@@ -105,6 +105,10 @@ const tasks = {
         about: 'deploys, sleeping apps and scaling under faults of runners',
         program: 'test/sim/serverless/run.js',
       },
+      realtime: {
+        about: 'browser clients, presence and live state under faults of servers and hosts',
+        program: 'test/sim/realtime/run.js',
+      },
       ttl: { about: 'expiring keys and locks under faults', program: 'test/sim/ttl/run.js' },
       buckets: { about: 'large values and their sweeps under faults', program: 'test/sim/buckets/run.js' },
       tables: { about: 'indexes and their migrations under faults', program: 'test/sim/tables/run.js' },

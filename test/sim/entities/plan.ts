@@ -122,7 +122,7 @@ export function randomEntityPlan(seed: number): EntityPlan {
   }
 }
 
-function randomStorePlan(random: SeededRandom, untilMs: number): FaultPlan {
+export function randomStorePlan(random: SeededRandom, untilMs: number): FaultPlan {
   const nodes = random.chance(0.2) ? 3 : 1
   const planned = randomFaultPlan(random, { nodes, ranges: 1, fromMs: 0, untilMs, timeScale: 0.7 })
   const moves = random.fork('moves')

@@ -7,6 +7,7 @@ export const suites = {
   workflows: { seeds: upTo(60), program: new URL('../workflows/worker.js', import.meta.url) },
   functions: { seeds: upTo(60), program: new URL('../functions/worker.js', import.meta.url) },
   serverless: { seeds: upTo(60), program: new URL('../serverless/worker.js', import.meta.url) },
+  realtime: { seeds: upTo(60), program: new URL('../realtime/worker.js', import.meta.url) },
   ttl: { seeds: upTo(30), program: new URL('../ttl/worker.js', import.meta.url) },
   buckets: { seeds: upTo(30), program: new URL('../buckets/worker.js', import.meta.url) },
   tables: { seeds: upTo(30), program: new URL('../tables/worker.js', import.meta.url) },

@@ -99,7 +99,7 @@ function show(suite: Suite, { seed, hash, violation, virtualMs, counts, lastEven
     const { store, ...plan } = suite.planOf(seed)
     console.log([JSON.stringify(plan), describePlan(store)].join('\n'))
   }
-  for (const line of lastEvents) if (/^ *[\d.]+ (host|runner|plan) (?!.* frame )/.test(line)) console.log(line)
+  for (const line of lastEvents) if (/^ *[\d.]+ (host|runner|plan|page) (?!.* frame )/.test(line)) console.log(line)
   const stats = suite.printedCounts.map((name) => `${counts[name] ?? 0} ${name}`).join(', ')
   const line = `seed ${seed} ${hash} ${stats}, ${(virtualMs / 1000).toFixed(1)} virtual s`
   if (violation === null) console.log(`ok     ${line}`)

@@ -113,9 +113,9 @@ export class EntityPresence {
     this.#leases.sweep()
     if (this.#inherited !== null && this.#leases.sweeps > this.#inherited.untilSweep) this.#inherited = null
     this.#countAbsences()
+    if (this.#absentSweeps.size + this.#retries.size > 0) this.#needsCheck = true
     for (const [caller, { handler }] of this.#retries) if (this.#handlerFor(caller) !== handler) this.#endRetry(caller)
-    this.#needsCheck = true
-    this.runDueHandlers()
+    if (this.#needsCheck) this.runDueHandlers()
     return this.hasLeases || (this.#present?.size ?? 0) + this.#retries.size > 0
   }
 

@@ -1,0 +1,12 @@
+breaks: an owner counts sweeps instead of time
+standsFor: players who are disconnected because the host was paused
+simulation: realtime
+edits:
+  - file: src/app/host/owner/presence/sweeper.ts
+    text: |-
+      this.#stopTimer ??= every(this.#ports.clock, SWEEP_MS, () => this.#sweep())
+    replacement: |-
+      let sweptMs = this.#ports.clock.monotonicMs()
+          this.#stopTimer ??= every(this.#ports.clock, SWEEP_MS, () => {
+            for (; sweptMs + SWEEP_MS <= this.#ports.clock.monotonicMs() + 1; sweptMs += SWEEP_MS) this.#sweep()
+          })

@@ -1,0 +1,9 @@
+breaks: a new owner grants every stored caller a fresh lease
+standsFor: players who are disconnected by a failover
+simulation: realtime
+edits:
+  - file: src/app/host/owner/presence/entity-presence.ts
+    text: |-
+      untilSweep: this.#leases.sweeps + sweepsIn(LEASE_MS)
+    replacement: |-
+      untilSweep: 0 * sweepsIn(LEASE_MS)

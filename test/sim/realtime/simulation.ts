@@ -1,0 +1,88 @@
+import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import type { Fleet } from '../entities/fleet.js'
+import { Ledger } from '../entities/ledger.js'
+import { ON_PURPOSE } from '../entities/model.js'
+import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
+import type { World } from '../entities/world.js'
+import { Audience } from './audience.js'
+import { CommandWorkload } from './commands.js'
+import { injectServerFaults, runEpisodes } from './faults.js'
+import { OutputWorkload } from './output.js'
+import { isGentle, randomRealtimePlan } from './plan.js'
+import { PresenceWorkload } from './presence.js'
+import { Servers } from './servers.js'
+import type { Workload } from './workload.js'
+
+const SETTLE_MS = 30_000
+/** Gentle faults are this far apart, so that every page has recovered from one before the next. */
+const GENTLE_GAP_MS = 4_000
+const EXPECTED_LINES = [
+  new RegExp(`^error: .*${ON_PURPOSE}`),
+  /^(info|warn): .* failed, attempt \d/,
+  /^warn: task .*(ignores ctx.signal|after its host had closed)/,
+  /^warn: a task of .* succeeded, but (the|its) result/,
+]
+
+/** Runs real browser clients against several servers and hosts under faults. See `violation` in the result. */
+export function simulateRealtime(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, randomRealtimePlan(job.seed), (world) => new Simulation(world, isGentle(job.seed)))
+}
+
+class Simulation {
+  readonly #world: World
+  readonly #isGentle: boolean
+  readonly #workloads: readonly Workload[]
+  readonly #servers: Servers
+  readonly #audience: Audience
+
+  constructor(world: World, isGentle: boolean) {
+    this.#world = world
+    this.#isGentle = isGentle
+    this.#workloads = [new CommandWorkload(world), new PresenceWorkload(world, isGentle), new OutputWorkload(world)]
+    this.#servers = new Servers(world, this.#workloads)
+    this.#audience = new Audience(world, this.#servers, this.#workloads, { checksHealth: isGentle })
+  }
+
+  definitions(version: 1 | 2): readonly object[] {
+    return this.#workloads.flatMap((workload) => workload.definitions(version))
+  }
+
+  randomEntity(random: SeededRandom): { type: string; id: string } {
+    return { type: 'room', id: random.pick(['hall', 'lounge']) }
+  }
+
+  async run(fleet: Fleet): Promise<void> {
+    const world = this.#world
+    const db = world.cluster.client()
+    const first = await fleet.start()
+    for (const workload of this.#workloads) await workload.prepare?.(first)
+    this.#servers.members.push(first)
+    await this.#servers.add()
+    const scene = { world, servers: this.#servers, audience: this.#audience, random: world.cluster.random.fork('episodes') }
+    if (!this.#isGentle) injectServerFaults(scene)
+    await Promise.all([this.#audience.run(), fleet.run(db), runEpisodes(scene, this.#isGentle ? GENTLE_GAP_MS : 0)])
+    await this.#verify(await this.#settle())
+    for (const page of this.#audience.pages) page.close()
+    await this.#servers.stopAll()
+    await fleet.finish(db, EXPECTED_LINES)
+  }
+
+  async #settle(): Promise<Ledger> {
+    const world = this.#world
+    const untilMs = world.cluster.nowMs + SETTLE_MS
+    for (;;) {
+      await world.sleep(2_000)
+      const ledger = new Ledger(world.cluster)
+      const unsettled = this.#workloads.flatMap((workload) => [...workload.unsettled(ledger)])
+      if (unsettled.length > 0 && world.cluster.nowMs < untilMs) continue
+      world.report(unsettled.map((what) => `${SETTLE_MS} ms after the last fault ${what}`))
+      return ledger
+    }
+  }
+
+  async #verify(ledger: Ledger): Promise<void> {
+    const app = this.#servers.members.at(-1)!
+    const results = await Promise.all(this.#workloads.map((workload) => workload.verify(ledger, app)))
+    for (const problems of results) this.#world.report(problems)
+  }
+}
