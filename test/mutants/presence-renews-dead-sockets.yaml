@@ -1,5 +1,5 @@
 breaks: a server renews only the leases of clients that have recently responded
-standsFor: a ghost that a server brings back when it resumes after a pause
+standsFor: a player who stays in a room long after its connection has died
 simulation: realtime
 edits:
   - file: src/app/host/caller/leases.ts

@@ -117,6 +117,12 @@ export class Access {
     })
   }
 
+  /** Whether an admitted client has a further permission on the same type. Only a gateway with TLS can deny one. */
+  hasPermission(permission: AppVerb): boolean {
+    const { guard, type } = this.#policy
+    return guard?.allows(this.#principal!, permission, type) ?? true
+  }
+
   /** Authorizes, makes and audits a change. */
   async change<T>(action: Action, call: () => Promise<T>): Promise<T> {
     const { guard, type, permission } = this.#policy

@@ -65,6 +65,10 @@ export class GatewayGuard {
     return reply
   }
 
+  allows(principal: Principal, permission: AppVerb, type: string): boolean {
+    return principal.identity.permissions().allowsApp(permission, this.#app, type)
+  }
+
   /** Checks a permission of a client that was admitted earlier, whose credentials may have been revoked since. */
   async recheck(principal: Principal, permission: AppVerb, type: string): Promise<void> {
     await principal.identity.renew?.()

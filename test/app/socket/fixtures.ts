@@ -88,7 +88,7 @@ function configWith(authorize?: Authorize) {
 
 export type Config = ReturnType<typeof configWith>
 
-interface WorldOptions extends Omit<HttpHandlerOptions, 'expose'> {
+interface WorldOptions extends HttpHandlerOptions {
   readonly authorize?: Authorize
   readonly limits?: Partial<GatewayLimits>
 }
@@ -105,6 +105,7 @@ export class SocketWorld {
   readonly logs: string[] = []
   readonly random = new SeededRandom(1)
   server!: HttpService
+  serverApp!: SimHost
   isReachable = true
   /** Configures each new socket. */
   onSocket: (socket: MemorySocket) => void = () => {}
@@ -151,7 +152,8 @@ export class SocketWorld {
       limits: { ...gatewayLimits, ...limits },
       newRunId: () => app.idempotencyKey(),
     }
-    this.server = new HttpService(deps, { authenticate: bearerOf, ...options, expose: configWith(authorize).expose })
+    this.serverApp = app as SimHost
+    this.server = new HttpService(deps, { authenticate: bearerOf, expose: configWith(authorize).expose, ...options })
   }
 
   /** Starts a server, and then stops the one before. */

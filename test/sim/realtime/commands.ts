@@ -47,7 +47,9 @@ export class CommandWorkload implements Workload {
     const random = this.#world.cluster.random.fork(`authorize ${this.#world.cluster.nowMs}`)
     const authorize = ({ operation }: HttpAccess) => {
       if (operation !== 'command' || random.chance(0.7)) return true
-      return new Promise<boolean>((resolve) => clock.setTimer(random.between(0, 400), () => resolve(random.chance(0.9))))
+      return new Promise<boolean>((resolve) =>
+        clock.setTimer(random.between(0, 400), () => resolve(random.chance(0.9))),
+      )
     }
     return [expose(Board, { commands: ['add'], views: ['items'], authorize })]
   }

@@ -61,7 +61,8 @@ export class OutputWorkload implements Workload {
       const stored: string[] = []
       for await (const { position } of app.getRun('count', id).output()) stored.push(position)
       this.#world.count('outputs read')
-      if (!isDeepStrictEqual(positions, stored)) problems.push(`${page.name} got [${positions}] of the output [${stored}]`)
+      if (!isDeepStrictEqual(positions, stored))
+        problems.push(`${page.name} got [${positions}] of the output [${stored}]`)
     }
     return problems
   }

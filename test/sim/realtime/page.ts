@@ -124,7 +124,11 @@ export class Page {
   #openSocket(protocols: string[]): MemorySocket {
     const checksHealth = this.#checksHealth
     const server = this.#network === 'unreachable' ? undefined : this.#servers.choose({ checksHealth })
-    const socket = new MemorySocket(this.#networkClock, protocols, server ? this.#servers.acceptorOf(server) : () => null)
+    const socket = new MemorySocket(
+      this.#networkClock,
+      protocols,
+      server ? this.#servers.acceptorOf(server) : () => null,
+    )
     this.#world.count('sockets')
     this.#trace(`dials ${server?.endpoint}`)
     this.#sockets = this.#sockets.filter((each) => each.socket.isOpenAtClient || each.socket.isOpenAtServer)

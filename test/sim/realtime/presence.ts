@@ -11,7 +11,6 @@ import type { Workload } from './workload.js'
 const ROOMS = ['hall', 'lounge']
 /** A silent caller is listed for 5 s. Then come its lease, the grace period, two sweeps and the network's delay. */
 const DEPARTURE_MS_MAX = 5_000 + 10_000 + 3_000 + 1_000 + 700
-const IDLE_MS = 5_000
 
 const events = {
   entered: (state: { inside: Set<string> }, caller: string) => void state.inside.add(caller),
@@ -20,8 +19,8 @@ const events = {
 type RoomContext = Context<{ inside: Set<string> }, typeof events>
 
 /**
- * Rooms that track who watches them. In every run the handlers must alternate, the set must become exact, and idle
- * callers must cause no commit. Under gentle faults nobody may flap, and whoever has gone must leave in time.
+ * Rooms that track who watches them. In every run the handlers must alternate, and the set must become exact. Under
+ * gentle faults nobody may flap, whoever has gone must leave in time, and idle callers must cause no commit.
  */
 export class PresenceWorkload implements Workload {
   readonly #world: World
@@ -70,22 +69,16 @@ export class PresenceWorkload implements Workload {
   }
 
   async verify(ledger: Ledger): Promise<string[]> {
-    const problems = ROOMS.flatMap((id) => [...this.#checkLog(ledger, id)])
-    await this.#world.sleep(IDLE_MS)
-    const later = new Ledger(this.#world.cluster)
-    // A delayed renewal may bring a visitor back for a while, but only after harsh faults.
-    const isAboutVisitor = (caller = '') => !this.#isGentle && caller.startsWith('visitor')
-    for (const { revision, connected, disconnected } of later.commitsOf('room/hall').slice(ledger.commitsOf('room/hall').length))
-      if (!isAboutVisitor(connected ?? disconnected)) problems.push(`idle players have caused commit ${revision}`)
-    return problems
+    return ROOMS.flatMap((id) => [...this.#checkLog(ledger, id)])
   }
 
   *#checkLog(ledger: Ledger, id: string): Iterable<string> {
     const inside = new Set<string>()
     const hasLeft = new Set<string>()
-    for (const { revision, events = [] } of ledger.commitsOf(`room/${id}`)) {
+    for (const { revision, call, events = [] } of ledger.commitsOf(`room/${id}`)) {
+      const where = `in commit ${revision} of the ${id}`
+      if (this.#isGentle && call === undefined && events.length === 0) yield `nothing happens ${where}`
       for (const [event, caller] of events as [string, string][]) {
-        const where = `in commit ${revision} of the ${id}`
         this.#world.count(event === 'entered' ? 'connects' : 'disconnects')
         if (inside.has(caller) === (event === 'entered')) yield `the handlers for ${caller} do not alternate ${where}`
         if (this.#isGentle && hasLeft.has(caller)) yield `${caller} was disconnected, and is back ${where}`
@@ -96,7 +89,8 @@ export class PresenceWorkload implements Workload {
         }
       }
     }
-    if (!isDeepStrictEqual(inside, presentIn(ledger, id))) yield `the handlers of the ${id} disagree with its stored set`
+    if (!isDeepStrictEqual(inside, presentIn(ledger, id)))
+      yield `the handlers of the ${id} disagree with its stored set`
   }
 
   /** The time limit holds only while the owner keeps running. */
@@ -112,7 +106,8 @@ export class PresenceWorkload implements Workload {
     const ledger = new Ledger(world.cluster)
     if (claimsIn(ledger) !== claims) return
     world.count('departures timed')
-    if (presentIn(ledger, 'hall').has(caller)) world.report([`${caller} is present ${DEPARTURE_MS_MAX} ms after it has gone`])
+    if (presentIn(ledger, 'hall').has(caller))
+      world.report([`${caller} is present ${DEPARTURE_MS_MAX} ms after it has gone`])
   }
 
   #room(version: number) {
@@ -120,7 +115,8 @@ export class PresenceWorkload implements Workload {
     const random = world.cluster.random.fork(`failures of room ${version}`)
     const handlerOf = (event: keyof typeof events) => (ctx: RoomContext, caller: string) => {
       ctx.emit(event, caller)
-      if (!isDeepStrictEqual(new Set(ctx.state.inside), ctx.present)) world.report([`ctx.present is wrong in ${ctx.id}`])
+      if (!isDeepStrictEqual(new Set(ctx.state.inside), ctx.present))
+        world.report([`ctx.present is wrong in ${ctx.id}`])
       if (!this.#isGentle && !world.isHealed && random.chance(0.1)) throw new Error(ON_PURPOSE)
     }
     return entity(

@@ -44,7 +44,9 @@ export class Servers {
 
   /** Chooses the server of a new socket. Without health checks, it may be one that is paused. */
   choose({ checksHealth }: { readonly checksHealth: boolean }): SimHost | undefined {
-    const candidates = this.members.filter(({ state, process }) => state === 'up' && !(checksHealth && process.isPaused))
+    const candidates = this.members.filter(
+      ({ state, process }) => state === 'up' && !(checksHealth && process.isPaused),
+    )
     return candidates.length === 0 ? undefined : this.#random.pick(candidates)
   }
 

@@ -18,6 +18,8 @@ const SETTLE_MS = 30_000
 const GENTLE_GAP_MS = 4_000
 const EXPECTED_LINES = [
   new RegExp(`^error: .*${ON_PURPOSE}`),
+  // The server was paused meanwhile.
+  /^error: .* the authorize hook did not return/,
   /^(info|warn): .* failed, attempt \d/,
   /^warn: task .*(ignores ctx.signal|after its host had closed)/,
   /^warn: a task of .* succeeded, but (the|its) result/,
@@ -58,7 +60,12 @@ class Simulation {
     for (const workload of this.#workloads) await workload.prepare?.(first)
     this.#servers.members.push(first)
     await this.#servers.add()
-    const scene = { world, servers: this.#servers, audience: this.#audience, random: world.cluster.random.fork('episodes') }
+    const scene = {
+      world,
+      servers: this.#servers,
+      audience: this.#audience,
+      random: world.cluster.random.fork('episodes'),
+    }
     if (!this.#isGentle) injectServerFaults(scene)
     await Promise.all([this.#audience.run(), fleet.run(db), runEpisodes(scene, this.#isGentle ? GENTLE_GAP_MS : 0)])
     await this.#verify(await this.#settle())

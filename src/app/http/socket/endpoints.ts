@@ -39,6 +39,8 @@ export interface Endpoint extends ExposeOptions {
   readonly permission: AppVerb
   /** A change waits for the one that it names as its predecessor. */
   readonly isChange?: boolean
+  /** The request is a watch of an entity that tracks presence. */
+  readonly makesPresent?: boolean
   /** Gets a request that has been admitted, and returns its reply. */
   serve(request: SocketRequest): Promise<unknown>
 }
@@ -60,10 +62,11 @@ type OwnEndpoint = Omit<Endpoint, 'type'>
 
 function entityEndpoints(definition: EntityDefinition, { commands = [], views = [] }: Exposure): OwnEndpoint[] {
   const serve = (request: SocketRequest) => serveCommand(request, definition)
+  const makesPresent = definition.presence !== undefined
   return [
     ...commands.map((name) => ({ op: 'call', name, permission: 'call', isChange: true, serve }) as const),
     ...views.map((name) => ({ op: 'query', name, permission: 'view', serve: serveQuery }) as const),
-    ...views.map((name) => ({ op: 'watch', name, permission: 'view', serve: serveWatch }) as const),
+    ...views.map((name) => ({ op: 'watch', name, permission: 'view', makesPresent, serve: serveWatch }) as const),
   ]
 }
 
@@ -88,6 +91,7 @@ async function serveCommand(request: SocketRequest, definition: EntityDefinition
   const { text, issuedAt } = keyOf(request)
   const args = argumentsOf(request)
   const call = await prepareCommand(request, definition, { id, name, args, idempotencyKey: `${text}@${issuedAt}` })
+  if (definition.presence !== undefined) await request.session.presence.whenDelivered({ type: definition.type, id })
   try {
     return await call()
   } catch (error) {
@@ -110,6 +114,7 @@ async function serveWatch(request: SocketRequest): Promise<never> {
   await request.authorizeStream({ operation: 'view', id, name })
   const view = viewCall(access, name, argumentsOf(request))
   const release = acquireFeed(request)
+  request.session.presence.hold(request)
   return sendPatches(request, app.entity(type, id).watch({ view, mode: 'patches', signal })).finally(release)
 }
 

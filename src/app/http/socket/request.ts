@@ -5,6 +5,7 @@ import type { App } from '../../host/types.js'
 import type { Access, Action } from '../access.js'
 import { overloadedError } from '../exchange.js'
 import type { FeedQuota } from './feed-quota.js'
+import type { SocketPresence } from './presence.js'
 import type { Wire } from './wire.js'
 
 /**
@@ -18,6 +19,7 @@ export interface RequestHost {
   readonly app: App
   readonly wire: Wire
   readonly feeds: FeedQuota
+  readonly presence: SocketPresence
   /** Distinguishes the session from the others of its server. */
   readonly number: number
   hasRoom(): boolean

@@ -14,6 +14,7 @@ import { type Endpoint, endpointKey } from './endpoints.js'
 import type { FeedQuota } from './feed-quota.js'
 import { SocketMemory } from './memory.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
+import { SocketPresence } from './presence.js'
 import { type EndReason, type RequestHost, SocketRequest } from './request.js'
 import { Wire } from './wire.js'
 import { toWireError } from './wire-error.js'
@@ -45,6 +46,7 @@ export interface SessionDeps extends Pick<AccessPolicy, 'guard' | 'authenticate'
 export class SocketSession implements SocketEvents, RequestHost {
   readonly number: number
   readonly wire: Wire
+  readonly presence: SocketPresence
   /** Resolves once the transport has closed. */
   readonly closed: Promise<void>
   /** Undefined until the client has been greeted. */
@@ -77,6 +79,8 @@ export class SocketSession implements SocketEvents, RequestHost {
       onFault: (code, reason) => this.#close(code, reason),
       onBuffered: () => this.trackMemory(0),
     })
+    const acknowledgedAgeMs = () => shared.clock.monotonicMs() - this.wire.acknowledgedSentMs
+    this.presence = new SocketPresence({ app: deps.app, acknowledgedAgeMs })
     this.closed = new Promise((resolve) => {
       this.#onClosed = resolve
     })
@@ -195,6 +199,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     const { n } = request.message
     const onAnswered = endpoint.isChange ? this.#order.begin(n) : undefined
     this.#requests.set(n, request)
+    if (endpoint.makesPresent) this.presence.expect(request)
     this.trackMemory(REQUEST_BYTES + length)
     const error = await this.#traced(endpoint, () => this.#answer(request, endpoint))
     request.end(error?.isRetryable ? 'lost' : 'ended')

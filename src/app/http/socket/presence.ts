@@ -1,0 +1,110 @@
+import { onAbort } from '../../../common/base/abort.js'
+import type { HoldfastError } from '../../../common/base/errors.js'
+import { leasesOf } from '../../host/app.js'
+import type { Lease } from '../../host/caller/leases.js'
+import type { EntityAddress } from '../../host/messages.js'
+import type { App } from '../../host/types.js'
+import type { Access } from '../access.js'
+
+/** A client counts as responsive while it has acknowledged a frame that was sent this recently. */
+const RESPONSIVE_MS = 5_000
+
+/** What presence needs from a request that watches an entity. */
+interface Watch {
+  readonly message: { readonly type: string; readonly id?: string | undefined }
+  readonly access: Pick<Access, 'caller' | 'hasPermission'>
+  /** Aborted with an `EndReason`. */
+  readonly signal: AbortSignal
+  fail(error: unknown): void
+}
+
+interface SocketPresenceDeps {
+  readonly app: App
+  /**
+   * Returns how long ago the newest frame that the client has acknowledged was sent. The time at which the acknowledgement
+   * was read would not do: after a pause, a server reads old ones from clients that have long gone.
+   */
+  acknowledgedAgeMs(): number
+}
+
+/** Holds the leases of one socket: one for each entity with presence that it watches. */
+export class SocketPresence {
+  readonly #deps: SocketPresenceDeps
+  readonly #held = new Map<string, { readonly lease: Lease; readonly watches: Set<Watch> }>()
+  readonly #inputs = new Map<string, Uint8Array>()
+  /** The watches that are still being authorized. Each promise resolves when that has ended. */
+  readonly #starting = new Map<Watch, { readonly started: Promise<void>; resolve(): void }>()
+
+  constructor(deps: SocketPresenceDeps) {
+    this.#deps = deps
+  }
+
+  /** Notes a watch as soon as it arrives, so that later commands wait for it. */
+  expect(watch: Watch): void {
+    let resolve = () => {}
+    const started = new Promise<void>((done) => {
+      resolve = done
+    })
+    this.#starting.set(watch, { started, resolve })
+    onAbort(watch.signal, () => this.#onStarted(watch))
+  }
+
+  /** Makes the caller of an authorized watch present until the watch ends. It ignores a watch that was not expected. */
+  hold(watch: Watch): void {
+    const { caller } = watch.access
+    // Presence runs handlers, so a user of the cluster who may only view must not cause it.
+    if (!this.#onStarted(watch) || caller === null || !watch.access.hasPermission('call')) return
+    const address = { type: watch.message.type, id: watch.message.id! }
+    const name = nameOf(address)
+    const held = this.#held.get(name) ?? this.#acquire(address, caller)
+    held.watches.add(watch)
+    onAbort(watch.signal, () => {
+      held.watches.delete(watch)
+      if (held.watches.size > 0) return
+      this.#held.delete(name)
+      if (watch.signal.reason === 'ended') held.lease.release()
+      else held.lease.abandon()
+    })
+  }
+
+  /** Sets or removes the caller's encoded input. It reaches the entity while this socket watches it. */
+  setInput(address: EntityAddress, value: Uint8Array | null): void {
+    const name = nameOf(address)
+    if (value === null) this.#inputs.delete(name)
+    else this.#inputs.set(name, value)
+    this.#held.get(name)?.lease.setInput(value)
+  }
+
+  /** Resolves once the entity's owner knows of this socket's earlier watches and inputs. */
+  async whenDelivered(address: EntityAddress): Promise<void> {
+    const name = nameOf(address)
+    const starting = [...this.#starting].filter(([{ message }]) => nameOf(message) === name)
+    for (const [, { started }] of starting) await started
+    if (this.#held.has(name)) await leasesOf(this.#deps.app).whenDelivered(address)
+  }
+
+  #onStarted(watch: Watch): boolean {
+    this.#starting.get(watch)?.resolve()
+    return this.#starting.delete(watch)
+  }
+
+  #acquire(address: EntityAddress, caller: string) {
+    const watches = new Set<Watch>()
+    const lease = leasesOf(this.#deps.app).acquire(address, {
+      caller,
+      isResponsive: () => this.#deps.acknowledgedAgeMs() <= RESPONSIVE_MS,
+      onRefused(error: HoldfastError) {
+        for (const watch of watches) watch.fail(error)
+      },
+    })
+    const input = this.#inputs.get(nameOf(address))
+    if (input !== undefined) lease.setInput(input)
+    const held = { lease, watches }
+    this.#held.set(nameOf(address), held)
+    return held
+  }
+}
+
+function nameOf({ type, id }: Watch['message']): string {
+  return `${type}/${id}`
+}

@@ -1,0 +1,9 @@
+breaks: a client is responsive only if the frame that it has acknowledged is recent
+standsFor: a ghost that a server brings back when it resumes after a pause
+simulation: realtime
+edits:
+  - file: src/app/http/socket/wire.ts
+    text: |-
+      this.acknowledgedSentMs = sentMs
+    replacement: |-
+      this.acknowledgedSentMs = Math.max(sentMs, this.#shared.clock.monotonicMs())
