@@ -1,19 +1,27 @@
 // Measures the throughput and latency of puts and gets. Each system runs as three processes, and this process generates
 // the load. Keys have 16 bytes and values 256 bytes. Holdfast syncs every write on a majority, and serves linearizable
 // reads without leases. Every round starts each system afresh, and the median round is reported.
-import { runCommand, UsageError } from '../jepsen-like-tests/runner/command.js'
-import { fill, type Measurement, measureColdStart, measureOperation } from './lib/load.js'
+import { runCommand, type Scope, UsageError } from '../jepsen-like-tests/runner/command.js'
+import { type Cost, measureCost } from './lib/costs.js'
+import { callOf, fill, KEY_STRIDE, type Measurement, measureColdStart, measureLoad } from './lib/load.js'
 import { medianBy, printTable } from './lib/report.js'
-import { isInstalled, type System, systems } from './lib/systems.js'
+import { type System, systems } from './lib/systems.js'
 
-interface Row extends Measurement {
-  system: string
-  op: 'put' | 'get' | 'put, cold start' | 'put, 100 ranges'
-  concurrency: number
+interface Row extends Measurement, Partial<Cost> {
+  readonly system: string
+  readonly op: string
+  readonly concurrency: number
+  /** The rate relative to that of ordinary puts in the same round: warm ones, or ones to a single range. */
+  readonly ratio?: number
 }
 
-const RANGES = 100
-const MANY_RANGES_PUT = 'put, 100 ranges'
+interface Options {
+  readonly seconds: number
+  readonly singleCaller: boolean
+  readonly ranges: number
+}
+
+const OPERATION_NAMES = { put: 'put', get: 'get', leaseGet: 'get, leader lease' } as const
 const MANY_RANGES_CONCURRENCY = 64
 
 await runCommand(
@@ -22,52 +30,54 @@ await runCommand(
     about: 'Measures the throughput and latency of puts and gets, with 1, 64 and 512 concurrent requests.',
     settings: {
       compare:
-        'also measure Holdfast with TLS, a minimal replicated log (the baseline), and etcd and Valkey if installed',
+        'also measure Holdfast with TLS, a minimal replicated log (the baseline), and etcd, Valkey and PostgreSQL if installed',
       systems: { value: '', about: `systems to measure, from ${systems.map(({ name }) => name).join(',')}` },
+      'single-caller': 'measure only one caller, and add its CPU time, context switches and system calls (Linux only)',
+      ranges: { value: 100, min: 2, max: 10_000, about: 'number of ranges for the puts over many ranges' },
       rounds: { value: 3, min: 1, max: 20, about: 'number of rounds; the median is reported' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
       json: 'print JSON',
     },
-    secondsMax: ({ rounds, seconds }) => 120 + rounds * (systems.length + 1) * (60 + 10 * seconds),
+    secondsMax: ({ rounds, seconds, ranges }) => 120 + rounds * ((systems.length + 1) * (80 + 10 * seconds) + ranges / 5),
   },
-  async ({ compare, systems: systemNames, rounds, seconds, json }) => {
+  async ({ compare, systems: systemNames, 'single-caller': singleCaller, rounds, seconds, ranges, json }, scope) => {
+    const options = { singleCaller, seconds, ranges }
     const chosen = compare && !systemNames ? installedSystems() : parseSystems(systemNames || 'holdfast')
     const measured: Row[] = []
     for (let round = 1; round <= rounds; round++) {
       for (const system of chosen) {
-        measured.push(...(await measureSystem(system, seconds)))
-        if (system.hasRanges) measured.push(await measureRanges(system, seconds))
+        const rows = await measureSystem(system, options, scope)
+        if (system.hasRanges && !singleCaller)
+          rows.push(relativeToPuts(await measureRanges(system, options, scope), rows))
+        measured.push(...rows)
       }
       process.stderr.write(`round ${round} of ${rounds} done\n`)
     }
     const rows = medianRows(measured)
     if (json) console.log(JSON.stringify(rows, null, 2))
-    else printRows(rows)
+    else printRows(rows, options)
     return null
   },
 )
 
-async function measureSystem(system: System, seconds: number): Promise<Row[]> {
-  const running = await system.start()
-  const { client } = running
+async function measureSystem(system: System, { seconds, singleCaller }: Options, scope: Scope): Promise<Row[]> {
+  const { client, pids, stop } = await system.start(scope)
   try {
-    const rows: Row[] = [
-      { system: system.name, op: 'put, cold start', concurrency: 1, ...(await measureColdStart(client)) },
-    ]
+    const cold = { system: system.name, op: 'put, first 10 s', concurrency: 1, ...(await measureColdStart(client)) }
     await fill(client)
-    for (const op of ['put', 'get'] as const) {
-      for (const concurrency of system.concurrencyLevels) {
-        rows.push({
-          system: system.name,
-          op,
-          concurrency,
-          ...(await measureOperation(client, { op, concurrency, seconds })),
-        })
+    const rows: Row[] = []
+    for (const op of ['put', 'get', 'leaseGet'] as const) {
+      if (client[op] === undefined) continue
+      const call = callOf(client, op)
+      for (const concurrency of singleCaller ? [1] : system.concurrencyLevels) {
+        const measurement = await measureLoad({ concurrency, call }, seconds)
+        const cost = singleCaller ? await measureCost((n) => call(n * KEY_STRIDE), pids) : {}
+        rows.push({ system: system.name, op: OPERATION_NAMES[op], concurrency, ...measurement, ...cost })
       }
     }
-    return rows
+    return [relativeToPuts(cold, rows), ...rows]
   } finally {
-    await running.stop()
+    await stop()
   }
 }
 
@@ -75,23 +85,24 @@ async function measureSystem(system: System, seconds: number): Promise<Row[]> {
  * Measures puts spread over many ranges. Splits make V8 discard most of a node's optimized code, so this starts a new
  * cluster, splits it first, and then gives it the same warm-up as the single-range cluster.
  */
-async function measureRanges(system: System, seconds: number): Promise<Row> {
-  const running = await system.start(RANGES)
-  const { client } = running
+async function measureRanges(system: System, { seconds, ranges }: Options, scope: Scope): Promise<Row> {
+  const { client, stop } = await system.start(scope, ranges)
   try {
     await measureColdStart(client)
     await fill(client)
-    await measureOperation(client, { op: 'put', concurrency: 1, seconds })
-    const load = { op: 'put', concurrency: MANY_RANGES_CONCURRENCY, seconds } as const
-    return {
-      system: system.name,
-      op: MANY_RANGES_PUT,
-      concurrency: load.concurrency,
-      ...(await measureOperation(client, load)),
-    }
+    const call = callOf(client, 'put')
+    await measureLoad({ concurrency: 1, call }, seconds)
+    const concurrency = MANY_RANGES_CONCURRENCY
+    const measurement = await measureLoad({ concurrency, call }, seconds)
+    return { system: system.name, op: `put, ${ranges} ranges`, concurrency, ...measurement }
   } finally {
-    await running.stop()
+    await stop()
   }
+}
+
+function relativeToPuts(row: Row, others: readonly Row[]): Row {
+  const puts = others.find(({ op, concurrency }) => op === OPERATION_NAMES.put && concurrency === row.concurrency)!
+  return { ...row, ratio: Math.round((100 * row.perSecond) / puts.perSecond) / 100 }
 }
 
 function medianRows(rows: readonly Row[]): Row[] {
@@ -103,25 +114,37 @@ function medianRows(rows: readonly Row[]): Row[] {
   return [...groups.values()].map((group) => medianBy(group, ({ perSecond }) => perSecond))
 }
 
-function printRows(rows: readonly Row[]): void {
+function printRows(rows: readonly Row[], { singleCaller }: Options): void {
+  const columns: Partial<Record<keyof Row, string>> = {
+    system: 'system',
+    op: 'operation',
+    concurrency: 'concurrency',
+    perSecond: 'per second',
+    p50Ms: 'p50 ms',
+    p99Ms: 'p99 ms',
+    ratio: 'ratio to put',
+    ...(singleCaller && { cpuUs: 'CPU µs', contextSwitches: 'context switches', systemCalls: 'system calls' }),
+  }
+  const fields = Object.keys(columns) as (keyof Row)[]
   printTable(
-    ['system', 'operation', 'concurrency', 'per second', 'p50 ms', 'p99 ms'],
-    rows.map((row) => [row.system, row.op, row.concurrency, row.perSecond, row.p50Ms, row.p99Ms]),
+    Object.values(columns),
+    rows.map((row) => fields.map((field) => row[field] ?? '')),
   )
 }
 
 function installedSystems(): System[] {
-  const missing = systems.filter((system) => !isInstalled(system))
-  for (const { name, program } of missing) process.stderr.write(`skipping ${name}: ${program} is not on the PATH\n`)
+  const missing = systems.filter((system) => system.isInstalled?.() === false)
+  for (const { name } of missing) process.stderr.write(`skipping ${name}: its server is not on the PATH\n`)
   return systems.filter((system) => !missing.includes(system))
 }
 
 function parseSystems(names: string): System[] {
   return names.split(',').map((name) => {
     const system = systems.find((each) => each.name === name)
-    if (system !== undefined && !isInstalled(system))
-      throw new UsageError(`${system.program} is not on the PATH: install it, or leave ${name} out of --systems`)
-    if (system !== undefined) return system
-    throw new UsageError(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
+    if (system === undefined)
+      throw new UsageError(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
+    if (system.isInstalled?.() === false)
+      throw new UsageError(`the server of ${name} is not on the PATH: install it, or leave ${name} out of --systems`)
+    return system
   })
 }

@@ -3,6 +3,8 @@ import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 export interface KeyValueClient {
   put(key: string, value: Uint8Array): PromiseLike<unknown>
   get(key: string): PromiseLike<unknown>
+  /** A get that the leader answers by itself while it holds a lease. */
+  leaseGet?(key: string): PromiseLike<unknown>
 }
 
 export interface Measurement {
@@ -27,12 +29,11 @@ export interface Load {
   call(n: number): PromiseLike<unknown>
 }
 
-export function measureOperation(
-  client: KeyValueClient,
-  { op, concurrency, seconds }: { op: 'put' | 'get'; concurrency: number; seconds: number },
-): Promise<Measurement> {
-  const call = op === 'put' ? (n: number) => client.put(keyAt(n), VALUE) : (n: number) => client.get(keyAt(n))
-  return measureLoad({ concurrency, call }, seconds)
+export type Operation = 'put' | 'get' | 'leaseGet'
+
+/** Returns a function that performs the operation on the key with a given number. */
+export function callOf(client: KeyValueClient, op: Operation): Load['call'] {
+  return op === 'put' ? (n) => client.put(keyAt(n), VALUE) : (n) => client[op]!(keyAt(n))
 }
 
 /** Warms up, then measures a closed-loop load: each worker starts its next operation when the previous one finishes. */
@@ -51,23 +52,11 @@ export async function measureWarmLoad({ concurrency, call }: Load, durationSecon
 
 /** Every measurement has its own warm-up, because V8 optimizes different code at different concurrencies. */
 const WARM_UP_SECONDS = 2
-/** The cold-start measurement covers puts 101 to 1,100. */
-const COLD_START_SKIPPED_PUTS = 100
-const COLD_START_PUTS = 1_100
+const COLD_START_SECONDS = 10
 
-/** Measures sequential puts on a system that has just started, before its code is optimized. */
-export async function measureColdStart(client: KeyValueClient): Promise<Measurement> {
-  const latenciesMs: number[] = []
-  for (let index = 0; index < COLD_START_PUTS; index++) {
-    const startMs = performance.now()
-    await client.put(keyAt(index * KEY_STRIDE), VALUE)
-    if (index >= COLD_START_SKIPPED_PUTS) latenciesMs.push(performance.now() - startMs)
-  }
-  const seconds = latenciesMs.reduce((sum, time) => sum + time, 0) / 1_000
-  latenciesMs.sort((a, b) => a - b)
-  const quantileMs = (quantile: number): number =>
-    Math.round(latenciesMs[Math.floor(latenciesMs.length * quantile)]! * 100) / 100
-  return { perSecond: Math.round(latenciesMs.length / seconds), p50Ms: quantileMs(0.5), p99Ms: quantileMs(0.99) }
+/** Measures the first ten seconds of sequential puts on a system that has just started. */
+export function measureColdStart(client: KeyValueClient): Promise<Measurement> {
+  return measureWarmLoad({ concurrency: 1, call: callOf(client, 'put') }, COLD_START_SECONDS)
 }
 
 async function runWorkers(

@@ -27,8 +27,8 @@ const SETTINGS = [
 ]
 
 interface PostgresOptions {
-  /** With a synchronous standby, a commit is synced on two servers, like one on a majority of three Holdfast nodes. */
-  readonly hasStandby: boolean
+  /** A commit waits for any one standby, so it is synced on two servers, like one on a majority of three Holdfast nodes. */
+  readonly standbys: number
   readonly isolation: 'read committed' | 'serializable'
 }
 
@@ -47,14 +47,14 @@ export function findPostgres(): string | undefined {
   return directories.find((directory) => PROGRAMS.every((program) => existsSync(join(directory, program))))
 }
 
-/** Starts a primary, and its standby if it has one. `programs` comes from `findPostgres`. */
+/** Starts a primary, and its standbys. `programs` comes from `findPostgres`. */
 export async function startPostgres(
   programs: string,
-  { hasStandby, isolation }: PostgresOptions,
+  { standbys, isolation }: PostgresOptions,
   scope: Scope,
 ): Promise<PostgresServers> {
   const settings = [...SETTINGS, `default_transaction_isolation=${isolation}`]
-  if (hasStandby) settings.push('synchronous_standby_names=*')
+  if (standbys > 0) settings.push('synchronous_standby_names=ANY 1 (*)')
   const cwd = await mkdtemp(join(tmpdir(), 'postgres-'))
   scope.defer(cwd, () => rm(cwd, { recursive: true, force: true, maxRetries: 5 }))
   const owner = process.getuid?.() === 0 ? NOBODY : null
@@ -69,7 +69,7 @@ export async function startPostgres(
     scope.defer(`PostgreSQL's ${directory}`, () => server.kill('SIGQUIT') && exited)
     return server.pid!
   }
-  const [port, standbyPort] = (await freePorts(2)) as [number, number]
+  const [port, ...standbyPorts] = (await freePorts(1 + standbys)) as [number, ...number[]]
   const connect = (max: number): postgres.Sql => {
     const sql = postgres({ host: HOST, port, username: USER, database: 'postgres', max })
     scope.defer('connections to PostgreSQL', () => sql.end({ timeout: 0 }))
@@ -81,14 +81,16 @@ export async function startPostgres(
   const address = ['-h', HOST, '-p', String(port), '-U', USER]
   await eventually('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
   const url = `postgresql://${USER}@${HOST}:${port}/postgres`
-  if (!hasStandby) return { url, pids: [primary], connect }
-
-  await run('pg_basebackup', [...address, '-D', 'standby', '--write-recovery-conf', '--checkpoint=fast'])
-  const standby = serve('standby', standbyPort)
+  const pids = [primary]
+  for (const [index, standbyPort] of standbyPorts.entries()) {
+    const directory = `standby-${index + 1}`
+    await run('pg_basebackup', [...address, '-D', directory, '--write-recovery-conf', '--checkpoint=fast'])
+    pids.push(serve(directory, standbyPort))
+  }
   const sql = connect(1)
-  await eventually("PostgreSQL's standby is synchronous", START_TIMEOUT_MS, async () => {
-    const [row] = await sql`select 1 from pg_stat_replication where sync_state = 'sync'`
-    return row ?? null
+  await eventually("PostgreSQL's standbys are synchronous", START_TIMEOUT_MS, async () => {
+    const rows = await sql`select 1 from pg_stat_replication where sync_state = 'quorum'`
+    return rows.length === standbys ? rows : null
   })
-  return { url, pids: [primary, standby], connect }
+  return { url, pids, connect }
 }

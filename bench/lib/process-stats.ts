@@ -37,6 +37,36 @@ export function cpuSecondsWithChildren(pids: readonly number[]): number {
   return seconds
 }
 
+/** Returns the processes and their running children. Linux only. */
+export function withChildren(pids: readonly number[]): number[] {
+  const isIncluded = (pid: number): boolean => {
+    try {
+      return pids.includes(pid) || pids.includes(readStat(pid).parent)
+    } catch (error) {
+      if (isProcessGone(error)) return false
+      throw error
+    }
+  }
+  return readdirSync('/proc').map(Number).filter(Number.isInteger).filter(isIncluded)
+}
+
+/** Returns how long and how often the running threads of some processes have had a CPU. Linux only. */
+export function schedulerTotals(pids: readonly number[]): { cpuUs: number; contextSwitches: number } {
+  const totals = { cpuUs: 0, contextSwitches: 0 }
+  for (const pid of pids) {
+    try {
+      for (const thread of readdirSync(`/proc/${pid}/task`)) {
+        const [runningNs, , slices] = readFileSync(`/proc/${pid}/task/${thread}/schedstat`, 'utf8').split(' ')
+        totals.cpuUs += Number(runningNs) / 1_000
+        totals.contextSwitches += Number(slices)
+      }
+    } catch (error) {
+      if (!isProcessGone(error)) throw error
+    }
+  }
+  return totals
+}
+
 function readStat(pid: number): { parent: number; ownSeconds: number; exitedChildrenSeconds: number } {
   const text = readFileSync(`/proc/${pid}/stat`, 'utf8')
   // Skip the process name, which is in parentheses and may contain spaces.

@@ -9,26 +9,30 @@ import { fileURLToPath } from 'node:url'
 import { Etcd3 } from 'etcd3'
 import { Valkey } from 'iovalkey'
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { connectBaseline } from './baseline/client.js'
 import { KEY_COUNT, type KeyValueClient, keyAt } from './load.js'
+import { findPostgres, startPostgres } from './postgres-server.js'
 
 export interface RunningSystem {
   readonly client: KeyValueClient
+  /** The processes of the servers. */
+  readonly pids: readonly number[]
   stop(): Promise<void>
 }
 
 /** A replicated store that bench/main.ts can measure. */
 export interface System {
-  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd' | 'valkey' | 'baseline'
+  readonly name: 'holdfast' | 'holdfast-tls' | 'etcd' | 'valkey' | 'postgres' | 'baseline'
   /** The concurrency levels to measure. */
   readonly concurrencyLevels: readonly number[]
   readonly hasRanges?: true
-  /** The program that must be on the PATH, if the system is not part of this repository. */
-  readonly program?: string
+  /** Whether its programs can be found. Omitted if the system is part of this repository. */
+  isInstalled?(): boolean
   /** Starts three new nodes. A system that has ranges splits the keys into `ranges` of them (default 1). */
-  start(ranges?: number): Promise<RunningSystem>
+  start(scope: Scope, ranges?: number): Promise<RunningSystem>
 }
 
 const CONCURRENCY_LEVELS = [1, 64, 512]
@@ -37,7 +41,7 @@ const holdfast: System = {
   name: 'holdfast',
   concurrencyLevels: CONCURRENCY_LEVELS,
   hasRanges: true,
-  async start(ranges = 1) {
+  async start(_, ranges = 1) {
     const cluster = await ProcessCluster.start()
     const db = await cluster.connect()
     for (let index = 1; index < ranges; index++) await db.cluster.split(keyAt(Math.floor((index * KEY_COUNT) / ranges)))
@@ -61,7 +65,12 @@ const holdfastTls: System = {
 
 function toRunningSystem(cluster: ProcessCluster, db: Holdfast): RunningSystem {
   return {
-    client: { put: (key, value) => db.put(key, value, { codec: 'bytes' }), get: (key) => db.get(key) },
+    client: {
+      put: (key, value) => db.put(key, value, { codec: 'bytes' }),
+      get: (key) => db.get(key),
+      leaseGet: (key) => db.get(key, { consistency: 'leaderLease' }),
+    },
+    pids: cluster.nodes.map(({ pid }) => pid),
     async stop() {
       await db.close()
       await cluster.stop()
@@ -71,7 +80,7 @@ function toRunningSystem(cluster: ProcessCluster, db: Holdfast): RunningSystem {
 
 const etcd: System = {
   name: 'etcd',
-  program: 'etcd',
+  isInstalled: () => isOnPath('etcd'),
   concurrencyLevels: [1, 64, 256, 512],
   async start() {
     const directory = await mkdtemp(join(tmpdir(), 'etcd-'))
@@ -92,6 +101,7 @@ const etcd: System = {
         put: async (key, value) => await client.put(key).value(Buffer.from(value)),
         get: (key) => client.get(key).buffer(),
       },
+      pids: pidsOf(processes),
       async stop() {
         client.close()
         await killAll(processes)
@@ -107,7 +117,7 @@ const etcd: System = {
  */
 const valkey: System = {
   name: 'valkey',
-  program: 'valkey-server',
+  isInstalled: () => isOnPath('valkey-server'),
   concurrencyLevels: CONCURRENCY_LEVELS,
   async start() {
     const directory = await mkdtemp(join(tmpdir(), 'valkey-'))
@@ -133,7 +143,7 @@ const valkey: System = {
       await stop()
       throw error
     }
-    return { client: { put: replicatedSet(client), get: (key) => client.getBuffer(key) }, stop }
+    return { client: { put: replicatedSet(client), get: (key) => client.getBuffer(key) }, pids: pidsOf(processes), stop }
   },
 }
 
@@ -152,6 +162,46 @@ function replicatedSet(client: Valkey): KeyValueClient['put'] {
   }
 }
 
+const POSTGRES_CONNECTIONS = 64
+
+/**
+ * A primary and two standbys, either of which must sync each commit. Gets are served by the primary, without confirming
+ * that it is still the primary.
+ */
+const postgres: System = {
+  name: 'postgres',
+  isInstalled: () => findPostgres() !== undefined,
+  concurrencyLevels: [1, POSTGRES_CONNECTIONS],
+  async start(outer) {
+    const scope = new Scope()
+    outer.defer('PostgreSQL', () => scope.close())
+    const servers = await startPostgres(findPostgres()!, { standbys: 2, isolation: 'read committed' }, scope)
+    const first = servers.connect(1)
+    const others = servers.connect(POSTGRES_CONNECTIONS - 1)
+    await first`create table kv (key text primary key, value bytea not null)`
+    // A pool would pass a single caller from one server process to the next, which is slower than staying with one.
+    let isFirstBusy = false
+    const query = async (run: (sql: typeof first) => PromiseLike<unknown>): Promise<unknown> => {
+      if (isFirstBusy) return run(others)
+      isFirstBusy = true
+      try {
+        return await run(first)
+      } finally {
+        isFirstBusy = false
+      }
+    }
+    return {
+      client: {
+        put: (key, value) =>
+          query((sql) => sql`insert into kv values (${key}, ${value}) on conflict (key) do update set value = excluded.value`),
+        get: (key) => query((sql) => sql`select value from kv where key = ${key}`),
+      },
+      pids: servers.pids,
+      stop: () => scope.close(),
+    }
+  },
+}
+
 const baseline: System = {
   name: 'baseline',
   concurrencyLevels: CONCURRENCY_LEVELS,
@@ -166,11 +216,13 @@ const baseline: System = {
     const followers = await Promise.all([1, 2].map((index) => startNode([join(directory, `follower-${index}`)])))
     const leader = await startNode([join(directory, 'leader'), ...followers.map(({ port }) => String(port))])
     const connection = connectBaseline(leader.port)
+    const processes = [leader, ...followers].map(({ child }) => child)
     return {
       client: connection,
+      pids: pidsOf(processes),
       async stop() {
         connection.close()
-        await killAll([leader, ...followers].map(({ child }) => child))
+        await killAll(processes)
         await rm(directory, { recursive: true, force: true })
       },
     }
@@ -188,8 +240,12 @@ async function killAll(processes: readonly ChildProcess[]): Promise<void> {
   )
 }
 
-export const systems: readonly System[] = [holdfast, holdfastTls, etcd, valkey, baseline]
+export const systems: readonly System[] = [holdfast, holdfastTls, etcd, valkey, postgres, baseline]
 
-export function isInstalled({ program }: System): boolean {
-  return program === undefined || spawnSync(program, ['--version']).error === undefined
+function pidsOf(processes: readonly ChildProcess[]): number[] {
+  return processes.map(({ pid }) => pid!)
+}
+
+function isOnPath(program: string): boolean {
+  return spawnSync(program, ['--version']).error === undefined
 }

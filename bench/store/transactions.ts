@@ -130,7 +130,7 @@ async function holdfastContender({ cluster, db, put }: RunningBuild, scope: Scop
 
 async function postgresContender(programs: string, connections: number, scope: Scope): Promise<Contender> {
   const bank = await openPostgresBank(
-    await startPostgres(programs, { hasStandby: true, isolation: 'serializable' }, scope),
+    await startPostgres(programs, { standbys: 1, isolation: 'serializable' }, scope),
     connections,
   )
   const ledger = new Ledger(bank)

@@ -86,11 +86,11 @@ async function startDbos(connections: number, scope: Scope): Promise<RemoteWorkl
   const packagePath = await installDbos().catch((error: unknown) => void skipDbos(messageOf(error).trim()))
   if (packagePath === undefined) return []
   const workloads: RemoteWorkload[] = []
-  for (const hasStandby of [false, true]) {
-    const { url, pids } = await startPostgres(programs, { hasStandby, isolation: 'read committed' }, scope)
+  for (const standbys of [0, 1]) {
+    const { url, pids } = await startPostgres(programs, { standbys, isolation: 'read committed' }, scope)
     const args = [packagePath, url, String(connections)]
     const driver = await startDriver({ system: 'dbos', args, serverPids: pids }, scope)
-    workloads.push(workloadOf(driver, 'inline', hasStandby ? 'DBOS, standby' : 'DBOS, one server'))
+    workloads.push(workloadOf(driver, 'inline', standbys > 0 ? 'DBOS, standby' : 'DBOS, one server'))
   }
   return workloads
 }
