@@ -4,6 +4,7 @@ import type { NodeId } from '../../common/base/ids.js'
 import type { Clock } from '../../common/base/ports.js'
 import type { ClientConnection, ConnectionEvents, Connector } from '../../common/grpc/connector-port.js'
 import { CHARGE_TO_KEY, type Dialer, FORWARD_KEY, plainDialer } from '../../common/grpc/dialer.js'
+import { readDirectly } from '../../common/grpc/direct-messages.js'
 import {
   FrameProgress,
   observeChunks,
@@ -133,7 +134,11 @@ class GrpcConnection implements PausableConnection {
     this.#call = call
     this.#writer = new FrameWriter(call, () => this.#keepalive.onSent())
     call.on('data', (frame: Buffer) => this.#onFrame(frame))
-    call.once('data', () => observeChunks(call, () => this.#onChunk()))
+    call.once('data', () => {
+      // After its hello, the node sends nothing until it has received something.
+      readDirectly(call)
+      observeChunks(call, () => this.#onChunk())
+    })
     call.on('error', (error: grpc.ServiceError) => this.#fail(errorFromStatus(this.#address, error)))
     call.on('end', () => this.#fail(new HoldfastError('UNAVAILABLE', `${this.#address}: the node ended the stream`)))
   }

@@ -94,7 +94,9 @@ export function writeQueueOf(call: object): WriteQueue | null {
   return { bytesWritten, writeQueueSize }
 }
 
-function streamOf(layer: CallLayer): Http2Stream | undefined {
+/** Finds a call's HTTP/2 stream. There is none before a client has connected. */
+export function streamOf(call: object): Http2Stream | undefined {
+  const layer: CallLayer = call
   const inner = layer.call ?? layer.nextCall ?? layer.child ?? layer.underlyingCalls?.at(-1)
   return layer.http2Stream ?? layer.stream ?? (inner ? streamOf(inner) : undefined)
 }

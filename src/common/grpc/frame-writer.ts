@@ -1,3 +1,7 @@
+import type { Http2Stream } from 'node:http2'
+import { withMessagePrefix } from './direct-messages.js'
+import { streamOf } from './frame-progress.js'
+
 /** Merging copies the frames, which does not pay off above this size. */
 const MERGED_BYTES_MAX = 64 * 1024
 
@@ -25,6 +29,10 @@ export class FrameWriter {
   readonly #onSent: (bytes: number) => void
   readonly #queue: QueuedMessage[] = []
   #isWriting = false
+  /** The call's HTTP/2 stream, once grpc-js has sent a message and so the headers. See direct-messages.ts. */
+  #http2: Http2Stream | undefined
+  /** A direct write would overtake the messages that grpc-js has not sent yet. */
+  #unsentInGrpc = 0
 
   /**
    * The queue is unbounded. The caller must apply backpressure by counting the bytes that `onSent` has not reported
@@ -64,10 +72,25 @@ export class FrameWriter {
     this.#isWriting = next !== undefined
     if (next === undefined) return
     const { frames, bytes, sent } = next
-    this.#stream.write(frames.length === 1 ? frames[0]! : Buffer.concat(frames, bytes), () => {
+    this.#send(frames, bytes, () => {
       this.#onSent(bytes)
       sent?.()
       this.#writeNext()
+    })
+  }
+
+  /** Like grpc-js, this does not call `done` if the write fails. The call then ends. */
+  #send(frames: readonly Buffer[], bytes: number, done: () => void): void {
+    // Large messages are left to grpc-js, which enforces the size limit.
+    if (this.#http2?.writable && this.#unsentInGrpc === 0 && bytes <= MERGED_BYTES_MAX) {
+      this.#http2.write(withMessagePrefix(frames, bytes), (error) => error || done())
+      return
+    }
+    this.#unsentInGrpc++
+    this.#stream.write(frames.length === 1 ? frames[0]! : Buffer.concat(frames, bytes), () => {
+      this.#unsentInGrpc--
+      this.#http2 ??= streamOf(this.#stream)
+      done()
     })
   }
 }

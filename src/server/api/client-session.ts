@@ -6,6 +6,7 @@ import { limits } from '../../common/base/limits.js'
 import type { Logger, Metrics } from '../../common/base/ports.js'
 import { principalOf } from '../../common/grpc/auth-interceptor.js'
 import { CHARGE_TO_KEY } from '../../common/grpc/dialer.js'
+import { readDirectly } from '../../common/grpc/direct-messages.js'
 import { FrameProgress, observeChunks, PROGRESS_PONG } from '../../common/grpc/frame-progress.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
@@ -100,6 +101,7 @@ export class ClientSession implements ReplySink {
     this.#load = options.load
     this.#onReplyLimit = options.onReplyLimit
     this.#metrics = options.metrics
+    readDirectly(this.#call)
     this.#call.on('data', (frame: Buffer) => this.#onFrame(frame))
     this.#call.on('end', () => this.#close(() => this.#call.end()))
     // grpc-js calls no write callbacks for messages that were still waiting when the stream ended.

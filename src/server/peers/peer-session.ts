@@ -1,6 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../common/base/ids.js'
+import { readDirectly } from '../../common/grpc/direct-messages.js'
 import { FrameProgress, observeChunks } from '../../common/grpc/frame-progress.js'
 import { trySetReceiveWindow } from '../../common/grpc/receive-window.js'
 import { holdfastErrorOf, statusOf } from '../../common/grpc/statuses.js'
@@ -60,6 +61,7 @@ export class PeerSession {
     this.#findDuplicate = options.findDuplicate
     this.#onEstablished = options.onEstablished
     this.#onClosed = options.onClosed
+    readDirectly(this.#call)
     this.#call.on('data', (frame: Buffer) => this.#onData(frame))
     this.#call.on('end', () => this.#close(() => this.#call.end()))
     this.#call.on('cancelled', () => this.#close())
