@@ -5,6 +5,7 @@ import type { Command } from 'commander'
 import { expectAppFile } from '../../src/app/deploy/bundle.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { compileEarly } from '../../src/common/process/compile-early.js'
 import { localCommand } from '../command.js'
 import { type Context, ignoreUnavailable } from '../context.js'
 import type { DevAppOptions } from '../dev/apps.js'
@@ -192,6 +193,7 @@ async function serve(
     const { secretsKeyFile } = directory
     const apps = await startDevApps({ db, secretsKeyFile, httpPort: portAt(APP_PORT_OFFSET), log }, options)
     closers.unshift(apps.close)
+    compileEarly()
     await context.terminal.write(
       greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }),
     )

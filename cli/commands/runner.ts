@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { SecretsKey } from '../../src/app/deploy/secrets.js'
 import { defaultMemoryMb, type RunnerServiceOptions, startRunnerService } from '../../src/app/runner/node/service.js'
+import { compileEarly } from '../../src/common/process/compile-early.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appName, existingFolder, httpOption } from '../input/apps.js'
@@ -85,6 +86,7 @@ async function runRunner({ connect, terminal: { env } }: Context, flags: RunnerF
   try {
     const options = { apps: null, http: new Map(), memoryMb: defaultMemoryMb(), insecure: false, ...flags, logger }
     const { name, urls, metricsUrl, close } = await startRunnerService(db, options)
+    compileEarly()
     logger.log('info', 'ready', {
       name,
       memoryMb: options.memoryMb,

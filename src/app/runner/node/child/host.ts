@@ -8,6 +8,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger } from '../../../../common/base/ports.js'
 import { formatAddress, isLoopback } from '../../../../common/process/addresses.js'
+import { compileEarly } from '../../../../common/process/compile-early.js'
 import { startApp } from '../../../create-app.js'
 import { PlanFollower } from '../../../deploy/assignment.js'
 import { type AppLimits, appLimits } from '../../../entity/limits.js'
@@ -69,6 +70,7 @@ export async function runHost(
   const traffic = gateway && new HttpTraffic(gateway.server)
   const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })
   send({ kind: 'ready', httpAddress })
+  compileEarly()
 
   let previous = performance.eventLoopUtilization()
   const report = () => {
