@@ -138,7 +138,7 @@ const defaults = {
   stateSyncEveryBytes: 32 * MiB,
   /**
    * The state database is also synced after this many commands, at most twice a second, because a restarting node must
-   * replay them before it accepts writes.
+   * replay them before it accepts writes. If they are spread over many ranges, up to ten times as many are allowed.
    */
   replayCommandsTarget: 1_000,
 

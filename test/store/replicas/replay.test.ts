@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { LogIndex, Term } from '../../../src/common/base/ids.js'
+import type { LogIndex, RangeId, Term } from '../../../src/common/base/ids.js'
 import type { Entry } from '../../../src/store/raft/types.js'
 import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
 import type { Checkpoint } from '../../../src/store/storage/types.js'
@@ -104,6 +104,21 @@ describe('a checkpoint', () => {
       expect(lastApplied(harness) > 0).toBe(isDue)
       harness.crash()
       await harness.start()
+    }
+  })
+
+  it('is written later if the commands are spread over many ranges, since each range needs its own', async () => {
+    const keys = Array.from({ length: 60 }, (_, at) => `key ${100 + at}`)
+    const harness = await StoreHarness.open({ splitAt: keys.slice(1), limits: { replayCommandsTarget: 100 } })
+    const client = new Client()
+    await harness.runFor(3_000)
+    const before = lastApplied(harness)
+    const putAll = () => harness.submitAndWait(client, ...keys.map((key, at) => put(key, 'x', { range: (DATA + at) as RangeId })))
+    for (const isDue of [false, true]) {
+      await putAll()
+      await putAll()
+      await harness.runFor(600)
+      expect(lastApplied(harness) > before).toBe(isDue)
     }
   })
 

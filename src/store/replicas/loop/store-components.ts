@@ -338,7 +338,7 @@ export class StoreComponents {
         background: () => this.background,
         onLeading: (replica) => this.placement.stats.markDirty(replica),
         onApplied: (replica, applied) => {
-          this.stateSync.countApplied(applied.outcomes.length)
+          this.stateSync.countApplied(replica.range, applied.outcomes.length)
           if (applied.outcomes.length > 0) this.throttle.onRequest()
           this.watches.onApplied(replica, applied)
           this.#options.onApplied?.(replica, applied)

@@ -6,6 +6,13 @@ import { type TruncationBounds, truncationPoints } from '../../base/log/truncati
 import type { WalWriter } from '../../base/log/wal-writer.js'
 import type { Replica } from '../../replica/replica.js'
 
+/**
+ * A sync writes a checkpoint for every range that has applied a command, which costs about as much as the command. So
+ * `replayCommandsTarget` applies to each group of this many such ranges, up to `REPLAY_TARGETS_MAX` times.
+ */
+const RANGES_PER_REPLAY_TARGET = 50
+const REPLAY_TARGETS_MAX = 10
+
 interface PendingCheckpoint {
   readonly range: RangeId
   readonly replica: Replica
@@ -47,8 +54,9 @@ export class StateSync {
   #running = false
   #isRequested = false
   #walBytesAtLastSync = 0
-  /** Commands applied since the last sync started. */
+  /** Commands applied since the last sync started, and their ranges. */
   #appliedCommands = 0
+  #appliedRanges = new Set<RangeId>()
   /** Callers that need a complete sync which starts after their call. One sync serves all of them. */
   #waiting: (() => void)[] = []
   /** Set by `close`: called after the last sync. */
@@ -92,8 +100,9 @@ export class StateSync {
    * Counts applied commands. Replayed ones count too, because every restart replays them until a checkpoint covers
    * them.
    */
-  countApplied(commands: number): void {
+  countApplied(range: RangeId, commands: number): void {
     this.#appliedCommands += commands
+    if (commands > 0) this.#appliedRanges.add(range)
   }
 
   /**
@@ -101,7 +110,8 @@ export class StateSync {
    * again, and each sync costs an fsync.
    */
   get isReplayLong(): boolean {
-    return this.#limits.exceeds('replayCommandsTarget', this.#appliedCommands)
+    const targets = Math.min(Math.ceil(this.#appliedRanges.size / RANGES_PER_REPLAY_TARGET), REPLAY_TARGETS_MAX)
+    return targets > 0 && this.#limits.exceeds('replayCommandsTarget', this.#appliedCommands / targets)
   }
 
   /** Makes the next loop iteration start a sync, however little was logged. */
@@ -135,6 +145,7 @@ export class StateSync {
     this.#running = true
     this.#isRequested = false
     this.#appliedCommands = 0
+    this.#appliedRanges = new Set()
     this.#walBytesAtLastSync = this.#wal.appendedBytes
     const captured = this.#captureCheckpoints()
     this.#state.sync(() => {
