@@ -9,6 +9,11 @@ import { SyncThread } from './sync-thread.js'
  * A new segment is zero-filled and synced in chunks of this size, so that a WAL sync never waits behind the whole file.
  */
 const FILL_BYTES = 2 * 1024 * 1024
+/**
+ * Linux may cache a large write as one large page, and every later write and sync of a few blocks then visits all
+ * blocks of that page. So the zeros are written in pieces of this size.
+ */
+const FILL_WRITE_BYTES = 256 * 1024
 
 /**
  * Implements `Files` on a real disk. Errors come from node:fs. `close` stops the sync thread, so close all WAL files
@@ -157,11 +162,14 @@ class NodeWalFile implements WalFile {
 }
 
 async function fillWithZeros(handle: FileHandle, size: number): Promise<void> {
-  const zeros = new Uint8Array(Math.min(FILL_BYTES, size))
+  const zeros = new Uint8Array(Math.min(FILL_WRITE_BYTES, size))
+  let syncedBytes = 0
   for (let offset = 0; offset < size; ) {
     const { bytesWritten } = await handle.write(zeros, 0, Math.min(zeros.length, size - offset), offset)
-    await handle.datasync()
     offset += bytesWritten
+    if (offset - syncedBytes < FILL_BYTES) continue
+    await handle.datasync()
+    syncedBytes = offset
   }
   await handle.sync()
 }

@@ -56,6 +56,7 @@ export class BatchEncoder {
   #staging: Uint8Array = this.#shared
   #view = dataView(this.#staging)
   #smallBatches = 0
+  readonly #padding = new Uint8Array(BLOCK_BYTES).fill(PADDING)
 
   encode(records: readonly WalRecord[]): EncodedWalBatch {
     const recordsAt = HEADER_BYTES + records.length * ROW_BYTES
@@ -64,13 +65,13 @@ export class BatchEncoder {
     const backAt = Math.max(BLOCK_BYTES, roundUp(recordsEnd, BLOCK_BYTES))
     this.#reserve(backAt, recordsAt)
     const offsets = this.#writeRecords(records, recordsAt)
-    this.#staging.fill(PADDING, recordsEnd, backAt)
+    this.#pad({ from: recordsEnd, to: backAt })
     this.#staging.copyWithin(backAt + HEADER_BYTES, HEADER_BYTES, recordsAt)
     const runsAt = backAt + recordsAt
     const sparseRuns = this.#writeSparseRuns({ from: recordsAt, to: backAt, at: runsAt })
     const end = runsAt + sparseRuns * SPARSE_RUN_BYTES
     const length = roundUp(end, BLOCK_BYTES)
-    this.#staging.fill(PADDING, end, length)
+    this.#pad({ from: end, to: length })
     return { length, records, offsets, recordsEnd, backAt, sparseRuns }
   }
 
@@ -82,6 +83,12 @@ export class BatchEncoder {
     const header = { number, segment, offset, segmentBytes, nextSizeLog2, length, rows, recordsEnd, backAt, sparseRuns }
     writeHeaders(this.#staging, this.#view, header)
     return this.#staging.subarray(0, length)
+  }
+
+  /** Most of a small batch is padding. V8 fills shared memory one byte at a time, but copies into it by the word. */
+  #pad({ from, to }: { from: number; to: number }): void {
+    // Source and target both end at a block boundary, so they are aligned alike.
+    this.#staging.set(this.#padding.subarray(BLOCK_BYTES - (to - from)), from)
   }
 
   /** Makes the staging buffer large enough for the batch, assuming the longest possible list of sparse sectors. */
