@@ -38,7 +38,8 @@ await runCommand(
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
       json: 'print JSON',
     },
-    secondsMax: ({ rounds, seconds, ranges }) => 120 + rounds * ((systems.length + 1) * (80 + 10 * seconds) + ranges / 5),
+    secondsMax: ({ rounds, seconds, ranges }) =>
+      120 + rounds * ((systems.length + 1) * (80 + 10 * seconds) + ranges / 5),
   },
   async ({ compare, systems: systemNames, 'single-caller': singleCaller, rounds, seconds, ranges, json }, scope) => {
     const options = { singleCaller, seconds, ranges }

@@ -14,7 +14,10 @@ const SYSTEM_CALL_EVENT = 'raw_syscalls:sys_enter'
 const CALLS = 1_000
 
 /** Calls `call` sequentially, and measures its mean cost in this process and in the servers. Linux only. */
-export async function measureCost(call: (n: number) => PromiseLike<unknown>, serverPids: readonly number[]): Promise<Cost> {
+export async function measureCost(
+  call: (n: number) => PromiseLike<unknown>,
+  serverPids: readonly number[],
+): Promise<Cost> {
   const pids = [process.pid, ...withChildren(serverPids)]
   const run = async (): Promise<void> => {
     for (let n = 0; n < CALLS; n++) await call(n)

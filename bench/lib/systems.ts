@@ -143,7 +143,11 @@ const valkey: System = {
       await stop()
       throw error
     }
-    return { client: { put: replicatedSet(client), get: (key) => client.getBuffer(key) }, pids: pidsOf(processes), stop }
+    return {
+      client: { put: replicatedSet(client), get: (key) => client.getBuffer(key) },
+      pids: pidsOf(processes),
+      stop,
+    }
   },
 }
 
@@ -193,7 +197,10 @@ const postgres: System = {
     return {
       client: {
         put: (key, value) =>
-          query((sql) => sql`insert into kv values (${key}, ${value}) on conflict (key) do update set value = excluded.value`),
+          query(
+            (sql) =>
+              sql`insert into kv values (${key}, ${value}) on conflict (key) do update set value = excluded.value`,
+          ),
         get: (key) => query((sql) => sql`select value from kv where key = ${key}`),
       },
       pids: servers.pids,

@@ -126,12 +126,17 @@ function readMessage(reader: Reader, incarnation: IncarnationId): PeerMessage | 
 /** The `quiesce` flag of heartbeats is optional in Raft's types, but required by the generated codec. */
 function toProtoRaftMessage(message: Exclude<RaftMessage, Append>): proto.RaftMessage {
   if (message.type !== 'heartbeat' && message.type !== 'heartbeatReply') return message
-  return { ...message, quiesce: message.quiesce ?? false }
+  // Raft sets the flag on all that it sends, which spares them the slow copy.
+  return message.quiesce === undefined ? { ...message, quiesce: false } : (message as proto.RaftMessage)
 }
 
 /** Adds the sender's incarnation, which is transmitted only once, in the handshake. */
 function fromProtoRaftMessage(message: proto.RaftMessage | null, incarnation: IncarnationId): RaftMessage | null {
-  return message && Object.assign(message, { incarnation })
+  if (message === null) return null
+  // A plain assignment is several times faster than `Object.assign` or a spread.
+  const completed = message as proto.RaftMessage & { incarnation: IncarnationId }
+  completed.incarnation = incarnation
+  return completed
 }
 
 /**

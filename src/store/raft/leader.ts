@@ -9,7 +9,7 @@ import { ReadRounds } from './reads.js'
 import { retryLostAppends, sendAppends } from './replication.js'
 import type { Leader } from './roles.js'
 import { maybeAbortTransfer, maybeSendTimeoutNow, transferLeadership } from './transfer.js'
-import type { Configuration, EntryKind, HeartbeatReply } from './types.js'
+import type { AppendAccepted, Configuration, EntryKind, HeartbeatReply } from './types.js'
 
 // The Raft leader's proposals, heartbeats, check-quorum and ReadIndex. Sending entries is in replication.ts. Each
 // broadcast of heartbeats is a numbered "round". "Thesis" is Ongaro's Raft dissertation.
@@ -159,6 +159,18 @@ export function onHeartbeatReply(core: RaftCore, leader: Leader, progress: Progr
   progress.setNeedsSnapshot(message.needsSnapshot)
   retryLostAppends(core, leader, progress)
   if (leader.reads.hasUnconfirmed) confirmReads(core, leader)
+}
+
+/** Whether a reply can neither commit an entry, nor confirm a round, nor make the leader send anything. */
+export function isRedundantReply(core: RaftCore, leader: Leader, message: AppendAccepted | HeartbeatReply): boolean {
+  if (message.term !== core.term || core.isQuiescent || !canChangeConfiguration(core)) return false
+  const progress = leader.peers.get(message.from)
+  if (progress?.incarnation !== message.incarnation || progress.state !== 'replicate') return false
+  if (progress.needsSnapshot || progress.next <= core.log.lastIndex) return false
+  if (message.type === 'appendAccepted') return message.matchIndex <= core.commit
+  // If appends are outstanding, a heartbeat reply may show that they were lost.
+  if (message.needsSnapshot || progress.match < core.log.lastIndex) return false
+  return message.round <= confirmedRound(core, leader)
 }
 
 /** Queues the leader's due heartbeats (periodic, or for waiting reads) and appends. Called by `takeReady`. */

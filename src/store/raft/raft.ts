@@ -15,6 +15,7 @@ import {
   confirmedRound,
   flushLeaderMessages,
   isReadyToServe,
+  isRedundantReply,
   mayChangeTo,
   tickHeartbeat,
   ticksUntilHeartbeat,
@@ -38,6 +39,7 @@ import type {
   Eligibility,
   Entry,
   EntryKind,
+  HeartbeatReply,
   InitialState,
   Leadership,
   LogReader,
@@ -383,12 +385,12 @@ export class Raft {
   }
 
   /**
-   * Whether this acknowledgement can unblock nothing: the leader's whole log is committed, and the peer has all of it.
+   * Whether this reply would only update the leader's record of a peer, because other replies have already formed the
+   * quorum. It may then be handled late, and needs no `takeReady` afterwards.
    */
-  isRedundantAck({ term, matchIndex }: AppendAccepted): boolean {
-    const { state, commit, log, term: own } = this.#core
-    if (state.role !== 'leader' || term !== own || state.transfer !== null) return false
-    return commit === log.lastIndex && matchIndex === log.lastIndex
+  isRedundantReply(message: AppendAccepted | HeartbeatReply): boolean {
+    const { state } = this.#core
+    return state.role === 'leader' && isRedundantReply(this.#core, state, message)
   }
 
   /** Whether persisting the leader's own entries up to `index` would advance its commit index. True on a non-leader. */

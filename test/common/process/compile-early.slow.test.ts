@@ -12,7 +12,9 @@ function compileEarlyWith(flags: readonly string[]): { hasChanged: boolean; erro
     const before = cachedDataVersionTag()
     compileEarly()
     console.log(cachedDataVersionTag() !== before)`
-  const { stdout, stderr } = spawnSync(process.execPath, [...flags, '--input-type=module', '-e', script], { encoding: 'utf8' })
+  const { stdout, stderr } = spawnSync(process.execPath, [...flags, '--input-type=module', '-e', script], {
+    encoding: 'utf8',
+  })
   return { hasChanged: JSON.parse(stdout), errors: stderr }
 }
 
@@ -21,6 +23,8 @@ it('sets only flags that this version of V8 knows', () => {
 })
 
 it('keeps the thresholds that the operator has chosen', () => {
-  const flag = process.versions.v8.startsWith('11.') ? '--interrupt_budget=50000' : '--invocation-count-for-turbofan=2000'
+  const flag = process.versions.v8.startsWith('11.')
+    ? '--interrupt_budget=50000'
+    : '--invocation-count-for-turbofan=2000'
   expect(compileEarlyWith([flag])).toEqual({ hasChanged: false, errors: '' })
 })

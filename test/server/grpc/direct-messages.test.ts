@@ -85,7 +85,10 @@ async function connectToEcho(options: grpc.ChannelOptions = {}) {
       error ? reject(error) : resolve(bound),
     ),
   )
-  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), { ...channelOptions, ...options })
+  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), {
+    ...channelOptions,
+    ...options,
+  })
   const call = client.makeBidiStreamRequest(method.path, asIs, readByGrpc).on('error', () => {})
   onTestFinished(() => {
     call.cancel()
@@ -121,7 +124,9 @@ describe('with grpc-js', () => {
   })
 
   it('a client may compress its messages', async () => {
-    const { call, echoes } = await connectToEcho({ 'grpc.default_compression_algorithm': grpc.compressionAlgorithms.gzip })
+    const { call, echoes } = await connectToEcho({
+      'grpc.default_compression_algorithm': grpc.compressionAlgorithms.gzip,
+    })
     for (const text of ['a', 'b']) call.write(Buffer.from(text))
     expect((await echoes.count(2)).map(String)).toEqual(['a', 'b'])
   })

@@ -113,7 +113,8 @@ describe('a checkpoint', () => {
     const client = new Client()
     await harness.runFor(3_000)
     const before = lastApplied(harness)
-    const putAll = () => harness.submitAndWait(client, ...keys.map((key, at) => put(key, 'x', { range: (DATA + at) as RangeId })))
+    const putAll = () =>
+      harness.submitAndWait(client, ...keys.map((key, at) => put(key, 'x', { range: (DATA + at) as RangeId })))
     for (const isDue of [false, true]) {
       await putAll()
       await putAll()

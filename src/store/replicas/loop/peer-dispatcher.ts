@@ -62,6 +62,12 @@ export class PeerDispatcher {
     for (const { from, message } of this.#earlyVotes.take(this.#deps.replicas)) this.#step(from, message)
   }
 
+  /** Whether the message is a Raft reply that its leader is not waiting for. */
+  isRedundantReply(message: PeerMessage): boolean {
+    if (message.type !== 'appendAccepted' && message.type !== 'heartbeatReply') return false
+    return this.#deps.replicas.get(message.range)?.raft.isRedundantReply(message) ?? false
+  }
+
   dispatch(from: NodeId, message: PeerMessage): void {
     const {
       metaPublisher,
@@ -156,8 +162,10 @@ export class PeerDispatcher {
     if (message.type === 'append' && message.entries.length > 0 && this.#deps.diskSpace.isPaused(replica)) return
     if (replica.addressBook.acceptSender(message.from, from)) {
       replica.syncTicks()
+      const isRedundant = this.isRedundantReply(message)
       replica.raft.step(message)
-      return this.#deps.markActive(replica)
+      if (!isRedundant) this.#deps.markActive(replica)
+      return
     }
     // Messages from a removed replica are ignored, so it cannot depose the leader (thesis 4.2.3). Tell it of its
     // removal, or it would request votes forever.

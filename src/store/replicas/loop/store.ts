@@ -5,7 +5,7 @@ import { type Buggify, neverBuggify } from '../../../common/base/ports.js'
 import type { ReplySink, Request, ServerHello } from '../../../common/protocol/requests.js'
 import type { NodeStatus } from '../../../common/protocol/status.js'
 import type { StateCorruption } from '../../storage/types.js'
-import type { PeerFrame, PeerMessage } from '../base/ports.js'
+import type { PeerFrame } from '../base/ports.js'
 import type { QueueUsage } from '../base/queue-usage.js'
 import { failure } from '../base/replies.js'
 import { TimerWheel } from '../base/time/timer-wheel.js'
@@ -43,6 +43,8 @@ export class Store {
   readonly #applyBlocked = new Set<Replica>()
   #scheduled = false
   #isLazyWakeArmed = false
+  /** Whether an event has asked for a delayed iteration since the last iteration began. */
+  #hasLazyWork = false
   /**
    * True while an iteration is reading its inputs. A replica that is marked active meanwhile joins that same iteration.
    */
@@ -133,13 +135,13 @@ export class Store {
    */
   receive(frame: PeerFrame): void {
     if (this.#stopped) return
-    const { nodeHeartbeats, ticker, time } = this.#components
+    const { nodeHeartbeats, ticker, time, dispatcher } = this.#components
     ticker.catchUp()
     const monotonicMs = this.#options.clock.monotonicMs()
     if (!nodeHeartbeats.onFrame(frame) && time.isReliable)
       return time.observePeerClock(frame.from, { wallMs: frame.wallMs, monotonicMs })
     this.#frames.push({ frame, monotonicMs })
-    if (frame.messages.every((message) => this.#canWait(message))) this.#wakeSoon()
+    if (frame.messages.every((message) => dispatcher.isRedundantReply(message))) this.#wakeSoon()
     else this.#wake()
   }
 
@@ -207,6 +209,7 @@ export class Store {
     this.#scheduled = true
     this.#options.clock.defer(() => {
       this.#scheduled = false
+      this.#hasLazyWork = false
       try {
         this.#runIteration()
       } catch (error) {
@@ -222,21 +225,13 @@ export class Store {
    * small write, so such events are left to share the next one.
    */
   #wakeSoon(): void {
+    this.#hasLazyWork = true
     if (this.#scheduled || this.#isLazyWakeArmed) return
     this.#isLazyWakeArmed = true
     this.#options.clock.setTimer(LAZY_WAKE_MS, () => {
       this.#isLazyWakeArmed = false
-      this.#wake()
+      if (this.#hasLazyWork) this.#wake()
     })
-  }
-
-  /**
-   * Whether the message is an acknowledgement that the leader is not waiting for, and so needs no immediate iteration.
-   */
-  #canWait(message: PeerMessage): boolean {
-    return (
-      message.type === 'appendAccepted' && !!this.#components.replicas.get(message.range)?.raft.isRedundantAck(message)
-    )
   }
 
   #markActive(replica: Replica): void {
