@@ -12,6 +12,9 @@ import { Views } from './views.js'
 /** The server accepts a key for two minutes. */
 const TIMEOUT_MS_MAX = 60_000
 
+/** The names by which `await`, `JSON.stringify`, React and Vue probe an object. Any other name may be a command. */
+const PROBE = /^(then$|toJSON$|__|\W)/
+
 /** What the handles of one client share. */
 interface ClientContext {
   readonly requests: Requests
@@ -49,7 +52,10 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       const startedId = await change(context, { op: 'start', type, id, body: input })
       return runHandle(context, { type, id: startedId as string })
     },
-    reconnect: () => connection.reconnect(),
+    reconnect() {
+      connection.reconnect()
+      context.views.restartFailed()
+    },
     close: () => requests.close(),
   }
   return client as unknown as Client<Config>
@@ -61,11 +67,9 @@ function entityHandle(context: ClientContext, address: Address): object {
     ...watchMethods(context, { op: 'watch', ...address }),
     query: (name: string, ...body: unknown[]) => ask(context, { op: 'query', ...address, name, body }, { timeoutMs }),
   }
-  // Every other name is a command, except those by which `await` and `JSON.stringify` probe an object.
   return new Proxy(methods, {
     get(target, name) {
-      if (typeof name === 'symbol' || name in target || name === 'then' || name === 'toJSON')
-        return Reflect.get(target, name)
+      if (typeof name === 'symbol' || name in target || PROBE.test(name)) return Reflect.get(target, name)
       return (...body: unknown[]) => change(context, { op: 'call', ...address, name, body })
     },
   })

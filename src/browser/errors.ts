@@ -1,12 +1,7 @@
 import type { WireError } from './protocol.js'
 
 /**
- * The error of every failed request. Branch on its `code`.
- *
- * @example
- * ```ts
- * const isNotMyTurn = (error: unknown) => error instanceof ClientError && error.code === 'NOT_YOUR_TURN'
- * ```
+ * The error of every failed request. Branch on its `code`, not on the message.
  */
 export class ClientError extends Error {
   /** Always `'ClientError'`. */

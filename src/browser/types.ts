@@ -212,7 +212,7 @@ export interface Client<Config = UntypedConfig> {
   ): Promise<RemoteRun<ApiOf<Config>, Name>>
   /** Returns a handle to an existing run, without any I/O. */
   getRun<Name extends NamesIn<ApiOf<Config>, 'workflow'>>(workflow: Name, id: string): RemoteRun<ApiOf<Config>, Name>
-  /** Replaces the socket. Call it after a login or logout, because a socket keeps the credentials of its handshake. */
+  /** Replaces the socket, which keeps the credentials of its handshake, and restarts failed watches. Call it after a login or logout. */
   reconnect(): void
   /** Closes the socket for good. Watches end, and unanswered requests fail with `CANCELLED` or `OUTCOME_UNKNOWN`. */
   close(): void

@@ -14,6 +14,7 @@ type Listener = (change: Change) => void
 
 /** A watch on the server, which all listeners of the same view and arguments share. */
 interface SharedWatch {
+  readonly fields: RequestFields
   state: ViewState<unknown>
   readonly listeners: Set<Listener>
   /** Undefined before the watch has started, and after it has failed for good. */
@@ -54,16 +55,21 @@ export class Views {
     }
   }
 
+  /** Tries again the watches that have failed for good, because another login may be allowed to see them. */
+  restartFailed(): void {
+    for (const watch of this.#watches.values()) if (watch.stop === undefined) this.#start(watch)
+  }
+
   #subscribe(fields: RequestFields, onChange: Listener): () => void {
     const key = JSON.stringify(fields)
-    const watch = this.#watches.get(key) ?? { state: LOADING, listeners: new Set() }
+    const watch = this.#watches.get(key) ?? { fields, state: LOADING, listeners: new Set() }
     // A change may have been queued before the listener is removed.
     const listener: Listener = (change) => {
       if (watch.listeners.has(listener)) onChange(change)
     }
     this.#watches.set(key, watch)
     watch.listeners.add(listener)
-    if (watch.stop === undefined) this.#start(watch, fields)
+    if (watch.stop === undefined) this.#start(watch)
     else notify(listener, { state: watch.state, isReset: true })
     return () => {
       watch.listeners.delete(listener)
@@ -79,7 +85,7 @@ export class Views {
     watch.stop?.()
   }
 
-  #start(watch: SharedWatch, fields: RequestFields): void {
+  #start(watch: SharedWatch): void {
     const publish = (state: ViewState<unknown>, isReset = false) => {
       watch.state = state
       for (const listener of watch.listeners) notify(listener, { state, isReset })
@@ -92,7 +98,7 @@ export class Views {
     }
     try {
       watch.stop = this.#requests.add({
-        fields: () => fields,
+        fields: () => watch.fields,
         onUpdate({ body, isReset }, isFirst) {
           const value = applyPatch(watch.state.value, body as Patch)
           publish({ value, error: undefined, isStale: false }, isFirst || isReset)

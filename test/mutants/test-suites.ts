@@ -70,7 +70,12 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/durable/transactions.test.ts' },
     { file: 'test/app/durable/transaction-faults.test.ts' },
   ],
-  realtime: [{ file: 'test/app/host/presence.test.ts' }, { file: 'test/app/socket/presence.test.ts' }],
+  realtime: [
+    { file: 'test/app/host/presence.test.ts' },
+    { file: 'test/app/socket/presence.test.ts' },
+    { file: 'test/app/socket/commands.test.ts' },
+    { file: 'test/app/socket/views.test.ts' },
+  ],
   ttl: [
     { file: 'test/sim/client/ttl.test.ts' },
     { file: 'test/sim/client/locks.test.ts' },

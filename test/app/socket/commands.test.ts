@@ -1,5 +1,8 @@
 import { describe, expect, it } from 'vitest'
+import type { Tracer } from '../../../src/app/host/tracing.js'
+import { GatewayGuard } from '../../../src/app/http/guard.js'
 import { RejectedError } from '../../../src/app/index.js'
+import { HoldfastError } from '../../../src/client/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { checkCommandOrder, type IssuedCommand, recordEnd } from '../../sim/realtime/command-order.js'
 import { upTo } from '../host/fixtures.js'
@@ -32,6 +35,47 @@ describe('a command over a socket', () => {
       const [error, next] = await Promise.all([failing.catch((thrown) => thrown), board.add('next')])
       expect(error).toMatchObject({ ...expected, mayHaveBeenApplied: false })
       expect([next, world.sockets.length]).toEqual([1, 1])
+    })
+  })
+
+  it("needs the cluster's permission at a gateway with TLS, and is audited", () => {
+    const audited: string[] = []
+    const principal = {
+      user: 'ann',
+      identity: {},
+      isAudited: true,
+      requireApp(permission: string) {
+        if (permission !== 'call') throw new HoldfastError('PERMISSION_DENIED', `no ${permission}`)
+      },
+      logChange: (_: string, outcome: string, { command }: { command: string }) =>
+        audited.push(`${command} ${outcome}`),
+    }
+    const guard = new GatewayGuard({ tls: {} as never, admit: null as never }, { name: 'test' }, { host: '', port: 0 })
+    guard.identify = async () => principal as never
+    return withSockets({ deps: { guard }, authenticate: undefined }, async (world) => {
+      const { client, board } = await world.join()
+      const code = await codeOf(board.query('items'))
+      expect([client.caller, code, audited]).toEqual(['ann', 'PERMISSION_DENIED', ['whoAmI OK']])
+    })
+  })
+
+  it('has a span', () => {
+    const spans: unknown[] = []
+    const tracer: Tracer = {
+      activeTraceparent: () => undefined,
+      startSpan: (name) => ({
+        traceparent: undefined,
+        run: (action) => action(),
+        end: (_, error) => void spans.push([name, error]),
+      }),
+    }
+    return withSockets({ deps: { tracer } }, async (world) => {
+      const { board } = await world.join()
+      await codeOf(board.crash())
+      expect(spans).toEqual([
+        ['call board.whoAmI', undefined],
+        ['call board.crash', 'COMMAND_FAILED'],
+      ])
     })
   })
 

@@ -1,6 +1,6 @@
 import { z } from 'zod'
 import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.js'
-import { HttpService } from '../../../src/app/http/service.js'
+import { type HttpDeps, HttpService } from '../../../src/app/http/service.js'
 import {
   defineApp,
   durable,
@@ -90,6 +90,7 @@ export type Config = ReturnType<typeof configWith>
 
 interface WorldOptions extends HttpHandlerOptions {
   readonly authorize?: Authorize
+  readonly deps?: Pick<HttpDeps, 'guard' | 'tracer'>
   readonly limits?: Partial<GatewayLimits>
 }
 
@@ -139,9 +140,10 @@ export class SocketWorld {
   }
 
   async startServer(): Promise<void> {
-    const { authorize, limits, ...options } = this.#options
+    const { authorize, limits, deps: extraDeps, ...options } = this.#options
     const app = await this.fixture.cluster.app({ name: 'test' })
     const deps = {
+      ...extraDeps,
       app,
       name: 'test',
       graceMs: 8_000,

@@ -204,6 +204,18 @@ describe('the connection of a client', () => {
     })
   })
 
+  it('restarts a denied watch at reconnect()', () =>
+    withSockets({ authorize: ({ caller }) => caller !== null }, async (world) => {
+      let token: string | null = null
+      const client = world.connect({ token: () => token })
+      const seen = observe(client)
+      await world.sleep(500)
+      token = 'ann'
+      client.reconnect()
+      await world.sleep(500)
+      expect(seen).toMatchObject({ errors: ['PERMISSION_DENIED'], values: [[]] })
+    }))
+
   it('takes on a new login at reconnect()', () =>
     withSockets({}, async (world) => {
       let token: string | null = null

@@ -1,0 +1,25 @@
+import { defineApp, entity, expose, fn } from 'holdfast/app'
+
+export const Poll = entity(
+  'poll',
+  {
+    initialState: () => ({ votes: new Map<string, number>() }),
+    events: { voted: ({ votes }, option: string) => void votes.set(option, (votes.get(option) ?? 0) + 1) },
+  },
+  {
+    commands: { vote: (ctx, option: string) => ctx.emit('voted', option) },
+    views: { votes: (state) => state.votes },
+  },
+)
+
+export const spell = fn('spell', (ctx, word: string) => {
+  for (const letter of word) ctx.write(letter)
+  return word.length
+})
+
+export default defineApp({
+  expose: [
+    expose(Poll, { commands: ['vote'], views: ['votes'] }),
+    expose(spell, { operations: ['start', 'result', 'output'] }),
+  ],
+})
