@@ -302,6 +302,7 @@ export async function startApp(
     logger,
     tracer,
     userCode,
+    metrics: ports.metrics,
     limits: gatewayLimits,
     random,
     newRunId: randomUUID,

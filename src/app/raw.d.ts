@@ -2,5 +2,6 @@
 declare module '.*?raw' {
   /** The text of the file, which `holdfast deploy` compiles into the app. */
   const text: string
-  export default text
+
+  export { text as default }
 }

@@ -9,6 +9,8 @@ import { fromJson } from './values.js'
 const PIPELINE_MAX = 64
 /** Room in a message for the fields that are added to each attempt. */
 const ENVELOPE_LENGTH = 200
+/** A browser does not tell a page why a handshake has failed. */
+const NO_SOCKET = 'no socket could be opened; if the server is up, it may lack api.attach, or a proxy may drop upgrades'
 
 /** A request, with the callbacks for its responses. They must not run a page's code synchronously. */
 export interface RequestSpec {
@@ -86,7 +88,8 @@ export class Requests {
     queue.push(pending)
     if (spec.timeoutMs !== undefined) {
       pending.cancelTimeout = this.#ports.clock.setTimer(spec.timeoutMs, () => {
-        this.#fail(pending, pending.lastError ?? clientError('DEADLINE_EXCEEDED', 'the server did not answer in time'))
+        const problem = connection.link === null ? NO_SOCKET : 'the server did not answer in time'
+        this.#fail(pending, pending.lastError ?? clientError('DEADLINE_EXCEEDED', problem))
       })
     }
     connection.demand()

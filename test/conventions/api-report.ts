@@ -6,20 +6,22 @@ import { root } from './project.js'
 
 /** The package's entry points. `includeUnexported` adds types that the API refers to but does not export. */
 const ENTRIES = [
-  { name: 'holdfast', folder: 'client', includeUnexported: true },
-  { name: 'holdfast-app', folder: 'app', includeUnexported: false },
-  { name: 'holdfast-server', folder: 'server', includeUnexported: true },
-  { name: 'holdfast-tables', folder: 'client/tables', includeUnexported: false },
-  { name: 'holdfast-testing', folder: 'testing', includeUnexported: false },
+  { name: 'holdfast', module: 'client/index', includeUnexported: true },
+  { name: 'holdfast-app', module: 'app/index', includeUnexported: false },
+  { name: 'holdfast-browser', module: 'browser/index', includeUnexported: false },
+  { name: 'holdfast-react', module: 'browser/react', includeUnexported: false },
+  { name: 'holdfast-server', module: 'server/index', includeUnexported: true },
+  { name: 'holdfast-tables', module: 'client/tables/index', includeUnexported: false },
+  { name: 'holdfast-testing', module: 'testing/index', includeUnexported: false },
 ]
 const update = process.argv.includes('--update')
 const quiet = { default: { logLevel: ExtractorLogLevel.None } }
 
 let changed = false
-for (const { name, folder, includeUnexported } of ENTRIES) {
+for (const { name, module, includeUnexported } of ENTRIES) {
   const configObject: IConfigFile = {
     projectFolder: root,
-    mainEntryPointFilePath: join(root, 'dist', 'src', folder, 'index.d.ts'),
+    mainEntryPointFilePath: join(root, 'dist', 'src', `${module}.d.ts`),
     compiler: { tsconfigFilePath: join(root, 'tsconfig.json'), skipLibCheck: true },
     apiReport: {
       enabled: true,

@@ -13,6 +13,7 @@ const ONE_COPY = /\/(app\/(runner\/|console\/|watchdog-worker|subprocess\/main)|
 const STATE_PER_COPY = {
   'a cache or counter, which is correct however many there are': [
     'cache',
+    'clientDigest',
     'lastSession',
     'pendingLookups',
     'processRegistry',

@@ -172,6 +172,7 @@ describe('the layers of src/store/replicas', () => {
 
 const ENTRY_POINTS = [
   'src/app/index.ts',
+  'src/browser/index.ts',
   'src/client/index.ts',
   'src/client/tables/index.ts',
   'src/server/index.ts',

@@ -23,7 +23,7 @@ export class WorkingCopy {
       mkdirSync(dirname(join(this.folder, path)), { recursive: true })
       cpSync(join(root, path), join(this.folder, path))
     }
-    for (const built of ['dist', 'src/common/protocol/generated']) {
+    for (const built of ['dist', 'src/common/protocol/generated', 'src/app/http/generated']) {
       cpSync(join(root, built), join(this.folder, built), { recursive: true })
     }
     symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'))

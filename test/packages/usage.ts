@@ -103,6 +103,7 @@ export function usageSuite(project: Project, { isBrief }: { isBrief: boolean }):
   it('has types that resolve, also within the declarations of both packages', async () => {
     project.copy('test/packages/programs', 'typed')
     project.write('typed/server.ts', "export { startNode } from 'holdfast-server'")
+    project.write('typed/page.ts', "export * from 'holdfast/browser'\nexport * from 'holdfast/react'")
     project.write('typed/raw.ts', "import 'holdfast/app'\nimport page from './a.html?raw'\npage satisfies string")
     const compilerOptions = { module: 'nodenext', target: 'esnext', strict: true, noEmit: true, types: ['node'] }
     project.write(

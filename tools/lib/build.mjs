@@ -11,6 +11,8 @@ const OUTPUT_SUFFIXES = ['.d.ts', '.js.map', '.js']
 export async function build(root) {
   if (!existsSync(join(root, 'dist', 'holdfast'))) console.error('compiling')
   await generate(root)
+  const { bundleClient } = await import('./bundle-client.mjs')
+  await bundleClient(root)
   pruneOrphans(root)
   // The native compiler is ten times faster. The `typescript` package remains for tools that need its API.
   const tsc = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc')

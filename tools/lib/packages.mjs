@@ -4,7 +4,13 @@
 export const SDK = {
   name: 'holdfast',
   description: 'The Holdfast SDK: a replicated key-value store, tables, entities and workflows',
-  exports: { '.': 'src/client/index', './app': 'src/app/index', './tables': 'src/client/tables/index' },
+  exports: {
+    '.': 'src/client/index',
+    './app': 'src/app/index',
+    './tables': 'src/client/tables/index',
+    './browser': 'src/browser/index',
+    './react': 'src/browser/react',
+  },
   programs: ['src/app/subprocess/main', 'src/app/watchdog-worker'],
   files: ['proto/holdfast', 'src/app/raw.d.ts'],
   /** Large packages that one option or function needs. It loads them on demand, and says what to install. */

@@ -44,4 +44,6 @@ export interface HostMetrics {
   onTick(type: string, durationMs: number): void
   onTicksDropped(type: string, count: number): void
   onTaskAttempt(task: string, outcome: string, durationMs: number): void
+  /** A WebSocket has opened or closed. */
+  onSocket(change: 1 | -1): void
 }

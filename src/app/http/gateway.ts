@@ -16,6 +16,7 @@ import { OriginPolicy } from './origins.js'
 import { rejectUnknownHost } from './request.js'
 import { createLimitedServer, listenOn } from './server.js'
 import { type HttpDeps, HttpService } from './service.js'
+import type { SocketUpgrades } from './socket/upgrades.js'
 import { NodeTransport } from './transport.js'
 
 /** Returns the address to listen on, or null if no gateway is configured. */
@@ -52,11 +53,18 @@ export class HttpGateway {
     this.#service = new HttpService(deps, options)
     this.#origins = new OriginPolicy(options)
     this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps)
+    this.sockets.precheck = (request) => rejectUnknownHost(request, options.publicOrigins ?? [])
+    // This comes first, because it needs the server's own connection listener, which `withTls` replaces.
+    this.sockets.attach(this.#server)
     this.#tlsAcceptor = withTls(this.#server, deps.guard?.tls)
   }
 
   get server(): Server {
     return this.#server
+  }
+
+  get sockets(): SocketUpgrades {
+    return this.#service.upgrades
   }
 
   /** Starts listening, and returns the gateway's URL. */
@@ -66,7 +74,7 @@ export class HttpGateway {
     return `${this.#tlsAcceptor ? 'https' : 'http'}://${bound}`
   }
 
-  /** Stops listening, ends event streams, and gives other requests the grace period to finish. */
+  /** Stops listening, ends event streams and sockets, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#server.close()
     this.#tlsAcceptor?.close()

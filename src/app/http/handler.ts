@@ -1,7 +1,11 @@
 /** Adapts the HTTP service to web frameworks. Their types are structural, so that none of them is a dependency. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { Server } from 'node:net'
+import { invalidArgument } from '../../common/base/arguments.js'
+import { CLIENT_PATH } from './client-route.js'
 import { notFound } from './errors.js'
 import type { HttpService, RequestLine } from './service.js'
+import { SOCKET_PATH } from './socket/upgrades.js'
 import { FetchTransport, type NodeRequest, NodeTransport } from './transport.js'
 
 /** Serves the exposed parts of an app inside your own server. All other requests are left to that server. */
@@ -17,9 +21,17 @@ export interface HttpHandler {
     context: { readonly req: { readonly raw: Request; text(): Promise<string> } },
     next: () => Promise<void>,
   ) => Promise<Response | undefined>
+  /**
+   * Lets the client of `holdfast/browser` open its WebSocket. Mount the handler as well: the handshake passes through
+   * your middleware like any request. The server's other WebSockets keep working.
+   *
+   * @param server - The result of Express's `listen` or of Hono's `serve`, or the property `server` of Fastify.
+   * @throws HoldfastError `INVALID_ARGUMENT` unless it is a server of Node.
+   */
+  attach(server: Server): void
   /** Returns the OpenAPI 3.1 description of the routes. */
   openapi(): object
-  /** Ends all streams, and waits up to 10 s for requests in flight. Later ones get 503. `app.close()` calls this. */
+  /** Ends all streams and sockets, and waits up to 10 s for requests in flight. Later ones get 503. `app.close()` calls this. */
   close(): Promise<void>
 }
 
@@ -32,6 +44,7 @@ interface FastifyReply {
 
 interface FastifyInstance {
   readonly prefix: string
+  hasRoute(route: { method: string; url: string }): boolean
   removeAllContentTypeParsers(): void
   addContentTypeParser(type: string, parser: () => Promise<void>): void
   addHook(name: 'preClose', hook: () => Promise<void>): void
@@ -64,6 +77,11 @@ export function createHandler(service: HttpService): HttpHandler {
       const { url, method, headers, signal } = raw
       return fetch(new Request(url, { method, headers, signal, body: await context.req.text() }), context)
     },
+    attach(server) {
+      if (!(server instanceof Server))
+        throw invalidArgument('the server', server, 'an http.Server, such as the result of listen() or fastify.server')
+      service.upgrades.attach(server)
+    },
     openapi: () => service.openapi(),
     close: () => service.close(),
   }
@@ -76,6 +94,11 @@ function registerWithFastify(service: HttpService, fastify: FastifyInstance): vo
   fastify.addContentTypeParser('*', async () => {})
   fastify.addHook('preClose', () => service.close())
   const routes = service.routes.map(({ method, path }) => ({ method, url: service.basePath + path }))
+  for (const url of [service.basePath + SOCKET_PATH, service.basePath + CLIENT_PATH]) {
+    // As in other frameworks, the first of several handlers at one path serves these.
+    if (!fastify.hasRoute({ method: 'GET', url: fastify.prefix.replace(/\/$/, '') + url }))
+      routes.push({ method: 'GET', url })
+  }
   if (service.assets !== null) routes.push({ method: 'GET', url: '/*' })
   for (const url of new Set(routes.map((route) => route.url))) {
     const methods = routes.filter((route) => route.url === url).map(({ method }) => method)

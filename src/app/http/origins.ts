@@ -40,17 +40,34 @@ export class OriginPolicy {
     this.#admit(request, response, { methods, mayBeForm: FORM_TYPE.test(headers.get('content-type') ?? '') })
   }
 
+  /**
+   * Checks where the handshake of a WebSocket comes from. CORS does not cover it: a browser sends the visitor's
+   * credentials from any page, and lets that page read all replies.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED`.
+   */
+  admitSocket(request: Request): { readonly allowsCredentials: boolean } {
+    this.admit(request, {})
+    const origin = request.headers.get('origin')
+    const isOwn = origin === null || isSameOrigin(request) || this.#isOwn(origin, request.url)
+    return { allowsCredentials: isOwn || this.#cors.credentials === true }
+  }
+
+  #isOwn(origin: string, url: string): boolean {
+    const own = new URL(url)
+    return [own.origin, `https://${own.host}`, ...this.#publicOrigins].includes(origin)
+  }
+
   #admit(
-    { method, url, headers }: Request,
+    request: Request,
     response: Record<string, string>,
     { methods, mayBeForm }: { methods: string; mayBeForm: boolean },
   ): void {
+    const { method, url, headers } = request
     const origin = headers.get('origin')
     const { origins, credentials } = this.#cors
-    // Pages cannot forge Sec-Fetch-Site, and it stays correct when a proxy rewrites the Host.
-    if (origin === null || headers.get('sec-fetch-site') === 'same-origin') return
-    const own = new URL(url)
-    const isOwn = [own.origin, `https://${own.host}`, ...this.#publicOrigins].includes(origin)
+    if (origin === null || isSameOrigin(request)) return
+    const isOwn = this.#isOwn(origin, url)
     if (!origins.includes(origin) && !origins.includes('*')) {
       if (isOwn) return
       const advice = 'list it in publicOrigins if it is this site, or in cors.origins if it is another'
@@ -71,4 +88,9 @@ export class OriginPolicy {
       throw new HoldfastError('PERMISSION_DENIED', `a POST from another site ${advice}`)
     }
   }
+}
+
+/** Pages cannot forge Sec-Fetch-Site, and it stays correct when a proxy rewrites the Host. */
+function isSameOrigin({ headers }: Request): boolean {
+  return headers.get('sec-fetch-site') === 'same-origin'
 }

@@ -6,11 +6,13 @@ import type { Random } from '../../common/base/ports.js'
 import { CHALLENGE } from '../../common/security/http.js'
 import { definitionOf } from '../entity/definition.js'
 import { messageOf } from '../entity/outcome.js'
+import type { HostMetrics } from '../host/metrics.js'
 import type { Tracer } from '../host/tracing.js'
 import type { App } from '../host/types.js'
 import { workflowOf } from '../workflow/workflow.js'
 import { Access } from './access.js'
 import { Assets } from './assets.js'
+import { CLIENT_PATH, sendClient } from './client-route.js'
 import { entityRoutes } from './entity-routes.js'
 import { toErrorResponse, toKnownError } from './errors.js'
 import { failStream } from './event-stream.js'
@@ -26,6 +28,7 @@ import type { Route } from './route.js'
 import { runRoutes } from './run-routes.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './socket/port.js'
 import { SocketServer } from './socket/server.js'
+import { SOCKET_PATH, SocketUpgrades } from './socket/upgrades.js'
 import type { Transport } from './transport.js'
 
 export interface HttpDeps extends HookDeps {
@@ -34,6 +37,7 @@ export interface HttpDeps extends HookDeps {
   /** Checks cluster permissions. Only a gateway with TLS has one. */
   readonly guard?: GatewayGuard | null
   readonly tracer?: Tracer | undefined
+  readonly metrics?: HostMetrics | undefined
   readonly random: Random
   /** Returns an id that other clients cannot guess. */
   readonly newRunId: () => string
@@ -61,6 +65,7 @@ export class HttpService {
   readonly routes: readonly Route[]
   readonly basePath: string
   readonly assets: Assets | null
+  readonly upgrades: SocketUpgrades
   readonly #deps: HttpDeps
   readonly #options: HttpHandlerOptions
   readonly #origins: OriginPolicy
@@ -98,6 +103,13 @@ export class HttpService {
       this.#router.add(route.method, route.path, route)
     }
     this.#sockets = new SocketServer({ ...deps, shared: this.#shared }, options)
+    this.upgrades = new SocketUpgrades({
+      shared: this.#shared,
+      origins: this.#origins,
+      basePath: this.basePath,
+      metrics: deps.metrics,
+      accept: (port, handshake) => this.acceptSocket(port, handshake),
+    })
   }
 
   openapi(basePath = this.basePath): object {
@@ -109,12 +121,13 @@ export class HttpService {
 
   /** Returns what to pass to `serve`, or null if the request is for neither an exposed route nor a file. */
   match(line: RequestLine): Responder | null {
-    return this.#matchRoute(line) ?? this.#matchFile(line)
+    return this.#matchRoute(line) ?? this.#matchPublic(line)
   }
 
-  #matchFile({ method, target, mountPath }: RequestLine): Responder | null {
+  /** Matches what needs no login: files, and the socket, whose session authenticates its client. */
+  #matchPublic({ method, target, mountPath }: RequestLine): Responder | null {
     if (method !== 'GET' && method !== 'HEAD') return null
-    const send = this.assets?.match(target.split('?', 1)[0]!.slice(mountPath.length)) ?? null
+    const send = this.#findPublic(target.split('?', 1)[0]!.slice(mountPath.length))
     if (send === null) return null
     return async (exchange) => {
       this.#origins.admit(exchange.request, exchange.headers)
@@ -122,6 +135,12 @@ export class HttpService {
       exchange.admit()
       await send(exchange)
     }
+  }
+
+  #findPublic(path: string): Responder | null {
+    if (path === this.basePath + SOCKET_PATH) return (exchange) => this.upgrades.serve(exchange)
+    if (path === this.basePath + CLIENT_PATH) return sendClient
+    return this.assets?.match(path) ?? null
   }
 
   #matchRoute({ method, target, mountPath }: RequestLine): Responder | null {
@@ -176,6 +195,7 @@ export class HttpService {
   /** Ends event streams and sockets, which clients resume elsewhere, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.upgrades.detach()
     const exchanges = [...this.#exchanges]
     const { clock, logger, graceMs } = this.#deps
     const cancel = clock.setTimer(graceMs, () => {

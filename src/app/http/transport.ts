@@ -80,7 +80,7 @@ export class NodeTransport implements Transport {
   }
 }
 
-function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }: NodeRequest): Request {
+export function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }: NodeRequest): Request {
   const host = String(headers.host ?? headers[':authority'] ?? 'localhost')
   const origin = `${'encrypted' in socket ? 'https' : 'http'}://${host}`
   // A Host with a slash would change the path that `authenticate` sees.

@@ -50,6 +50,7 @@ export class PrometheusHostMetrics implements HostMetrics {
     buckets: exponentialBuckets(0.000_025, 2, 13),
   })
   readonly #droppedTicks = new Counter(this.#options('ticks_dropped_total', 'Ticks that were due but lost', ['type']))
+  readonly #sockets = new Gauge(this.#options('sockets', 'Open WebSockets', []))
   readonly #gauges = new Map<string, Gauge>()
   readonly #clock: Clock
   #source: GaugeSource | null = null
@@ -89,6 +90,10 @@ export class PrometheusHostMetrics implements HostMetrics {
   onTaskAttempt(task: string, outcome: string, durationMs: number): void {
     this.#attempts.inc({ task, outcome })
     this.#taskSeconds.observe({ task }, durationMs / 1_000)
+  }
+
+  onSocket(change: 1 | -1): void {
+    this.#sockets.inc(change)
   }
 
   /** Returns the metrics in the Prometheus text format. Gauges that cannot be read are left out. */

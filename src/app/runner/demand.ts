@@ -15,6 +15,9 @@ const UNUSED_MS = 2_000
 /** The longest that a stopping host waits for its tasks. */
 export const GRACE_MS_MAX = 15 * 60_000
 const UTILIZATION_TARGET = 0.7
+/** Idle sockets use no CPU, but memory and connections. A host should have room for those of another that fails. */
+const SOCKETS_PER_MB = 8
+const SOCKETS_TARGET_MAX = 5_000
 const OVERLOAD_MS = 10_000
 const SCALE_OUT_INTERVAL_MS = 5_000
 const SURPLUS_MS = 60_000
@@ -97,6 +100,11 @@ export function backlogOf({ loads }: Situation, taskId: string): number {
   )
 }
 
+function hostsForSockets({ loads, manifest }: Situation): number {
+  const count = [...loads.values()].reduce((sum, { sockets = 0 }) => sum + sockets, 0)
+  return Math.ceil(count / Math.min(SOCKETS_TARGET_MAX, SOCKETS_PER_MB * manifest.settings.memoryMb))
+}
+
 /** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */
 export class Autoscaler {
   #target: number | null = null
@@ -117,7 +125,12 @@ export class Autoscaler {
     const forTasks = manifest.tasks.map(({ id, concurrency }) => Math.ceil(backlogOf(situation, id) / concurrency))
     const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
     const needed = clamp(
-      Math.max(...forTasks, pinned, isOverloaded ? hosts.length + 1 : Math.min(forUtilization, target)),
+      Math.max(
+        ...forTasks,
+        hostsForSockets(situation),
+        pinned,
+        isOverloaded ? hosts.length + 1 : Math.min(forUtilization, target),
+      ),
     )
     this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null
     if (needed > target && nowMs - this.#scaledOutAt >= SCALE_OUT_INTERVAL_MS) {

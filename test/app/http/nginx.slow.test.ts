@@ -1,29 +1,9 @@
-import { spawn, spawnSync } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { expose } from '../../../src/app/index.js'
 import { startLocalCluster } from '../../../src/testing/index.js'
 import { freeAddress } from '../../server/support.js'
 import { Cart, eventsOf, openApp, post, STREAM } from './fixtures.js'
-
-const NGINX = ['nginx', '/usr/sbin/nginx'].find((program) => spawnSync(program, ['-v']).status === 0)
-
-async function startNginx(server: string): Promise<void> {
-  const directory = await mkdtemp(join(tmpdir(), 'holdfast-nginx-'))
-  const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`)
-  const http = `http { access_log off; ${paths.join(' ')} server { ${server} } }`
-  await writeFile(join(directory, 'nginx.conf'), `daemon off; master_process off; pid pid; events {} ${http}`)
-  const nginx = spawn(NGINX!, ['-p', directory, '-c', 'nginx.conf', '-e', 'stderr'], { stdio: 'inherit' })
-  const exited = once(nginx, 'exit')
-  onTestFinished(async () => {
-    nginx.kill('SIGKILL')
-    await exited
-    await rm(directory, { recursive: true })
-  })
-}
+import { NGINX, startNginx } from './nginx.js'
 
 it.skipIf(NGINX === undefined)("delivers each event and the site's own POST behind a plain proxy_pass", async () => {
   const cluster = await startLocalCluster({ nodes: 1 })
@@ -37,9 +17,10 @@ it.skipIf(NGINX === undefined)("delivers each event and the site's own POST behi
   })
   onTestFinished(() => app.close())
   const address = await freeAddress()
-  await startNginx(`listen ${address};
+  const stop = await startNginx(`listen ${address};
     location / { proxy_pass ${app.url}; }
     location /with-host/ { proxy_pass ${app.url}/; proxy_set_header Host shop.example; }`)
+  onTestFinished(stop)
   for (const cart of [`http://${address}/cart/a`, `http://${address}/with-host/cart/b`]) {
     const events = eventsOf(await vi.waitFor(() => fetch(`${cart}/count`, { headers: STREAM }), 60_000))
     for (let count = 0; count < 6; count++) {

@@ -8,14 +8,18 @@ const settings = { minHosts: 0, maxHosts: 6, idleTimeoutMs: 1_000, memoryMb: 100
 const manifest = manifestOf([task('work', { concurrency: 10 }, () => {})], settings)
 
 /** Spreads a total load over hosts that start at once. Returns the number of hosts by the second in which it changes. */
-function scale(loadAt: (second: number) => { queued?: number; cores?: number }): Record<number, number> {
+function scale(
+  loadAt: (second: number) => { queued?: number; cores?: number; sockets?: number },
+): Record<number, number> {
   const autoscaler = new Autoscaler()
   const changes: Record<number, number> = {}
   for (let second = 0, count = 1; second < 300; second++) {
-    const { queued = 0, cores = 0 } = loadAt(second)
+    const { queued = 0, cores = 0, sockets = 0 } = loadAt(second)
     const hosts = Array.from({ length: count }, (_, id) => ({ id, phase: 'ready', tasks: null }) as PlannedHost)
     const load = { name: '', idleMs: 0, isDraining: false, running: {}, utilization: Math.min(1, cores / count) }
-    const loads = new Map(hosts.map(({ id }) => [id, { ...load, queued: { 'work@1': id === 0 ? queued : 0 } }]))
+    const loads = new Map(
+      hosts.map(({ id }) => [id, { ...load, sockets: sockets / count, queued: { 'work@1': id === 0 ? queued : 0 } }]),
+    )
     const plan = { ...EMPTY_PLAN, hosts }
     const next = autoscaler.update({
       nowMs: second * 1_000,
@@ -49,6 +53,10 @@ describe('the autoscaler', () => {
 
   it('adds a host after ten seconds of high utilization, and keeps it while the others would be overloaded', () => {
     expect(scale((second) => ({ cores: second < 200 ? 1.5 : 1 }))).toEqual({ 10: 2, 21: 3, 260: 2 })
+  })
+
+  it('has a host for every eight idle sockets per MiB', () => {
+    expect(scale((second) => ({ sockets: second < 20 ? 2_000 : 900 }))).toEqual({ 0: 2, 5: 3, 80: 2 })
   })
 
   it('ignores short peaks of utilization', () => {

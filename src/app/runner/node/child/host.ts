@@ -77,10 +77,11 @@ export async function runHost(
     const { utilization } = performance.eventLoopUtilization(previous)
     previous = performance.eventLoopUtilization()
     const load = hostLoadOf(app)
-    const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs)
+    const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs, gateway?.sockets.idleMs ?? load.idleMs)
+    const sockets = gateway?.sockets.count ?? 0
     send({
       kind: 'load',
-      load: { ...load, idleMs, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 },
+      load: { ...load, idleMs, sockets, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 },
     })
   }
   report()

@@ -44,6 +44,10 @@ export class LazyHostMetrics implements HostMetrics {
     this.#record((metrics) => metrics.onTaskAttempt(...args))
   }
 
+  onSocket(...args: Parameters<HostMetrics['onSocket']>): void {
+    this.#record((metrics) => metrics.onSocket(...args))
+  }
+
   async render(): Promise<string> {
     return (await this.#load()).render()
   }

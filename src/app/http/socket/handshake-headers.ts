@@ -1,0 +1,48 @@
+/** Edits a handshake before any middleware sees it, so that it looks like an ordinary request of the same page. */
+import type { IncomingMessage } from 'node:http'
+import { TOKEN_PREFIX } from '../../../browser/protocol.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+
+const PROTOCOL_HEADER = 'sec-websocket-protocol'
+const VERSION_PREFIX = 'holdfast.v'
+
+/** Removes a header if `value` is null. Node keeps three copies of the headers, and frameworks read different ones. */
+export function setRequestHeader(request: IncomingMessage, name: string, value: string | null): void {
+  // Both objects are derived from the raw list on first use, which must come before the list changes.
+  const { headers, headersDistinct, rawHeaders } = request
+  request.rawHeaders = rawHeaders.filter((_, at) => rawHeaders[at - (at % 2)]!.toLowerCase() !== name)
+  delete headers[name]
+  delete headersDistinct[name]
+  if (value === null) return
+  request.rawHeaders.push(name, value)
+  headers[name] = value
+  headersDistinct[name] = [value]
+}
+
+/** Leaves one subprotocol in the request, so that the token is neither echoed nor logged as one. */
+export function selectProtocol(request: IncomingMessage): { protocol: string; token: string | undefined } {
+  const offered = (request.headers[PROTOCOL_HEADER] ?? '').split(',').map((name) => name.trim())
+  const protocol = offered.find((name) => name.startsWith(VERSION_PREFIX))
+  const encoded = offered.find((name) => name.startsWith(TOKEN_PREFIX))?.slice(TOKEN_PREFIX.length)
+  setRequestHeader(request, PROTOCOL_HEADER, protocol ?? null)
+  return { protocol: protocol ?? '', token: encoded && Buffer.from(encoded, 'base64url').toString() }
+}
+
+/** @throws HoldfastError `UNAUTHENTICATED` if the token cannot be the value of a header. */
+export function setBearerToken(request: IncomingMessage, token: string): void {
+  if (!/^[ -~]+$/.test(token)) throw new HoldfastError('UNAUTHENTICATED', 'a token must consist of printable ASCII')
+  setRequestHeader(request, 'authorization', `Bearer ${token}`)
+}
+
+/** Hides what a browser adds by itself: cookies, an HTTP login and a client certificate. */
+export function removeAmbientCredentials(request: IncomingMessage): void {
+  setRequestHeader(request, 'cookie', null)
+  setRequestHeader(request, 'authorization', null)
+  if (!('encrypted' in request.socket)) return
+  // After a handshake, the connection carries no other request.
+  Object.assign(request.socket, {
+    authorized: false,
+    getPeerCertificate: () => ({}),
+    getPeerX509Certificate: () => undefined,
+  })
+}

@@ -1,0 +1,202 @@
+/**
+ * Takes a WebSocket handshake from a Node server to a session (decision 0095). The handshake passes through the server's
+ * middleware as an ordinary request, whose response is discarded. It is accepted only if it reaches the socket's route.
+ */
+import { randomUUID } from 'node:crypto'
+import type { EventEmitter } from 'node:events'
+import { type IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { PassThrough } from 'node:stream'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { HostMetrics } from '../../host/metrics.js'
+import { HttpError } from '../errors.js'
+import type { Exchange, ServiceState } from '../exchange.js'
+import type { OriginPolicy } from '../origins.js'
+import { toRequest } from '../transport.js'
+import { removeAmbientCredentials, selectProtocol, setBearerToken, setRequestHeader } from './handshake-headers.js'
+import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
+import { interceptUpgrades } from './upgrade-listener.js'
+import { openWebSocket, type UpgradeArguments } from './ws-port.js'
+
+export const SOCKET_PATH = '/-/socket'
+/** Tells the route which handshake a request stands for. A header survives a framework's conversion to `Request`. */
+const ID_HEADER = 'holdfast-upgrade'
+/** The property of a server that lists the handlers which are attached to it. */
+const ATTACHED = Symbol.for('holdfast.socketUpgrades')
+
+interface UpgradeDeps {
+  readonly shared: ServiceState
+  readonly origins: OriginPolicy
+  readonly basePath: string
+  readonly metrics: Pick<HostMetrics, 'onSocket'> | undefined
+  accept(port: SocketPort, handshake: SocketHandshake): SocketEvents
+}
+
+/** Opens the WebSocket of a handshake that is passing through middleware. */
+type Completion = (handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>) => void
+
+/** The handshakes and open WebSockets of one HTTP service. */
+export class SocketUpgrades {
+  /** The number of open sockets. */
+  count = 0
+  /** The handshakes that this service may accept, by their ids. */
+  readonly pending = new Map<string, Completion>()
+  readonly deps: UpgradeDeps
+  /** Checks a handshake before its origin. It throws to refuse it. */
+  precheck: (request: IncomingMessage) => void = () => {}
+  /** For each server that this service is attached to, the set of all that are. */
+  readonly #attachments = new Set<Set<SocketUpgrades>>()
+  readonly #loggedProblems = new Set<string>()
+  #closedMs = Number.NEGATIVE_INFINITY
+
+  constructor(deps: UpgradeDeps) {
+    this.deps = deps
+  }
+
+  /** How long no socket has been open. */
+  get idleMs(): number {
+    return this.count > 0 ? 0 : this.deps.shared.clock.monotonicMs() - this.#closedMs
+  }
+
+  attach(server: EventEmitter & { [ATTACHED]?: Set<SocketUpgrades> }): void {
+    const attached = server[ATTACHED] ?? new Set()
+    if (server[ATTACHED] === undefined) interceptUpgrades(server, (upgrade) => take(server, [...attached], upgrade))
+    server[ATTACHED] = attached.add(this)
+    this.#attachments.add(attached)
+  }
+
+  detach(): void {
+    for (const attached of this.#attachments) attached.delete(this)
+    this.#attachments.clear()
+  }
+
+  /** Serves the socket's route. */
+  async serve(exchange: Exchange): Promise<void> {
+    const { request, native } = exchange.transport
+    const complete = this.pending.get(request.headers.get(ID_HEADER) ?? '')
+    if (complete === undefined) throw this.#explainOrdinaryRequest(request)
+    complete(this, { request, native })
+    await exchange.sendNoContent()
+  }
+
+  open(upgrade: UpgradeArguments, handshake: SocketHandshake): void {
+    openWebSocket(upgrade, this.deps.shared.clock, (port) => {
+      this.#changeCount(1)
+      upgrade[1].once('close', () => this.#changeCount(-1))
+      return this.deps.accept(port, handshake)
+    })
+  }
+
+  #changeCount(change: 1 | -1): void {
+    this.count += change
+    this.#closedMs = this.deps.shared.clock.monotonicMs()
+    this.deps.metrics?.onSocket(change)
+  }
+
+  /** A page cannot see the response to a failed handshake, so a mistake in the setup is also logged, once. */
+  #explainOrdinaryRequest({ headers }: Request): HoldfastError {
+    if (!headers.has('sec-websocket-key'))
+      return new HttpError(426, 'INVALID_ARGUMENT', "this route serves the WebSocket of 'holdfast/browser'")
+    const problem =
+      headers.has('upgrade') || this.#attachments.size === 0
+        ? 'a WebSocket cannot be opened, because the handler is not attached; call api.attach(httpServer)'
+        : 'a WebSocket cannot be opened, because a proxy has removed the headers Upgrade and Connection; pass them on'
+    if (!this.#loggedProblems.has(problem)) this.deps.shared.logger.log('error', problem)
+    this.#loggedProblems.add(problem)
+    return new HoldfastError('FAILED_PRECONDITION', problem)
+  }
+}
+
+/** Starts on a handshake, unless it is for none of the handlers. */
+function take(server: EventEmitter, attached: readonly SocketUpgrades[], upgrade: UpgradeArguments): boolean {
+  const [request, socket] = upgrade
+  const path = request.url!.split('?', 1)[0]!
+  const isHandshake = request.method === 'GET' && request.headers.upgrade?.toLowerCase() === 'websocket'
+  // Only the framework knows at which path a handler is mounted, so several may be meant.
+  const handlers = attached.filter(({ deps }) => path.startsWith('/') && path.endsWith(deps.basePath + SOCKET_PATH))
+  if (!isHandshake || handlers.length === 0) return false
+  // Node has removed its own listener.
+  socket.on('error', () => {})
+  new PendingUpgrade(upgrade, handlers).start(server)
+  return true
+}
+
+class PendingUpgrade {
+  readonly #id = randomUUID()
+  readonly #upgrade: UpgradeArguments
+  readonly #handlers: readonly SocketUpgrades[]
+  #protocol = ''
+  #isSettled = false
+  #cancelTimer = () => {}
+
+  constructor(upgrade: UpgradeArguments, handlers: readonly SocketUpgrades[]) {
+    this.#upgrade = upgrade
+    this.#handlers = handlers
+  }
+
+  start(server: EventEmitter): void {
+    const [request] = this.#upgrade
+    try {
+      const { protocol, token } = selectProtocol(request)
+      this.#protocol = protocol
+      this.#checkOrigin()
+      if (token) setBearerToken(request, token)
+    } catch (error) {
+      return this.#refuse(error as HoldfastError)
+    }
+    setRequestHeader(request, ID_HEADER, this.#id)
+    server.emit('request', request, this.#createResponse())
+  }
+
+  /** Registers the handshake with the handlers that admit its origin. Middleware sees only what all of them allow. */
+  #checkOrigin(): void {
+    const [request] = this.#upgrade
+    const original = toRequest(request)
+    const refusals: unknown[] = []
+    for (const handler of this.#handlers) {
+      try {
+        handler.precheck(request)
+        if (!handler.deps.origins.admitSocket(original).allowsCredentials) removeAmbientCredentials(request)
+        handler.pending.set(this.#id, (...args) => this.#complete(...args))
+      } catch (error) {
+        refusals.push(error)
+      }
+    }
+    if (refusals.length === this.#handlers.length) throw refusals[0]
+  }
+
+  /** Creates a response that goes nowhere. If it ends before the route was reached, its status is the refusal. */
+  #createResponse(): ServerResponse {
+    const [request] = this.#upgrade
+    const { clock, limits } = this.#handlers[0]!.deps.shared
+    const sink = Object.assign(new PassThrough().resume(), { setTimeout: () => {} })
+    const response = new ServerResponse(request)
+    response.assignSocket(sink as unknown as Socket)
+    response.once('finish', () => sink.destroy())
+    response.once('close', () => this.#refuse(refusalFor(response.headersSent ? response.statusCode : 504)))
+    this.#cancelTimer = clock.setTimer(limits.hookMs, () => sink.destroy())
+    return response
+  }
+
+  /** A page cannot see the status of a handshake, so the socket is opened, and the session sends the refusal. */
+  #refuse(refusal: HoldfastError): void {
+    if (this.#isSettled) return
+    this.#complete(this.#handlers[0]!, { request: new Request('http://localhost'), native: undefined, refusal })
+  }
+
+  #complete(handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>): void {
+    this.#isSettled = true
+    this.#cancelTimer()
+    for (const { pending } of this.#handlers) pending.delete(this.#id)
+    handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol })
+  }
+}
+
+function refusalFor(status: number): HoldfastError {
+  const problem = `the server has answered the socket's handshake with the status ${status}`
+  // A redirect usually leads to a login page.
+  if (status === 401 || (status >= 300 && status < 400)) return new HoldfastError('UNAUTHENTICATED', problem)
+  if (status === 403) return new HoldfastError('PERMISSION_DENIED', problem)
+  if (status === 408 || status === 429 || status >= 500) return new HoldfastError('UNAVAILABLE', problem)
+  return new HoldfastError('NOT_FOUND', `${problem}; check that the handler is mounted at the URL given to connect`)
+}

@@ -1,0 +1,242 @@
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:http'
+import { type AddressInfo, createConnection } from 'node:net'
+import { createAdaptorServer } from '@hono/node-server'
+import express from 'express'
+import Fastify from 'fastify'
+import { Hono } from 'hono'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { WebSocket, WebSocketServer } from 'ws'
+import { expose, type HttpHandler, type HttpHandlerOptions, type RunningApp } from '../../../src/app/index.js'
+import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { Cart, openApp } from './fixtures.js'
+import { authenticate, connectPage, FRIEND, LONG, openRaw, socketSuite } from './socket-suite.js'
+
+const OPTIONS = {
+  expose: [expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })],
+  authenticate,
+  cors: { origins: [FRIEND] },
+}
+const errors: string[] = []
+let cluster: LocalCluster
+let app: RunningApp
+
+beforeAll(async () => {
+  const logger = { debug() {}, info() {}, warn() {}, error: (...parts: unknown[]) => void errors.push(parts.join()) }
+  cluster = await startLocalCluster({ nodes: 1 })
+  app = await openApp(cluster, { entities: [Cart], http: '127.0.0.1:0', metrics: '127.0.0.1:0', logger, ...OPTIONS })
+})
+afterAll(async () => {
+  await app.close()
+  await cluster.stop()
+})
+
+async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** Middleware that logs a user in on the framework's own object, or returns the status with which to refuse. */
+type Middleware = (native: object, header: (name: string) => unknown) => Promise<number | undefined>
+
+const FRAMEWORKS: Record<string, (api: HttpHandler, middleware: Middleware) => Promise<Server>> = {
+  'node:http': async (api, middleware) =>
+    createServer(async (request, response) => {
+      const status = await middleware(request, (name) => request.headers[name])
+      if (status === undefined) api.node(request, response)
+      else response.writeHead(status).end()
+    }),
+  async Express(api, middleware) {
+    const server = express().use(express.json(), async (request, response, next) => {
+      const status = await middleware(request, (name) => request.get(name))
+      if (status === undefined) next()
+      else response.sendStatus(status)
+    })
+    return createServer(server.use('/api', api.node))
+  },
+  async Fastify(api, middleware) {
+    const server = Fastify().addHook('preHandler', async (request, reply) => {
+      const status = await middleware(request, (name) => request.headers[name])
+      return status === undefined ? undefined : reply.code(status).send()
+    })
+    await server.register(api.fastify, { prefix: '/api' })
+    await server.ready()
+    return server.server
+  },
+  async Hono(api, middleware) {
+    const server = new Hono().use(async (context, next) => {
+      const status = await middleware(context, (name) => context.req.header(name))
+      return status === undefined ? next() : new Response(null, { status })
+    })
+    return createAdaptorServer({ fetch: server.use(api.hono).fetch, overrideGlobalObjects: false }) as Server
+  },
+}
+
+describe('the gateway', () => {
+  socketSuite('gateway', () => app.url!)
+
+  it('refuses a Host that may have been rebound to this machine', async () => {
+    const { whoAmI } = connectPage(app.url!, { origin: 'http://evil.example', headers: { host: 'evil.example' } })
+    await expect(whoAmI()).rejects.toThrow('the Host "evil.example" is not allowed')
+  })
+
+  it('refuses another version of the protocol', async () => {
+    expect((await openRaw(app.url!, 'holdfast.v99')).greeting).toMatchObject({ error: { code: 'FAILED_PRECONDITION' } })
+  })
+
+  it('answers a ping, but drops a client that floods it with them', async () => {
+    const { socket } = await openRaw(app.url!)
+    socket.ping()
+    await once(socket, 'pong')
+    for (let count = 0; count < 100; count++) socket.ping()
+    expect((await once(socket, 'close'))[0]).toBe(1006)
+  })
+
+  const handshake = 'Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n'
+  const key = 'Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n'
+  const ordinary = 'GET /cart/a/count HTTP/1.1\r\nHost: localhost\r\n'
+  it.each([
+    ['has no key', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}\r\n`],
+    ['has a malformed Host', `GET /-/socket HTTP/1.1\r\nHost: localhost:99999\r\n${handshake}${key}\r\n`],
+    ['is followed by garbage', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n\xff\xff\xff`],
+    ['is pipelined', `${ordinary}\r\nGET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n`],
+    ['is pipelined for another path', `${ordinary}\r\n${ordinary}${handshake}\r\n`],
+  ])('keeps serving after a handshake that %s, and a reset', async (_, bytes) => {
+    const socket = createConnection(Number(new URL(app.url!).port), '127.0.0.1').on('error', () => {})
+    socket.write(bytes, 'latin1')
+    await once(socket, 'data')
+    socket.resetAndDestroy()
+    expect(await connectPage(app.url!).whoAmI()).toBeNull()
+  })
+
+  it('reports the number of open sockets', async () => {
+    const reports = (count: number) =>
+      expect
+        .poll(async () => (await fetch(app.metricsUrl!)).text(), LONG)
+        .toContain(`holdfast_host_sockets{app="shop"} ${count}\n`)
+    const { socket } = await openRaw(app.url!)
+    await reports(1)
+    socket.terminate()
+    await reports(0)
+  })
+})
+
+describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
+  const seen: unknown[] = []
+  const statuses: number[] = []
+  let server: Server
+  let url: string
+
+  beforeAll(async () => {
+    const api = app.httpHandler({
+      ...OPTIONS,
+      basePath: ['Express', 'Fastify'].includes(name) ? '' : '/api',
+      authenticate: (request, { user }: { user?: string }) => user ?? authenticate(request),
+    })
+    server = await FRAMEWORKS[name]!(api, async (native, header) => {
+      seen.push(header('cookie'))
+      if (header('authorization') === 'Bearer session') Object.assign(native, { user: 'known to the middleware' })
+      return statuses.shift()
+    })
+    api.attach(server)
+    url = `${await listen(server)}/api`
+  })
+  afterAll(() => server.close().closeAllConnections())
+
+  socketSuite(name, () => url)
+
+  it('sees the user whom the middleware has logged in', async () => {
+    expect(await connectPage(url, {}, { token: () => 'session' }).whoAmI()).toBe('known to the middleware')
+  })
+
+  it.each([
+    [401, 'UNAUTHENTICATED'],
+    [302, 'UNAUTHENTICATED'],
+    [403, 'PERMISSION_DENIED'],
+    [200, 'NOT_FOUND'],
+  ])("turns the middleware's status %i into the refusal %s", async (status, code) => {
+    statuses.push(status)
+    await expect(connectPage(url).whoAmI()).rejects.toMatchObject({ code })
+  })
+
+  it('lets the page try again after a server error of the middleware', async () => {
+    statuses.push(503)
+    const { whoAmI, sockets } = connectPage(url)
+    expect([await whoAmI(), sockets.length]).toEqual([null, 2])
+  })
+
+  it.each([
+    [FRIEND, [undefined]],
+    ['https://evil.example', []],
+  ])('shows the middleware no cookie from %s', async (origin, expected) => {
+    seen.length = 0
+    await Promise.allSettled([connectPage(url, { origin, headers: { cookie: 'ann' } }).whoAmI()])
+    expect(seen).toEqual(expected)
+  })
+})
+
+describe('attach', () => {
+  async function serve(...mounted: [path: string, options?: HttpHandlerOptions][]) {
+    const framework = express()
+    const apis = mounted.map(([path, options]) => {
+      const api = app.httpHandler({ ...OPTIONS, ...options })
+      framework.use(path, api.node)
+      return api
+    })
+    const server = createServer(framework)
+    onTestFinished(() => server.close().closeAllConnections())
+    return { api: apis[0]!, apis, server, url: await listen(server) }
+  }
+
+  it.each(['before', 'after'])('coexists with a listener that takes every upgrade, and is added %s', async (order) => {
+    const { api, server, url } = await serve(['/'])
+    if (order === 'after') api.attach(server)
+    new WebSocketServer({ server }).on('connection', (socket) => socket.close(4321))
+    api.attach(server)
+    expect(await connectPage(url, {}, { token: () => 'ann' }).whoAmI()).toBe('ann')
+    expect((await once(new WebSocket(`${url}/hmr`), 'close'))[0]).toBe(4321)
+  })
+
+  it('applies the origin policy of the handler whose path the socket names', async () => {
+    const { apis, server, url } = await serve(
+      ['/open', { cors: { origins: [FRIEND], credentials: true } }],
+      ['/closed', { cors: undefined }],
+    )
+    for (const api of apis) api.attach(server)
+    const whoAmI = (path: string) => connectPage(url + path, { origin: FRIEND, headers: { cookie: 'ann' } }).whoAmI()
+    expect(await whoAmI('/open')).toBe('ann')
+    await expect(whoAmI('/closed')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  })
+
+  it('lets Fastify have two handlers at one path', async () => {
+    const fastify = Fastify()
+    for (const options of [OPTIONS, { openapi: true }])
+      await fastify.register(app.httpHandler(options).fastify, { prefix: '/a' })
+    expect((await fastify.inject('/a/-/client.js')).statusCode).toBe(200)
+  })
+
+  it('is named in the log if it was forgotten', async () => {
+    const { url } = await serve(['/'])
+    await expect(openRaw(url)).rejects.toThrow('400')
+    expect(errors.join()).toContain('call api.attach(httpServer)')
+  })
+
+  it('is named to the page if it was forgotten, and another listener swallows the handshake', async () => {
+    const { server, url } = await serve(['/'])
+    server.on('upgrade', (_, socket) => socket.destroy())
+    await expect(connectPage(url, {}, { timeout: 100 }).whoAmI()).rejects.toThrow('it may lack api.attach')
+  })
+
+  it("refuses a framework's object in place of its server", () => {
+    expect(() => app.httpHandler({}).attach(express() as never)).toThrow('expected an http.Server')
+  })
+
+  it('closes the sockets with the handler, so that the server can close', async () => {
+    const { api, server, url } = await serve(['/'])
+    api.attach(server)
+    const { socket } = await openRaw(url)
+    await api.close()
+    await once(server.close(), 'close')
+    await vi.waitFor(() => expect(socket.readyState).toBe(WebSocket.CLOSED), LONG)
+  })
+})
