@@ -110,6 +110,7 @@ class Freezer {
   }
 
   #record(value: Properties, previous: Properties | null, depth: number): object {
+    if (previous !== null && isSameFlatRecord(value, previous)) return previous
     const names = Object.keys(value)
     const isSameShape = previous !== null && hasSameItems(names, Object.keys(previous))
     if (!isSameShape) expectStorable(value, this.#root)
@@ -150,6 +151,17 @@ class Freezer {
     expectStorable(collection, this.#root)
     for (const key of collection.keys()) this.visit(key, undefined, depth)
   }
+}
+
+/** A shortcut for the most common object of a live state: one that has only primitives, and has not changed. */
+function isSameFlatRecord(value: Properties, previous: Properties): boolean {
+  const names = Object.keys(previous)
+  let count = 0
+  for (const name in value) {
+    if (name !== names[count] || !Object.is(value[name], previous[name])) return false
+    count++
+  }
+  return count === names.length
 }
 
 function hasSameItems(a: readonly unknown[], b: readonly unknown[]): boolean {

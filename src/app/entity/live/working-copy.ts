@@ -69,10 +69,11 @@ export class WorkingCopy {
       }
     } else if (Object.getPrototypeOf(own) === Object.prototype) {
       const properties = own as Properties
-      for (const name of Object.keys(own)) {
+      for (const name in properties) {
+        const inner = properties[name]
+        const part = this.#visit(inner, depth)
         this.bytesMax += textBytesMax(name)
-        const part = this.#visit(properties[name], depth)
-        if (isObject(part) && part !== properties[name]) properties[name] = part
+        if (isObject(part) && part !== inner) properties[name] = part
       }
     } else if (own instanceof Map) {
       for (const [key, inner] of own) {

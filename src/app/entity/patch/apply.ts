@@ -38,7 +38,8 @@ export function applyPatch<T>(value: T | undefined, patch: Patch): T {
 
 /** Returns the JSON Pointer of a property of the object at `path`. */
 export function pointerTo(path: string, name: string): string {
-  return `${path}/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`
+  const needsEscapes = name.includes('~') || name.includes('/')
+  return `${path}/${needsEscapes ? name.replaceAll('~', '~0').replaceAll('/', '~1') : name}`
 }
 
 /** A value under a series of operations. Each container on their paths is copied once. */
