@@ -1,5 +1,6 @@
 import { parseDuration } from '../common/base/parse-duration.js'
 import { clientError } from './errors.js'
+import { Inputs } from './inputs.js'
 import { readOutput } from './output.js'
 import type { ClientPorts } from './ports.js'
 import type { RequestFields } from './protocol.js'
@@ -19,6 +20,7 @@ const PROBE = /^(then$|toJSON$|__|\W)/
 interface ClientContext {
   readonly requests: Requests
   readonly views: Views
+  readonly inputs: Inputs
   readonly timeoutMs: number
 }
 
@@ -34,7 +36,8 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
     throw clientError('INVALID_ARGUMENT', 'token must be a function that returns the token')
   const requests = new Requests(ports, token)
   const { connection } = requests
-  const context = { requests, views: new Views(requests), timeoutMs }
+  const inputs = new Inputs(requests, ports)
+  const context = { requests, views: new Views(requests, inputs), inputs, timeoutMs }
   const client = {
     get status() {
       return connection.status
@@ -66,6 +69,10 @@ function entityHandle(context: ClientContext, address: Address): object {
   const methods = {
     ...watchMethods(context, { op: 'watch', ...address }),
     query: (name: string, ...body: unknown[]) => ask(context, { op: 'query', ...address, name, body }, { timeoutMs }),
+    live: {
+      ...watchMethods(context, { op: 'live', ...address }),
+      setInput: (value: unknown, options?: WatchOptions) => context.inputs.set(address, value, options),
+    },
   }
   return new Proxy(methods, {
     get(target, name) {

@@ -14,6 +14,7 @@ export type {
   PartOf,
   RemoteEntity,
   RemoteEntityMethods,
+  RemoteLive,
   RemoteRun,
   RemoteRunMethods,
   RunOutputEvent,

@@ -11,6 +11,8 @@ export const TOKEN_PREFIX = 'holdfast.token.'
 /** In UTF-16 code units, so that a frame stays below 64 KiB in UTF-8. */
 const FRAME_LENGTH_MAX = 16_384
 export const MESSAGE_LENGTH_MAX = 2 * 1024 * 1024
+/** No input of 1 KiB takes this many characters as JSON. */
+export const INPUT_LENGTH_MAX = 32 * 1024
 
 export const CLOSE_CODES = {
   normal: 1000,
@@ -27,7 +29,7 @@ export interface RequestFields {
   readonly id?: string | undefined
   /** The command, view or signal. */
   readonly name?: string
-  /** The arguments of a command or view, the input of a run, or the data of a signal. */
+  /** The arguments of a command or view, the input of a run or a live state, or the data of a signal. */
   readonly body?: unknown
   /** The position after which output starts. */
   readonly position?: string | undefined
@@ -43,7 +45,11 @@ export interface RequestMessage extends RequestFields {
   readonly after?: number | undefined
 }
 
-export type ClientMessage = RequestMessage | { readonly op: 'end'; readonly n: number }
+/** `set` replaces the body of an open request for an input. */
+export type ClientMessage =
+  | RequestMessage
+  | { readonly op: 'end'; readonly n: number }
+  | { readonly op: 'set'; readonly n: number; readonly body: unknown }
 
 export interface WireError {
   readonly code: string

@@ -97,6 +97,12 @@ export class Requests {
     return () => this.#remove(pending)
   }
 
+  /** Tells the server that the body of an open request has changed. Any later attempt reads the new one anyway. */
+  sendBody(spec: RequestSpec): void {
+    const n = this.#queues.get(spec)?.[0]?.n
+    if (n !== undefined) this.connection.link?.send({ op: 'set', n, body: spec.fields().body })
+  }
+
   close(): void {
     this.connection.close()
     for (const pending of this.#all()) this.#fail(pending, closedError())

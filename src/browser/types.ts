@@ -44,6 +44,8 @@ export interface UntypedConfig {
           entity: string
           commands: Record<string, (ctx: never, ...args: unknown[]) => unknown>
           views: Record<string, (state: never, caller: never, ...args: unknown[]) => unknown>
+          liveViews: Record<string, (state: never) => unknown>
+          liveInput: { value: unknown }
         }
       | {
           workflow: string
@@ -113,7 +115,7 @@ export interface Watchable<Views> {
   readonly '~views'?: Views
   /**
    * Calls `onValue` with the value of a view, and again whenever it changes. Returns a function that stops this. A slow
-   * connection skips values, but a view never goes back. `isReset` marks the first value from each socket.
+   * connection skips values, but a durable view never goes back. `isReset` marks the first value from each socket.
    */
   watch<Name extends keyof Views & string>(
     view: ViewSelector<Views, Name>,
@@ -122,8 +124,25 @@ export interface Watchable<Views> {
   ): () => void
 }
 
+/**
+ * The live state of an entity. A value with `isReset` may have gone back, as after a crash of the entity's host, so drop
+ * any predictions then. Live views have no value before the entity's first tick.
+ */
+export interface RemoteLive<Views, Input> extends Watchable<Views> {
+  /**
+   * Sets what the caller holds down, such as a direction. Ticks see the last value for as long as this client watches a
+   * view of the entity, across reconnects. Values in between may be skipped, so send a shot as a counter. A value that
+   * is refused goes to `onError`, and leaves the caller without an input.
+   *
+   * @throws ClientError if the value cannot be sent at all, or is far larger than the limit of 1 KiB.
+   */
+  setInput(value: Input extends { value: infer Value } ? Immutable<Value> : never, options?: WatchOptions): void
+}
+
 /** The methods that every entity of a client has. */
-export interface RemoteEntityMethods<Views> extends Watchable<Views> {
+export interface RemoteEntityMethods<Views, Live = unknown> extends Watchable<Views> {
+  /** The exposed parts of the entity's live state. */
+  readonly live: Live
   /** Evaluates a view. The result reflects every command that completed before the query. */
   query<Name extends keyof Views & string>(
     view: Name,
@@ -136,7 +155,7 @@ export interface RemoteEntityMethods<Views> extends Watchable<Views> {
  * and in order, across reconnects and deploys. One that fails has changed nothing, unless the code of its
  * {@link ClientError} is `OUTCOME_UNKNOWN`: it may then have run, or may still run after later ones.
  */
-export type RemoteEntity<Commands, Views> = RemoteEntityMethods<Views> & {
+export type RemoteEntity<Commands, Views, Live = unknown> = RemoteEntityMethods<Views, Live> & {
   readonly [Name in keyof Commands]: (...args: Immutable<Arguments<Commands[Name]>>) => Promise<Result<Commands[Name]>>
 }
 
@@ -204,7 +223,11 @@ export interface Client<Config = UntypedConfig> {
   entity<Type extends NamesIn<ApiOf<Config>, 'entity'>>(
     type: Type,
     id: string,
-  ): RemoteEntity<PartOf<ApiOf<Config>, 'entity', Type, 'commands'>, PartOf<ApiOf<Config>, 'entity', Type, 'views'>>
+  ): RemoteEntity<
+    PartOf<ApiOf<Config>, 'entity', Type, 'commands'>,
+    PartOf<ApiOf<Config>, 'entity', Type, 'views'>,
+    RemoteLive<PartOf<ApiOf<Config>, 'entity', Type, 'liveViews'>, PartOf<ApiOf<Config>, 'entity', Type, 'liveInput'>>
+  >
   /** Starts one run of a workflow or function. Without an `id`, the run belongs to the caller. */
   start<Name extends NamesIn<Extract<ApiOf<Config>, { operations: { start: true } }>, 'workflow'>>(
     workflow: Name,

@@ -1,5 +1,6 @@
 import { applyPatch, type Patch } from '../app/entity/patch/apply.js'
 import { type ClientError, notify } from './errors.js'
+import type { Inputs } from './inputs.js'
 import type { RequestFields } from './protocol.js'
 import type { Requests } from './requests.js'
 import type { ViewState, WatchOptions } from './types.js'
@@ -24,9 +25,11 @@ interface SharedWatch {
 /** The views that a client watches. */
 export class Views {
   readonly #requests: Requests
+  readonly #inputs: Inputs
   readonly #watches = new Map<string, SharedWatch>()
 
-  constructor(requests: Requests) {
+  constructor(requests: Requests, inputs: Inputs) {
+    this.#inputs = inputs
     this.#requests = requests
   }
 
@@ -67,6 +70,7 @@ export class Views {
     const listener: Listener = (change) => {
       if (watch.listeners.has(listener)) onChange(change)
     }
+    if (!this.#watches.has(key)) this.#inputs.countWatch(fields, 1)
     this.#watches.set(key, watch)
     watch.listeners.add(listener)
     if (watch.stop === undefined) this.#start(watch)
@@ -74,15 +78,16 @@ export class Views {
     return () => {
       watch.listeners.delete(listener)
       // React unsubscribes and subscribes again in one step, which should not restart the watch.
-      notify(() => this.#maybeStop(key), undefined)
+      notify(() => this.#maybeStop(key, fields), undefined)
     }
   }
 
-  #maybeStop(key: string): void {
+  #maybeStop(key: string, fields: RequestFields): void {
     const watch = this.#watches.get(key)
     if (watch?.listeners.size !== 0) return
     this.#watches.delete(key)
     watch.stop?.()
+    this.#inputs.countWatch(fields, -1)
   }
 
   #start(watch: SharedWatch): void {

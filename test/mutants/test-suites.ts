@@ -75,6 +75,8 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/socket/presence.test.ts' },
     { file: 'test/app/socket/commands.test.ts' },
     { file: 'test/app/socket/views.test.ts' },
+    { file: 'test/app/host/live.test.ts' },
+    { file: 'test/app/socket/live.test.ts' },
   ],
   ttl: [
     { file: 'test/sim/client/ttl.test.ts' },

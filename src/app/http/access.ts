@@ -134,7 +134,7 @@ export class Access {
   async #isAuthorized(action: Action): Promise<boolean> {
     const { authenticate, authorize } = this.#policy
     const { id, operation } = action
-    const isOwnedRun = operation !== 'command' && operation !== 'view' && hasOwner(id)
+    const isOwnedRun = !['command', 'view', 'input'].includes(operation) && hasOwner(id)
     const isOwner = isOwnedRun && isOwnedBy(id, this.caller)
     const isForeign = isOwnedRun && !isOwner
     // Starting the run would use up another caller's idempotency key.

@@ -1,6 +1,7 @@
 import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import { definitionOf, expectName, handlerOf } from '../entity/definition.js'
-import type { Entity } from '../entity/types.js'
+import { definitionOf, type EntityDefinition, expectName, handlerOf } from '../entity/definition.js'
+import { liveViewOf } from '../entity/live/definition.js'
+import type { Entity, LiveTypes } from '../entity/types.js'
 import { expectPriority } from '../limit/priority.js'
 import type { Priority } from '../limit/types.js'
 import type { Workflow } from '../workflow/types.js'
@@ -58,8 +59,8 @@ export interface HttpAccess {
   readonly id: string
   /** Whether `id` is that of a run which this caller starts, or has started, with `POST`. False if it is anonymous. */
   readonly isOwner: boolean
-  /** The kind of request. */
-  readonly operation: 'command' | 'view' | 'signal' | RunOperation
+  /** The kind of request. A live view counts as a `view`, and `input` covers all the values of a caller's input. */
+  readonly operation: 'command' | 'view' | 'input' | 'signal' | RunOperation
   /** The name of the command, view or signal. */
   readonly name?: string | undefined
   /** The validated body: a command's array of arguments, a run's input, or a signal's data. */
@@ -76,13 +77,21 @@ export interface ExposeOptions {
   readonly authorize?: ((access: HttpAccess) => boolean | Promise<boolean>) | undefined
 }
 
-/** The parts of an entity type to serve. Both lists are empty by default. */
-export interface ExposeEntityOptions<Command extends string = string, View extends string = string>
-  extends ExposeOptions {
+/** The parts of an entity type to serve. By default, none is served. */
+export interface ExposeEntityOptions<
+  Command extends string = string,
+  View extends string = string,
+  LiveView extends string = string,
+  HasInput extends boolean = boolean,
+> extends ExposeOptions {
   /** Served as `POST /type/id/command`. */
   readonly commands?: readonly Command[] | undefined
   /** Served as `GET /type/id/view`. */
   readonly views?: readonly View[] | undefined
+  /** The live views that sockets may watch, and whether named callers may set inputs. */
+  readonly live?:
+    | { readonly views?: readonly LiveView[] | undefined; readonly input?: HasInput | undefined }
+    | undefined
 }
 
 /** The parts of a workflow or function to serve, under `/-/runs/name`. */
@@ -127,13 +136,22 @@ export function expose<
   E,
   C,
   V,
+  L,
   Type extends string,
   Command extends keyof C & string = never,
   View extends keyof V & string = never,
+  LiveView extends keyof (L & LiveTypes)['views'] & string = never,
+  HasInput extends boolean = false,
 >(
-  entity: Entity<S, E, C, V> & { readonly type: Type },
-  options: ExposeEntityOptions<Command, View>,
-): Exposure<{ entity: Type; commands: Pick<C, Command>; views: Pick<V, View> }>
+  entity: Entity<S, E, C, V, L> & { readonly type: Type },
+  options: ExposeEntityOptions<Command, View, LiveView, HasInput>,
+): Exposure<{
+  entity: Type
+  commands: Pick<C, Command>
+  views: Pick<V, View>
+  liveViews: Pick<(L & LiveTypes)['views'], LiveView>
+  liveInput: true extends HasInput ? { value: (L & LiveTypes)['input'] } : object
+}>
 /** Serves a workflow or function over HTTP. By default, clients can only start runs and read their results. */
 export function expose<
   Target extends Workflow<never, unknown, unknown>,
@@ -155,9 +173,11 @@ export function expose(target: Entity, options: Omit<Exposure, 'definition' | 'a
   const { commands = [], views = [], signals = [], operations = [] } = options
   if (definition.category === 'workflow')
     expectOptions(options, { operations: names, signals: names, authorize, priority: 'a number or undefined' })
-  else if (definition.category === 'entity') expectOptions(options, { commands: names, views: names, authorize })
+  else if (definition.category === 'entity')
+    expectOptions(options, { commands: names, views: names, live: 'an object or undefined', authorize })
   else throw invalidArgument('the first argument of expose', definition.type, 'an entity type, workflow or function')
-  if (definition.category === 'entity' && commands.length + views.length === 0)
+  expectLiveExposure(definition, options.live)
+  if (definition.category === 'entity' && commands.length + views.length + (options.live?.views?.length ?? 0) === 0)
     throw invalidArgument(`the exposure of ${definition.type}`, options, 'a list of commands or views to serve')
   expectPriority(options.priority)
   for (const name of commands) handlerOf(definition, 'commands', name)
@@ -166,4 +186,14 @@ export function expose(target: Entity, options: Omit<Exposure, 'definition' | 'a
   const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, currentNameOf(name)))
   if (unknown !== undefined) throw invalidArgument('an operation', unknown, Object.keys(RUN_PERMISSIONS).join(', '))
   return { ...options, definition }
+}
+
+function expectLiveExposure(definition: EntityDefinition, live: Exposure['live'] = {}): void {
+  expectOptions(live, { views: 'an array of strings or undefined', input: 'true or false or undefined' })
+  for (const name of live.views ?? []) {
+    liveViewOf(definition, name)
+    expectName('an exposed name', name)
+  }
+  if (live.input && definition.live?.input === undefined)
+    throw invalidArgument('live.input', true, `false, because ${definition.type} has no schema as live.input`)
 }

@@ -13,5 +13,6 @@ await runSuite({
     ...['faults of nodes', 'faults of servers', 'joins', 'leaves', 'deploys'],
     ...['commands replied', 'commands failed', 'commands unknown', 'outputs read'],
     ...['connects', 'disconnects', 'departures timed'],
+    ...['coins scored', 'checkpoints', 'rewinds seen'],
   ],
 })

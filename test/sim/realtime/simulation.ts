@@ -5,6 +5,7 @@ import { ON_PURPOSE } from '../entities/model.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
 import { Audience } from './audience.js'
+import { CoinWorkload } from './coins.js'
 import { CommandWorkload } from './commands.js'
 import { injectServerFaults, runEpisodes } from './faults.js'
 import { OutputWorkload } from './output.js'
@@ -40,7 +41,12 @@ class Simulation {
   constructor(world: World, isGentle: boolean) {
     this.#world = world
     this.#isGentle = isGentle
-    this.#workloads = [new CommandWorkload(world), new PresenceWorkload(world, isGentle), new OutputWorkload(world)]
+    this.#workloads = [
+      new CommandWorkload(world),
+      new PresenceWorkload(world, isGentle),
+      new OutputWorkload(world),
+      new CoinWorkload(world),
+    ]
     this.#servers = new Servers(world, this.#workloads)
     this.#audience = new Audience(world, this.#servers, this.#workloads, { checksHealth: isGentle })
   }

@@ -19,6 +19,8 @@ export interface LivePatch {
   readonly patch: Patch
   /** Whether the value may not follow from the last one, because it is the first from its entity's current host. */
   readonly isReset: boolean
+  /** The patch as the sockets send it. The first one to need it stores it here for the others. */
+  json?: string
 }
 
 interface Watch {

@@ -21,6 +21,7 @@ import {
   viewCall,
 } from '../operations.js'
 import { expectArguments, scopedKey } from '../request.js'
+import { serveInput, serveLiveWatch } from './live.js'
 import { sendPatches } from './patch-sender.js'
 import type { SocketRequest } from './request.js'
 
@@ -54,7 +55,7 @@ export function endpointsOf(exposure: Exposure): Endpoint[] {
   const endpoints =
     definition.category === 'workflow'
       ? runEndpoints(workflowOf(definition), exposure)
-      : entityEndpoints(definition, exposure)
+      : [...entityEndpoints(definition, exposure), ...liveEndpoints(definition, exposure)]
   return endpoints.map((endpoint) => ({ ...endpoint, type: definition.type, authorize: exposure.authorize }))
 }
 
@@ -67,6 +68,15 @@ function entityEndpoints(definition: EntityDefinition, { commands = [], views = 
     ...commands.map((name) => ({ op: 'call', name, permission: 'call', isChange: true, serve }) as const),
     ...views.map((name) => ({ op: 'query', name, permission: 'view', serve: serveQuery }) as const),
     ...views.map((name) => ({ op: 'watch', name, permission: 'view', makesPresent, serve: serveWatch }) as const),
+  ]
+}
+
+function liveEndpoints(definition: EntityDefinition, { live: { views = [], input } = {} }: Exposure): OwnEndpoint[] {
+  const watch = { op: 'live', permission: 'view', makesPresent: true, serve: serveLiveWatch } as const
+  const serve = (request: SocketRequest) => serveInput(request, definition)
+  return [
+    ...views.map((name) => ({ ...watch, name })),
+    ...(input ? [{ op: 'input', permission: 'call', serve } as const] : []),
   ]
 }
 

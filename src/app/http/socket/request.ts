@@ -37,6 +37,9 @@ export class SocketRequest {
   failure: unknown
   readonly #ended = new AbortController()
   #heldBytes = 0
+  /** The body of the last `set` message, until the handler has taken it. */
+  #nextBody: { readonly body: unknown } | null = null
+  #onBody = () => {}
 
   constructor(session: RequestHost, message: RequestMessage, access: Access) {
     this.session = session
@@ -75,6 +78,34 @@ export class SocketRequest {
   push({ body, isReset }: Update): void {
     if (!this.signal.aborted)
       this.session.wire.send({ op: 'update', n: this.message.n, body: valueToJson(body), isReset })
+  }
+
+  /** Like `push`, for a body that is JSON text already. */
+  pushJson(json: string, isReset: boolean): void {
+    if (this.signal.aborted) return
+    this.session.wire.sendJson(
+      `{"op":"update","n":${this.message.n},"body":${json}${isReset ? ',"isReset":true' : ''}}`,
+    )
+  }
+
+  setBody(body: unknown): void {
+    this.#nextBody = { body }
+    this.#onBody()
+  }
+
+  /** Yields the request's body, and those of its `set` messages until it ends. It skips to the newest one. */
+  async *bodies(): AsyncGenerator<unknown> {
+    this.#nextBody ??= this.message as { body: unknown }
+    onAbort(this.signal, () => this.#onBody())
+    while (!this.signal.aborted) {
+      const next = this.#nextBody
+      this.#nextBody = null
+      if (next !== null) yield next.body
+      else
+        await new Promise<void>((resolve) => {
+          this.#onBody = resolve
+        })
+    }
   }
 
   /** Calls `action` once the socket's congestion has ended, unless the request ends first. */

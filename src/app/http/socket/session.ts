@@ -1,4 +1,10 @@
-import { CLOSE_CODES, PROTOCOL, type RequestMessage, type WireError } from '../../../browser/protocol.js'
+import {
+  CLOSE_CODES,
+  INPUT_LENGTH_MAX,
+  PROTOCOL,
+  type RequestMessage,
+  type WireError,
+} from '../../../browser/protocol.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { formatArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
@@ -174,6 +180,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     if (this.caller === undefined) return this.#close(CLOSE_CODES.protocolError, 'a message came before the greeting')
     const { n, op } = message
     if (op === 'end') return this.#requests.get(n)?.end('ended')
+    if (op === 'set') return this.#setBody(message, line.length)
     if (this.#requests.has(n)) return this.#close(CLOSE_CODES.protocolError, 'a request number is in use')
     try {
       const endpoint = this.#admit(message)
@@ -181,6 +188,14 @@ export class SocketSession implements SocketEvents, RequestHost {
     } catch (error) {
       this.wire.send({ op: 'error', n, error: toWireError(this.#deps.shared, error) })
     }
+  }
+
+  /** A request holds the last such body without counting its memory, so it must be small. */
+  #setBody({ n, body }: RequestMessage, length: number): void {
+    const request = this.#requests.get(n)
+    if (request?.message.op !== 'input') return
+    if (length <= INPUT_LENGTH_MAX) request.setBody(body)
+    else request.fail(new HoldfastError('TOO_LARGE', `the input has ${length} characters; expected at most 1 KiB`))
   }
 
   #admit(message: RequestMessage): Endpoint {

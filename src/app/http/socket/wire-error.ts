@@ -10,6 +10,7 @@ export function toWireError(shared: ServiceState, thrown: unknown, op?: string):
   const { body } = toErrorResponse(error)
   if (error instanceof RejectedError) return { ...body, isRejection: true }
   // A suspension lasts until an operator acts, which only a watch has the time for.
-  const isRetryable = error.code === 'SUSPENDED' ? op === 'watch' : errorCatalogue[error.code].retry !== 'never'
+  const isRetryable =
+    error.code === 'SUSPENDED' ? op === 'watch' || op === 'live' : errorCatalogue[error.code].retry !== 'never'
   return { ...body, isRetryable }
 }

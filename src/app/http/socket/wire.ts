@@ -75,8 +75,13 @@ export class Wire {
 
   /** Queues a message. Those of one turn of the event loop share their frames. */
   send(message: ServerMessage): void {
+    this.sendJson(JSON.stringify(message))
+  }
+
+  /** Like `send`, for the JSON text of a message. */
+  sendJson(json: string): void {
     if (this.#isClosed) return
-    const line = `${JSON.stringify(message)}\n`
+    const line = `${json}\n`
     if (this.#outgoing === '') this.#shared.clock.defer(() => this.#outgoing !== '' && this.#flush())
     this.#outgoing += line
     this.#events.onBuffered()

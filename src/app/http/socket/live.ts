@@ -1,0 +1,84 @@
+/** The requests of a socket that concern a live state: watches of its views, and inputs. */
+import { valueFromJson, valueToJson } from '../../../client/data/value-json.js'
+import { onAbort } from '../../../common/base/abort.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { type EntityDefinition, expectId } from '../../entity/definition.js'
+import { encodeInput } from '../../entity/live/inputs.js'
+import { livePollerOf } from '../../host/app.js'
+import type { LivePatch } from '../../host/caller/live.js'
+import type { EntityAddress } from '../../host/messages.js'
+import { callWithoutTimeout } from '../hooks.js'
+import type { SocketRequest } from './request.js'
+import { toWireError } from './wire-error.js'
+
+/**
+ * Sends the changes of a live view. While the socket is congested it does not ask for any, and the entity's owner then
+ * skips to the newest value. So the server holds no value, and applies no patch.
+ */
+export async function serveLiveWatch(request: SocketRequest): Promise<never> {
+  const { app, access, signal, session, message } = request
+  const address = addressOf(request)
+  const view = message.name!
+  await request.authorizeStream({ operation: 'view', id: address.id, name: view })
+  session.presence.hold(request)
+  for await (const update of livePollerOf(app).watch({ ...address, view, viewer: access.caller, signal })) {
+    await access.expectValid()
+    request.pushJson(jsonOf(update), update.isReset)
+    if (session.wire.isCongested) await untilWritable(request)
+  }
+  throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+}
+
+function jsonOf(update: LivePatch): string {
+  update.json ??= JSON.stringify(valueToJson(update.patch))
+  return update.json
+}
+
+function untilWritable(request: SocketRequest): Promise<void> {
+  return new Promise((resolve) => {
+    if (request.signal.aborted) return resolve()
+    const unlisten = onAbort(request.signal, () => resolve())
+    request.whenWritable(() => {
+      unlisten()
+      resolve()
+    })
+  })
+}
+
+/**
+ * Holds a caller's input for as long as the request is open. The client changes it with `set` messages, which need no
+ * authorization of their own. An update answers the first value, and any that is refused.
+ */
+export async function serveInput(request: SocketRequest, definition: EntityDefinition): Promise<void> {
+  const { access, session, signal } = request
+  const address = addressOf(request)
+  if (access.caller === null) throw new HoldfastError('PERMISSION_DENIED', 'an anonymous caller cannot set an input')
+  await request.authorizeStream({ operation: 'input', id: address.id })
+  if (signal.aborted) return
+  onAbort(signal, () => session.presence.setInput(address, null))
+  let isFirst = true
+  for await (const body of request.bodies()) {
+    await access.expectValid()
+    const { input, error } = await checkInput(request, definition, body)
+    if (signal.aborted) return
+    session.presence.setInput(address, input)
+    if (isFirst || error !== null) request.push({ body: error })
+    isFirst = false
+  }
+}
+
+/** A refused value removes the input before it, as would a reconnect, which resends only the refused one. */
+async function checkInput({ access: { shared } }: SocketRequest, definition: EntityDefinition, body: unknown) {
+  try {
+    // A schema is synchronous, so it needs no timeout.
+    const input = await callWithoutTimeout(shared, 'a schema', () => encodeInput(definition, valueFromJson(body)))
+    return { input, error: null }
+  } catch (error) {
+    return { input: null, error: toWireError(shared, error) }
+  }
+}
+
+function addressOf({ message: { type, id } }: SocketRequest): EntityAddress {
+  expectId('the id', id)
+  return { type, id: id! }
+}

@@ -1,0 +1,9 @@
+breaks: the last input is sent again after a reconnect
+standsFor: a player who holds a key, and stops or turns back after a deploy
+simulation: realtime
+edits:
+  - file: src/browser/inputs.ts
+    text: |-
+      onInterrupted() {},
+    replacement: |-
+      onInterrupted: () => input.open?.stop(),

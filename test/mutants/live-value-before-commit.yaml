@@ -1,0 +1,9 @@
+breaks: a live value waits for every commit that its tick could see
+standsFor: a page that shows a score which a crash then takes back
+simulation: realtime
+edits:
+  - file: src/app/host/owner/live/loop.ts
+    text: |-
+      revision <= committed
+    replacement: |-
+      revision >= 0 * committed
