@@ -21,6 +21,7 @@ const STATE_PER_COPY = {
     'sweepers',
   ],
   "only the host's copy runs reducers": ['UNCHANGED'],
+  "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy trims output": ['lastTrims'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': ['lastRepair', 'openGuards', 'recorded', 'records'],

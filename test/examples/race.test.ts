@@ -1,0 +1,13 @@
+import { expect, it } from 'vitest'
+import { Race } from '../../examples/realtime/race.js'
+import { testEntity } from '../../src/testing/index.js'
+
+it('a racer at full speed completes a lap in twenty ticks', () => {
+  const race = testEntity(Race)
+  race.call.join()
+  race.connect('ann')
+  race.live.setInput('ann', { speed: 5 })
+  race.live.tick(21)
+  expect(race.live.query('positions').get('ann')).toBe(5)
+  expect(race.events).toEqual([['lapped', 'ann']])
+})
