@@ -91,6 +91,8 @@ const defaults = {
    * watchers keep advancing.
    */
   changesIdleMs: 2_000,
+  /** A client with more open watches than this lets the idle ones share their polls. */
+  unsharedWatchesMax: 8,
   /** Writes that are applied but not yet in LevelDB. Above this size, client writes wait. */
   writeBufferBytesMax: 64 * MiB,
   /** Batches queued for LevelDB are combined up to about this size. */
@@ -109,11 +111,10 @@ const defaults = {
   gcPassKeysMax: 128,
   /** Cache of the newest records of recently used keys, index included. A real node derives it from its cache size. */
   latestCacheBytes: 64 * MiB,
-  /**
-   * Scans remember spans in which they found only deleted records, and skip them from then on. This limits the number
-   * of such spans per storage id (a replica's key prefix in LevelDB), because every write is compared with all of them.
-   */
-  emptySpansMax: 16,
+  /** Spans with only deleted records that a node remembers, so that scans can skip them. */
+  emptySpansMax: 4_096,
+  /** A node looks for such a span around one in this many deleted keys. */
+  deletesPerEmptySpanScan: 256,
   /** Spans of a storage id with deletes that are not synced yet; if there are more, they are combined into one. */
   unsyncedSpansMax: 64,
   /**

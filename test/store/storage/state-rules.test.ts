@@ -171,7 +171,8 @@ function openWith(
     clock: steps.clock,
     onCorruption,
     db,
-    limits: { ...limits, latestCacheBytes: cacheBytes, latestCacheValueBytesMax: 100 },
+    // The scans of a test are the first to meet its tombstones.
+    limits: { ...limits, latestCacheBytes: cacheBytes, latestCacheValueBytesMax: 100, deletesPerEmptySpanScan: 1e9 },
     logger: silentLogger,
     fatal: (reason) => {
       throw new Fatal(reason)

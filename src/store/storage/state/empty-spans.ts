@@ -1,137 +1,190 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, StorageId, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
-import { compareEnds, contains, isBefore, isValid } from '../../../common/base/span.js'
-import type { Row } from '../../../common/protocol/rows.js'
+import { compareEnds, contains, difference, intersection, isBefore, isValid } from '../../../common/base/span.js'
+import { maxVersion } from '../../../common/base/version.js'
+
+/** A scan during which more keys are written than this caches nothing. */
+const WRITES_PER_SCAN_MAX = 10_000
+/** When the cache is full, it shrinks to this fraction of its limit, so that this happens rarely. */
+const SHRINK_TO = 3 / 4
 
 /** No record in the span is visible at version `since` or later. */
-interface EmptySpan extends Span {
+export interface EmptySpan extends Span {
   readonly since: Version
+  /** The part of the span that has its deleted keys. The rest is not worth remembering by itself. */
+  readonly deleted: Span
 }
 
-/**
- * A running scan that has found nothing yet. A concurrent write shrinks `span` to the part that the scan reaches before
- * the written key.
- */
+interface CachedSpan extends EmptySpan {
+  lastUse: number
+}
+
+/** A running scan. What it finds may be outdated by the keys that are written meanwhile. */
 export interface TrackedScan {
-  /** The LevelDB key prefix of the range being scanned. */
   readonly storage: StorageId
-  /** The MVCC version at which the scan reads. */
-  readonly at: Version
-  readonly reverse: boolean
-  span: Span
+  readonly written: Key[]
 }
 
 /**
- * Caches spans in which a scan skipped many tombstones and found nothing, so that later scans can jump over them.
- * Without it, a queue that is always read from its first key would step over every removed item on each read, until
- * garbage collection deletes them.
+ * Caches spans that have many tombstones and no live row, so that scans can jump over them (decision 0100). Without it,
+ * a queue that is always read from its first key would step over every removed item on each read, until garbage
+ * collection deletes them. A put splits a span at its key; deletes leave it empty.
  *
- * A span counts as empty from the scan's version onward, provided that the scan saw no newer record in it. A later put
- * splits the span at its key; deletes leave it empty.
+ * Adjacent spans are kept apart while there is room. Their union would be empty only since the later version, and a
+ * scan at a slightly older one could then skip nothing.
  */
 export class EmptySpans {
-  readonly #spans = new Map<StorageId, EmptySpan[]>()
+  /** The spans of each storage id, in key order and without overlap. */
+  readonly #spans = new Map<StorageId, CachedSpan[]>()
   readonly #scans = new Set<TrackedScan>()
   readonly #limits: Limits
+  #count = 0
+  #uses = 0
 
   constructor(limits: Limits) {
     this.#limits = limits
   }
 
   /**
-   * Trims known empty spans off the side of `span` where the scan begins. Returns null if nothing is left to scan.
-   * `onSkipped` gets the version since which each of them has been empty.
+   * Trims the spans that are empty at version `at` off the side of `span` where a scan begins. Returns what is left, and
+   * the version since which the trimmed part has been empty. Returns null if there is nothing to trim.
    */
-  trim({ storage, span, at, reverse }: TrackedScan, onSkipped?: (since: Version) => void): Span | null {
-    const spans = this.#spans.get(storage) ?? []
-    let rest = span
-    for (;;) {
-      const { start, end } = rest
-      // Find a span that is empty at the scan's version and contains the point where the scan would begin.
-      const found = spans.find(
-        (empty) =>
-          empty.since <= at &&
-          (reverse
-            ? compareEnds(empty.end, end) >= 0 && isBefore(empty.start, end)
-            : empty.start <= start && isBefore(start, empty.end)),
-      )
-      if (found === undefined) return rest
-      onSkipped?.(found.since)
-      if (reverse ? found.start <= start : compareEnds(found.end, end) >= 0) return null
-      rest = reverse ? { start, end: found.start } : { start: found.end!, end }
+  trim(scan: { storage: StorageId; span: Span; at: Version; reverse: boolean }): { rest: Span | null; since: Version } | null {
+    const { storage, at, reverse } = scan
+    const spans = this.#spans.get(storage)
+    if (spans === undefined) return null
+    let { start, end } = scan.span
+    let since: Version | null = null
+    const first = reverse ? countStartingBelow(spans, end) - 1 : countStartingBelow(spans, nextKey(start)) - 1
+    this.#uses++
+    for (let index = first; ; index += reverse ? -1 : 1) {
+      const empty = spans[index]
+      const isNext = empty !== undefined && (reverse ? compareEnds(empty.end, end) >= 0 : contains(empty, start))
+      if (!isNext || empty.since > at) return since === null ? null : { rest: { start, end }, since }
+      empty.lastUse = this.#uses
+      since = maxVersion(since ?? empty.since, empty.since)
+      if (reverse ? empty.start <= start : compareEnds(empty.end, end) >= 0) return { rest: null, since }
+      if (reverse) end = empty.start
+      else start = empty.end!
     }
   }
 
   /** Call this before the scan reads anything. */
-  begin(scan: TrackedScan): void {
+  begin(storage: StorageId): TrackedScan {
+    const scan = { storage, written: [] }
     this.#scans.add(scan)
+    return scan
   }
 
-  /** Stops tracking a scan without caching anything. */
-  end(scan: TrackedScan): void {
-    this.#scans.delete(scan)
+  /** Ends a scan, and caches the spans that it has found empty. */
+  end(scan: TrackedScan, found: readonly EmptySpan[]): void {
+    if (!this.#scans.delete(scan) || found.length === 0) return
+    for (const span of found) this.#add(scan.storage, span)
+    for (const key of scan.written) this.#split(scan.storage, key)
+    this.#maybeShrink()
   }
 
-  /** Caches that the scan found nothing before reaching `boundary`, or in its whole span if `boundary` is null. */
-  markEmpty(scan: TrackedScan, boundary: Key | null): void {
-    if (!this.#scans.delete(scan)) return
-    const { storage, at, reverse } = scan
-    let { start, end } = scan.span
-    if (boundary !== null && reverse && boundary > start) start = boundary
-    if (boundary !== null && !reverse && isBefore(boundary, end)) end = boundary
-    if (!isValid({ start, end })) return
-    // Merge with the cached spans that overlap or touch this one. The union is empty only from the latest `since` on.
-    const others: EmptySpan[] = []
-    let since = at
-    for (const other of this.#spans.get(storage) ?? []) {
-      const touches = compareEnds(other.end, start) >= 0 && (end === null || other.start <= end)
-      if (!touches) others.push(other)
-      else {
-        if (other.start < start) start = other.start
-        if (compareEnds(other.end, end) > 0) end = other.end
-        if (other.since > since) since = other.since
-      }
-    }
-    this.#set(storage, [...others, { start, end, since }])
-  }
-
-  /** Removes a key that was just written from cached spans and running scans. */
+  /** Notes that a live row was written. */
   onWrite(storage: StorageId, key: Key): void {
     for (const scan of this.#scans) {
-      const { span, reverse } = scan
-      if (scan.storage !== storage || !contains(span, key)) continue
-      scan.span = reverse ? { start: nextKey(key), end: span.end } : { start: span.start, end: key }
+      if (scan.storage !== storage) continue
+      scan.written.push(key)
+      if (scan.written.length > WRITES_PER_SCAN_MAX) this.#scans.delete(scan)
     }
-    const spans = this.#spans.get(storage)
-    const found = spans?.find((span) => contains(span, key))
-    if (spans === undefined || found === undefined) return
-    const remainders = [
-      { ...found, end: key },
-      { ...found, start: nextKey(key) },
-    ].filter(isValid)
-    this.#set(storage, [...spans.filter((span) => span !== found), ...remainders])
-  }
-
-  #set(storage: StorageId, spans: EmptySpan[]): void {
-    while (this.#limits.exceeds('emptySpansMax', spans.length)) spans.shift()
-    this.#spans.set(storage, spans)
+    this.#split(storage, key)
+    this.#maybeShrink()
   }
 
   /** Discards everything known about a storage id, after it was dropped or a snapshot was ingested into it. */
   invalidate(storage: StorageId): void {
-    this.#spans.delete(storage)
+    this.#set(storage, [])
     for (const scan of this.#scans) if (scan.storage === storage) this.#scans.delete(scan)
   }
+
+  /** Caches those parts of a span that are not cached yet. */
+  #add(storage: StorageId, span: EmptySpan): void {
+    const spans = this.#spans.get(storage) ?? []
+    const from = Math.max(0, countStartingBelow(spans, span.start) - 1)
+    const parts = difference(span, spans.slice(from, countStartingBelow(spans, span.end)))
+    for (const { start, end } of parts) {
+      const deleted = intersection(span.deleted, { start, end }) ?? { start, end }
+      spans.splice(countStartingBelow(spans, start), 0, { start, end, since: span.since, deleted, lastUse: this.#uses })
+    }
+    this.#count += parts.length
+    this.#spans.set(storage, spans)
+  }
+
+  #split(storage: StorageId, key: Key): void {
+    const spans = this.#spans.get(storage)
+    if (spans === undefined) return
+    const index = countStartingBelow(spans, nextKey(key)) - 1
+    const found = spans[index]
+    if (found === undefined || !contains(found, key)) return
+    const sides = [
+      { start: found.start, end: key },
+      { start: nextKey(key), end: found.end },
+    ]
+    const remainders = sides.filter(isValid).flatMap((side) => {
+      const deleted = intersection(found.deleted, side)
+      return deleted === null ? [] : [{ ...found, ...side, deleted }]
+    })
+    spans.splice(index, 1, ...remainders)
+    this.#count += remainders.length - 1
+    if (spans.length === 0) this.#spans.delete(storage)
+  }
+
+  /** Makes room by joining the older half of the spans with their neighbours, and then by evicting unused ones. */
+  #maybeShrink(): void {
+    if (!this.#limits.exceeds('emptySpansMax', this.#count)) return
+    const all = (): CachedSpan[] => [...this.#spans.values()].flat()
+    const versions = Float64Array.from(all(), ({ since }) => since).sort()
+    const median = versions[versions.length >> 1]!
+    for (const [storage, spans] of this.#spans) this.#set(storage, joinAdjacent(spans, median))
+    const byLastUse = all().sort((a, b) => b.lastUse - a.lastUse)
+    const evicted = new Set(byLastUse.slice(Math.ceil(this.#limits.emptySpansMax * SHRINK_TO)))
+    const isKept = (span: CachedSpan): boolean => !evicted.has(span)
+    for (const [storage, spans] of this.#spans) this.#set(storage, spans.filter(isKept))
+  }
+
+  #set(storage: StorageId, spans: CachedSpan[]): void {
+    this.#count += spans.length - (this.#spans.get(storage)?.length ?? 0)
+    if (spans.length === 0) this.#spans.delete(storage)
+    else this.#spans.set(storage, spans)
+  }
+}
+
+/** Joins the adjacent spans that have been empty since version `upTo` or earlier. */
+function joinAdjacent(spans: readonly CachedSpan[], upTo: number): CachedSpan[] {
+  const joined: CachedSpan[] = []
+  for (const span of spans) {
+    const last = joined.at(-1)
+    if (last?.end !== span.start || last.since > upTo || span.since > upTo) {
+      joined.push(span)
+      continue
+    }
+    joined[joined.length - 1] = {
+      start: last.start,
+      end: span.end,
+      since: maxVersion(last.since, span.since),
+      deleted: { start: last.deleted.start, end: span.deleted.end },
+      lastUse: Math.max(last.lastUse, span.lastUse),
+    }
+  }
+  return joined
+}
+
+function countStartingBelow(spans: readonly Span[], bound: Key | null): number {
+  let [low, high] = [0, spans.length]
+  while (low < high) {
+    const middle = (low + high) >> 1
+    if (isBefore(spans[middle]!.start, bound)) low = middle + 1
+    else high = middle
+  }
+  return low
 }
 
 /** The smallest key that is greater than `key`. */
 export function nextKey(key: Key): Key {
   return `${key}\0` as Key
-}
-
-/** The boundary between a scan's first row and the empty span that it crossed to get there. */
-export function boundaryOf(row: Row | undefined, reverse: boolean): Key | null {
-  if (row === undefined) return null
-  return reverse ? nextKey(row.key) : row.key
 }

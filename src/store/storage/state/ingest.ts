@@ -1,5 +1,6 @@
 import type { StateBatch, StateDb } from '../types.js'
 import type { DbWriter } from './db-writer.js'
+import type { EmptySpans } from './empty-spans.js'
 import { encodeBatch } from './encode-batch.js'
 import type { WriteQueue } from './write-queue.js'
 
@@ -14,12 +15,14 @@ export class SnapshotIngester {
   readonly #db: StateDb
   readonly #queue: WriteQueue
   readonly #writer: DbWriter
+  readonly #emptySpans: EmptySpans
   #slab = Buffer.alloc(0)
 
-  constructor(deps: { db: StateDb; queue: WriteQueue; writer: DbWriter }) {
+  constructor(deps: { db: StateDb; queue: WriteQueue; writer: DbWriter; emptySpans: EmptySpans }) {
     this.#db = deps.db
     this.#queue = deps.queue
     this.#writer = deps.writer
+    this.#emptySpans = deps.emptySpans
   }
 
   /**
@@ -40,6 +43,7 @@ export class SnapshotIngester {
         exclusive,
         write: (onWritten) => this.#db.batch(puts, onWritten),
         done: () => {
+          for (const { storage, record } of records) if (record.value !== null) this.#emptySpans.onWrite(storage, record.key)
           release()
           done()
         },

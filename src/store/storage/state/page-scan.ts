@@ -6,7 +6,8 @@ import { maxVersion } from '../../../common/base/version.js'
 import type { Row } from '../../../common/protocol/rows.js'
 import type { StateRecord } from '../../kv/types.js'
 import type { DbRow, KeyBounds, StateDb } from '../types.js'
-import { nextKey } from './empty-spans.js'
+import { EmptySpanFinder } from './empty-span-finder.js'
+import { type EmptySpan, type EmptySpans, nextKey } from './empty-spans.js'
 import { endOfKey, endOfStorage, recordKey, startOfKey } from './keys.js'
 import { readRecord } from './read-record.js'
 
@@ -40,8 +41,7 @@ export type PageCallback = (error: Error | null, rows: readonly Row[], next: Key
 export interface PageWork {
   readonly page: ScanPageRequest
   readonly limits: Pick<Limits, 'scanReadBytesMax' | 'hit'>
-  /** Trims known empty spans off the side where the scan begins. Returns null if nothing is left to read. */
-  trim(span: Span): Span | null
+  readonly emptySpans: Pick<EmptySpans, 'trim'>
 }
 
 /**
@@ -61,9 +61,7 @@ export class PageScan {
   #bytes = 0
   #newest = NO_VERSION
   #readBytes = 0
-  /** The number of records read up to the page's first row. `#hasNewer` is set if any of them is newer than `at`. */
-  #skipped = 0
-  #hasNewer = false
+  readonly #finder: EmptySpanFinder
   #chunkRows: number
   #bounds: KeyBounds
   /**
@@ -80,35 +78,42 @@ export class PageScan {
     this.#page = page
     this.#work = work
     this.#done = done
-    this.#chunkRows = Math.min(Math.max(page.limit + 1, CHUNK_ROWS_MIN), CHUNK_ROWS_MAX)
+    const recordsMin = (work.limits.scanReadBytesMax * EMPTY_SPAN_COST_MIN) / RECORD_BYTES
+    this.#finder = new EmptySpanFinder({ ...page, recordsMin })
     this.#bounds = this.#boundsOf(page.span)
+    this.#chunkRows = Math.min(Math.max(page.limit + 1, CHUNK_ROWS_MIN), CHUNK_ROWS_MAX)
   }
 
   #boundsOf(span: Span): KeyBounds {
     const { storage } = this.#page
-    const rest = this.#work.trim(span)
+    const rest = this.#skipEmpty(span)
     const { start, end } = rest ?? span
     const lt = end === null ? endOfStorage(storage) : startOfKey(storage, end)
     return { gte: rest === null ? lt : startOfKey(storage, start), lt }
   }
 
-  /**
-   * Whether the scan skipped many records before its first row, none of them newer than `at`. That span is then worth
-   * adding to EmptySpans.
-   */
-  get hasSkippedMany(): boolean {
-    return !this.#hasNewer && this.#skipped * RECORD_BYTES >= this.#work.limits.scanReadBytesMax * EMPTY_SPAN_COST_MIN
+  /** Trims known empty spans off the side where reading continues. Returns null if nothing is left to read. */
+  #skipEmpty(span: Span): Span | null {
+    const { storage, at, reverse } = this.#page
+    const trimmed = this.#work.emptySpans.trim({ storage, span, at, reverse })
+    if (trimmed === null) return span
+    const { rest, since } = trimmed
+    // The last chunk has run into this span, and a large one would run far into the next.
+    this.#chunkRows = CHUNK_ROWS_MIN
+    this.#newest = maxVersion(this.#newest, since)
+    if (reverse) this.#finder.onJump({ from: span.end, to: rest === null ? span.start : rest.end })
+    else this.#finder.onJump({ from: span.start, to: rest === null ? span.end : rest.start })
+    return rest
+  }
+
+  /** The spans that the finished scan has found empty, and that are worth caching. */
+  get emptySpans(): readonly EmptySpan[] {
+    return this.#finder.found
   }
 
   /** The highest version among the page's rows, and the tombstones that it has passed. */
   get newest(): Version {
     return this.#newest
-  }
-
-  #countSkipped({ version }: StateRecord): void {
-    if (this.#rows.length > 0) return
-    this.#skipped++
-    if (version > this.#page.at) this.#hasNewer = true
   }
 
   /** Reads and processes the next chunk. Chunks double in size, so that a small page reads little. */
@@ -147,7 +152,7 @@ export class PageScan {
     let last: StateRecord | null = null
     for (const record of records) {
       last = record
-      this.#countSkipped(record)
+      this.#finder.onRecord(record)
       if (last.key === this.#key || last.version > at) continue
       this.#key = last.key
       if (!this.#maybeEmit(last)) return this.#finish(last.key)
@@ -170,7 +175,7 @@ export class PageScan {
         this.#key = record.key
         this.#candidate = null
       }
-      this.#countSkipped(record)
+      this.#finder.onRecord(record)
       if (record.version <= this.#page.at) this.#candidate = record
     }
     if (hasMore && this.#key !== null) return this.#finishKey(this.#key)
@@ -187,7 +192,7 @@ export class PageScan {
       const records = this.#decode(rows.filter((each) => each !== null))
       if (records === null) return
       const [newest] = records
-      if (newest !== undefined) this.#countSkipped(newest)
+      if (newest !== undefined) this.#finder.onRecord(newest)
       if (!this.#maybeEmit(records.find(({ version }) => version <= at) ?? null)) return this.#finish(nextKey(key))
       if (this.#shouldStop()) return this.#finish(key)
       this.#key = null
@@ -199,6 +204,7 @@ export class PageScan {
 
   /** Adds the record to the page unless it is absent or a tombstone. Returns false if it does not fit. */
   #maybeEmit(record: StateRecord | null): boolean {
+    if (record !== null) this.#finder.onVisible(record)
     if (record?.value === null) this.#newest = maxVersion(this.#newest, record.version)
     if (record === null || record.value === null) return true
     const { keysOnly, bytesMax } = this.#page
@@ -230,6 +236,8 @@ export class PageScan {
   #finish(next: Key | null): void {
     const { reverse, span } = this.#page
     const hasRemainder = next !== null && (reverse ? next > span.start : isBefore(next, span.end))
+    const far = reverse ? span.start : span.end
+    this.#finder.onEnd(hasRemainder ? next : far)
     this.#done(null, this.#rows, hasRemainder ? next : null)
   }
 }

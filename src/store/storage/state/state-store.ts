@@ -31,7 +31,8 @@ import { CorruptionReporter } from './corruption-reporter.js'
 import { DbReader } from './db-reader.js'
 import { DbWriter } from './db-writer.js'
 import { DeleteScheduler } from './delete-scheduler.js'
-import { boundaryOf, EmptySpans, type TrackedScan } from './empty-spans.js'
+import { EmptySpanScout } from './empty-span-scout.js'
+import { EmptySpans } from './empty-spans.js'
 import { encodeBatch } from './encode-batch.js'
 import { StateGapFiller } from './gap-filler.js'
 import { GapIndex } from './gaps.js'
@@ -96,6 +97,7 @@ class LevelStateStore implements StateStore {
   readonly #writeBuffer = new WriteBuffer()
   readonly #fetches = new PendingFetches()
   readonly #emptySpans: EmptySpans
+  readonly #scout: EmptySpanScout
   readonly #writer: DbWriter
   readonly #reader: DbReader
   readonly #gaps: GapIndex
@@ -129,6 +131,7 @@ class LevelStateStore implements StateStore {
     this.#newestVersion = newestVersion
     this.#cache = new LatestCache(limits)
     this.#emptySpans = new EmptySpans(limits)
+    this.#scout = new EmptySpanScout(this, limits)
     this.#corruption = new CorruptionReporter({ db, onCorruption, logger })
     const barrier = new ReadBarrier(clock)
     this.#writer = new DbWriter({
@@ -146,7 +149,7 @@ class LevelStateStore implements StateStore {
       clock,
       onFlushed: (record) => this.#writeBuffer.remove(record),
     })
-    this.#ingester = new SnapshotIngester({ db, queue: this.#queue, writer: this.#writer })
+    this.#ingester = new SnapshotIngester({ db, queue: this.#queue, writer: this.#writer, emptySpans: this.#emptySpans })
     const onDeleted = () => this.#compactions.request()
     this.#deletions = new DeleteScheduler({ db, queue: this.#queue, writer: this.#writer, clock, limits, onDeleted })
     this.#compactions = new CompactionScheduler({
@@ -267,6 +270,7 @@ class LevelStateStore implements StateStore {
     }
     this.#throttle.onWrite(Math.max(batch.records.length, batch.changeLogs.length))
     this.#queue.push(encoded, requiredWalBatch)
+    for (const { storage, record } of batch.records) if (record.value === null) this.#scout.onDelete(storage, record.key)
   }
 
   onWalDurable(walBatch: number): void {
@@ -297,28 +301,19 @@ class LevelStateStore implements StateStore {
   }
 
   #scan(page: ScanPageRequest, done: ScanCallback): void {
-    const { storage, at, reverse } = page
-    const tracked: TrackedScan = { storage, at, reverse, span: page.span }
-    this.#emptySpans.begin(tracked)
-    let skippedSince = NO_VERSION
-    const trim = (span: Span): Span | null =>
-      this.#emptySpans.trim({ storage, at, reverse, span }, (since) => {
-        skippedSince = maxVersion(skippedSince, since)
-      })
+    const tracked = this.#emptySpans.begin(page.storage)
     let scan: PageScan
     this.#read<Row, Key | null>(
       `a scan of storage id ${page.storage}`,
       recordBounds(page),
       (respond) => {
-        scan = new PageScan(this.#db, { page, trim, limits: this.#limits }, respond)
+        scan = new PageScan(this.#db, { page, emptySpans: this.#emptySpans, limits: this.#limits }, respond)
         scan.start()
       },
       (rows, next) => {
-        if (rows !== null && scan.hasSkippedMany)
-          this.#emptySpans.markEmpty(tracked, boundaryOf(rows[0], page.reverse) ?? next)
-        else this.#emptySpans.end(tracked)
+        this.#emptySpans.end(tracked, rows === null ? [] : scan.emptySpans)
         if (rows === null) done(null, null)
-        else done(rows, next, maxVersion(scan.newest, skippedSince))
+        else done(rows, next, scan.newest)
       },
     )
   }
@@ -410,6 +405,7 @@ class LevelStateStore implements StateStore {
 
   dropStorage(storage: StorageId, span: Span = { start: '' as Key, end: null }): void {
     this.#emptySpans.invalidate(storage)
+    this.#scout.onDropped(storage)
     this.#collector.drop({ storage, span })
   }
 

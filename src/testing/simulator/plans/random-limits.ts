@@ -114,6 +114,7 @@ export function randomLimits(random: SeededRandom): Partial<LimitValues> {
     ...pickOverrides({ snapshotBytesPerSecond: [512 * KiB], snapshotSlotMs: [10] }, random.fork('pace')),
     ...pickOverrides(memoryChoices, random.fork('memories')),
     ...pickOverrides({ nodeWriteBytesTarget: [2 * KiB, 8 * KiB] }, random.fork('admission')),
+    ...pickOverrides({ deletesPerEmptySpanScan: [1, 8] }, random.fork('scout')),
     ...pickOverrides({ unquiescingMax: [4] }, random.fork('rest')),
     // With this value, a single pause of the process triggers overload protection.
     ...pickOverrides({ overloadLagMs: [5] }, random.fork('overload')),
