@@ -24,6 +24,7 @@ import { stampOf } from './calls/read-stamp.js'
 import { pageSpan } from './calls/requests.js'
 import { type PolledPage, pollCompletePage } from './changes/complete-page.js'
 import { ChangeFeed } from './changes/feed.js'
+import { IdleWatches } from './changes/idle/idle-watches.js'
 import type { FeedDeps, FeedRequest, StoredBatch } from './changes/ports.js'
 import type { ClientCoreOptions } from './core-options.js'
 import { cancelled, rangeUnreachable, unexpectedReply, unknownRange } from './errors.js'
@@ -64,6 +65,7 @@ export class ClientCore {
   /** Orders the transactions that keep conflicting on the same key. */
   readonly retryQueue: ContentionQueue
   readonly #rangeSource: RangeSource
+  readonly #idleWatches: IdleWatches
   readonly #closing = new AbortController()
   /**
    * The result of the last full route listing, which transfers use to find a range by id. A range's start key never
@@ -79,6 +81,12 @@ export class ClientCore {
     this.random = options.random
     this.retryQueue = new ContentionQueue(options.clock)
     this.defaultTimeoutMs = options.defaultTimeoutMs
+    this.#idleWatches = new IdleWatches({
+      limits: options.limits,
+      clock: options.clock,
+      rangeAt: (key) => this.#dispatcher.routes.find(key)?.span ?? null,
+      changesPage: (body, call) => this.changesPage(body, call),
+    })
     this.#rangeSource = {
       limits: options.limits,
       divide: (span) => this.divide(span),
@@ -217,6 +225,7 @@ export class ClientCore {
     const deps: FeedDeps = {
       ...this.#rangeSource,
       clock: this.clock,
+      idle: this.#idleWatches,
       ready: (options) => this.ready(options),
       changesPage: (body, options) => this.changesPage(body, options),
     }
@@ -227,7 +236,7 @@ export class ClientCore {
    * Makes one poll of a watch: reads changes from the first range of the span. Pass the returned `rotation` to reach
    * the same replica next time.
    */
-  changesPage(body: ChangesBody, call: CoreCallOptions): ReturnType<FeedDeps['changesPage']> {
+  changesPage(body: ChangesBody, call: CoreCallOptions): Promise<PolledPage> {
     return pollCompletePage((each) => this.#pollChanges(each, call), body)
   }
 

@@ -186,7 +186,7 @@ export type Change<T = unknown> =
 export interface ChangeBatch<T = unknown> {
   /**
    * The changes in version order, or the entries of a snapshot in key order. The first batch that is not part of a
-   * snapshot is empty, and an empty batch arrives about every ten seconds while nothing changes.
+   * snapshot is empty, and an empty batch arrives every 10 to 60 seconds while nothing changes.
    */
   readonly changes: readonly Change<T>[]
   /**

@@ -16,6 +16,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/recovery/incremental-backup.test.ts' },
   { file: 'test/sim/recovery/backup.slow.test.ts' },
   { file: 'test/sim/client/watch.test.ts' },
+  { file: 'test/sim/client/idle-watches.test.ts' },
   { file: 'test/sim/client/spans.test.ts' },
   { file: 'test/sim/client/transactions.slow.test.ts' },
   { file: 'test/sim/client/basics.test.ts' },
@@ -90,6 +91,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
 /** Randomised tests that compare the code with a simple model. */
 export const properties: readonly Suite[] = [
   { file: 'test/common/base/key-group.test.ts' },
+  { file: 'test/store/storage/empty-spans.test.ts' },
   { file: 'test/store/raft/schedule.slow.test.ts' },
   { file: 'test/store/raft/quorum.test.ts' },
   { file: 'test/common/range/recovery.test.ts' },

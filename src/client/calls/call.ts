@@ -58,6 +58,8 @@ export interface TransferBody extends RequestBodyOf<'transfer'> {
 export interface ChangesBody extends RequestBodyOf<'changes'> {
   /** Round-robin offset that selects the replica to try first. */
   readonly rotation: number
+  /** Whether several watches wait for this poll. It then fails rather than wait for an old lock. */
+  readonly isShared?: boolean
 }
 
 export interface RoutesBody extends RequestBodyOf<'routes'> {

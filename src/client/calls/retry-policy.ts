@@ -1,3 +1,4 @@
+import { isHeldByOldLock } from '../../common/protocol/changes.js'
 import type { ReplyError } from '../../common/protocol/requests.js'
 import { isDefinite, isRetried } from '../errors.js'
 import type { Attempt } from './call.js'
@@ -36,6 +37,7 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHi
   if (code === 'SESSION_EXPIRED') return { kind: call.mutation && call.unanswered === 0 ? 'newSequence' : 'fail' }
   // Each attempt at a leadership transfer blocks the range's writes for a while, so leave retrying to the caller.
   if (code === 'OUTCOME_UNKNOWN' && call.body.kind === 'transfer') return { kind: 'fail' }
+  if (call.body.kind === 'changes' && call.body.isShared && isHeldByOldLock(rejection)) return { kind: 'fail' }
   if (!isRetried(code)) return { kind: 'fail' }
   if (attempt !== call.current) return { kind: 'wait' }
   if (code === 'OUT_OF_ORDER') return { kind: 'reorder' }

@@ -1,20 +1,18 @@
 import { onAbort } from '../../common/base/abort.js'
+import { parseDuration } from '../../common/base/duration.js'
 import { LAST_VERSION } from '../../common/base/version.js'
 import type { StoredChange } from '../../common/protocol/changes.js'
 import type { CoreCallOptions } from '../calls/call.js'
 import { cancelled } from '../errors.js'
 import type { FrontierEntry, WatchPosition } from './cursor.js'
 import { expectRangeStart } from './history.js'
+import { CURSORS_PER_RETENTION } from './idle/group.js'
+import { Parking } from './idle/parking.js'
 import { ChangeMerger, type WatchSegment } from './merger.js'
 import type { FeedDeps, FeedRequest } from './ports.js'
 
 /** The batch size is divided among the ranges of a span, but each range may return at least this much. */
 const PAGE_BYTES_MIN = 16 * 1024
-/**
- * A cursor (the token for resuming a watch) expires with the retained history. So an idle watch gets an empty batch
- * with a fresh cursor this many times per retention period.
- */
-const CURSORS_PER_RETENTION = 60
 /** How many segments may await their first reply at once. This bounds the requests that a forged cursor causes. */
 const FIRST_POLLS_MAX = 64
 
@@ -22,12 +20,14 @@ interface PollState {
   readonly abort: AbortController
   /** Selects the replica that answered last. Null before the first reply. */
   rotation: number | null
+  /** Whether a poll is running, or the segment is parked. */
   isInFlight: boolean
 }
 
 /**
  * Fetches the changes for a watch, with one long poll (a `changes` request) at a time per segment, which is the part of
- * the watched span in one range. `ChangeMerger` turns the replies into batches.
+ * the watched span in one range. `ChangeMerger` turns the replies into batches. An idle segment may be
+ * parked instead, where it shares a poll with other watches.
  *
  * Requests are sent only during `next`, which provides backpressure: a caller that stops reading buffers at most one
  * batch plus two pages per range, and costs the nodes nothing.
@@ -38,6 +38,7 @@ export class ChangePoller {
   readonly #call: CoreCallOptions
   readonly #merger: ChangeMerger
   readonly #polls = new Map<WatchSegment, PollState>()
+  readonly #parking: Parking
   #failure: Error | null = null
   #wake: () => void = () => {}
   readonly #unlisten: () => void
@@ -47,6 +48,11 @@ export class ChangePoller {
     this.#options = request
     this.#call = call
     this.#merger = new ChangeMerger(from)
+    this.#parking = new Parking({
+      ...deps,
+      timeoutMs: parseDuration(call.timeout ?? deps.limits.timeoutMsMax),
+      onUnparked: (segment, rotation, error) => this.#onUnparked(segment, rotation, error),
+    })
     this.#unlisten = onAbort(call.signal, () => this.#wake())
   }
 
@@ -64,9 +70,9 @@ export class ChangePoller {
     for (;;) {
       if (this.#call.signal?.aborted) throw cancelled(this.#call.signal)
       if (this.#failure !== null) throw this.#failure
-      this.#startPolls()
       const nowMs = clock.monotonicMs()
       const fill = this.#merger.fill(this.#options)
+      this.#startPolls({ isHeldBack: fill === 'empty' && this.#merger.segments.some(({ bytes }) => bytes > 0) })
       if (fill !== 'empty') dueMs ??= nowMs + this.#options.lingerMs
       if (fill === 'full' || nowMs >= (dueMs ?? idleAtMs)) return this.#merger.take(this.#options)
       const cancel = dueMs === null ? null : clock.setTimer(Math.ceil(dueMs - nowMs), () => this.#wake())
@@ -79,10 +85,22 @@ export class ChangePoller {
 
   close(): void {
     this.#unlisten()
+    this.#parking.close()
     for (const { abort } of this.#polls.values()) abort.abort()
   }
 
-  #startPolls(): void {
+  #onUnparked(segment: WatchSegment, rotation: number, error: Error | null): void {
+    const source = this.#polls.get(segment)
+    if (source === undefined) return
+    source.rotation = rotation
+    source.isInFlight = false
+    this.#failure ??= error
+    this.#wake()
+  }
+
+  /** A parked segment advances only now and then. So none is parked while the merger holds changes back for one. */
+  #startPolls({ isHeldBack }: { readonly isHeldBack: boolean }): void {
+    if (isHeldBack) this.#parking.unparkAll()
     const { segments } = this.#merger
     const share = Math.max(PAGE_BYTES_MIN, Math.floor(this.#options.bytesMax / segments.length))
     // While a batch lingers to fill up, keep polling ranges that have already used their share. Otherwise a single busy
@@ -97,7 +115,10 @@ export class ChangePoller {
         if (firstPolls > FIRST_POLLS_MAX) continue
       }
       this.#polls.set(segment, source)
-      if (!source.isInFlight && (isFilling || segment.bytes < share)) void this.#read(segment, source, share)
+      if (source.isInFlight || !(isFilling || segment.bytes < share)) continue
+      source.isInFlight = true
+      const isParked = !isHeldBack && source.rotation !== null && this.#parking.maybePark(segment, source.rotation)
+      if (!isParked) void this.#read(segment, source, share)
     }
   }
 
@@ -116,7 +137,6 @@ export class ChangePoller {
       keysOnly: this.#options.keysOnly,
       rotation: source.rotation ?? 0,
     } as const
-    source.isInFlight = true
     try {
       const call = { ...this.#call, signal: source.abort.signal }
       const page = await changesPage(body, call)
@@ -125,6 +145,7 @@ export class ChangePoller {
         await expectRangeStart(this.#deps, segment, call)
       source.rotation = page.rotation
       this.#merger.receive(segment, page)
+      this.#parking.onPage(segment, page)
     } catch (error) {
       this.#failure ??= error as Error
     }

@@ -4,11 +4,13 @@ import type { StoredChange } from '../../common/protocol/changes.js'
 import type { ServerHello } from '../../common/protocol/requests.js'
 import type { ChangesBody, CoreCallOptions } from '../calls/call.js'
 import type { RangeSource } from '../scans/ranges.js'
+import type { IdleWatches } from './idle/idle-watches.js'
 import type { BatchSize, SegmentPage } from './merger.js'
 
 /** The parts of `ClientCore` that `ChangeFeed` needs to implement `watch()`. */
 export interface FeedDeps extends RangeSource {
   readonly clock: Clock
+  readonly idle: IdleWatches
   /** Resolves once a node has accepted a connection, with the node's greeting, which names the cluster. */
   ready(call: CoreCallOptions): Promise<ServerHello>
   /**

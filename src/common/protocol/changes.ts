@@ -69,6 +69,13 @@ export interface ChangesReplyBody {
   readonly resumeKey: Key | null
 }
 
+/** Part of the message with which a replica refuses a poll that an old lock holds back. Clients look for this text. */
+export const OLD_LOCK = 'has a lock whose transaction is still undecided'
+
+export function isHeldByOldLock({ message }: { readonly message: string }): boolean {
+  return message.includes(OLD_LOCK)
+}
+
 /** Estimated memory of a change besides its key and value. */
 const CHANGE_OVERHEAD_BYTES = 128
 

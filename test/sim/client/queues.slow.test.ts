@@ -3,8 +3,8 @@ import { keys as appKeys, type ShardKey } from '../../../src/app/entity/rows.js'
 import type { Holdfast, KeyInput, ScanOptions, Transaction } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { limits } from '../../../src/common/base/limits.js'
-import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { storageOf } from '../../../src/store/storage/state/keys.js'
+import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 
 /** The number of jobs that each queue has lost before it is measured. Each has left two records. */
 const DELETED = 6_000
@@ -86,7 +86,10 @@ describe('taking a job reads few deleted records', { timeout: 60_000 }, () => {
   it('from a stack', async () => {
     const queues = await Queues.start()
     await queues.drain((index) => jobAt(DELETED + JOBS - index))
-    await queues.expectCheapJobs(() => queues.pop({ ...QUEUE, reverse: true }), (job) => jobAt(JOBS - job))
+    await queues.expectCheapJobs(
+      () => queues.pop({ ...QUEUE, reverse: true }),
+      (job) => jobAt(JOBS - job),
+    )
   })
 
   it('from a queue that is empty between jobs, with pages that reach its end', async () => {
@@ -140,7 +143,10 @@ describe('taking a job reads few deleted records', { timeout: 60_000 }, () => {
     const timerAt = (index: number) => appKeys.index(shard, 'timers', 1_000 + index, 'id') as KeyInput
     await queues.drain(timerAt)
     const due = { start: appKeys.index(shard, 'timers'), end: appKeys.index(shard, 'timers', 1e9) } as ScanOptions
-    await queues.expectCheapJobs(() => queues.pop({ ...due, keysOnly: true }), (job) => timerAt(DELETED + job))
+    await queues.expectCheapJobs(
+      () => queues.pop({ ...due, keysOnly: true }),
+      (job) => timerAt(DELETED + job),
+    )
   })
 
   it("from a table's index", async () => {
@@ -153,7 +159,9 @@ describe('taking a job reads few deleted records', { timeout: 60_000 }, () => {
       const change = (tx: Transaction, id: number) =>
         isDelete ? jobs.in(tx).delete([id]) : jobs.in(tx).put({ id, due: id })
       for (let from = 0; from < ids.length; from += 250)
-        await cluster.run(() => db.transaction((tx) => Promise.all(ids.slice(from, from + 250).map((id) => change(tx, id)))))
+        await cluster.run(() =>
+          db.transaction((tx) => Promise.all(ids.slice(from, from + 250).map((id) => change(tx, id)))),
+        )
     }
     await cluster.runFor(300)
     const take = () =>
@@ -169,7 +177,8 @@ describe('taking a job reads few deleted records', { timeout: 60_000 }, () => {
     const queues = await Queues.start()
     const { cluster, db } = queues
     await queues.write(range(0, DELETED + JOBS).map(jobAt), 'put')
-    const first = async (view: Pick<Holdfast, 'scanPage'>) => (await view.scanPage({ ...QUEUE, limit: 1 })).entries[0]!.key
+    const first = async (view: Pick<Holdfast, 'scanPage'>) =>
+      (await view.scanPage({ ...QUEUE, limit: 1 })).entries[0]!.key
     const older = await cluster.run(() => db.openSnapshot(QUEUE))
     await queues.write(range(0, DELETED).map(jobAt), 'delete')
     const take = (job: number) => db.snapshot(QUEUE, first).finally(() => db.delete(nextJob(job)))

@@ -330,7 +330,7 @@ describe('the cost of watchers', () => {
     const batches = pullAll()
     const entries = cluster.entriesApplied
     await cluster.runFor(2_700)
-    expect(queueLengths('waiting watch requests').sort()).toEqual([0, 0, 1_000])
+    expect(queueLengths('waiting watch requests').sort()).toEqual([0, 0, 1])
     expect(cluster.entriesApplied - entries).toBeLessThan(5)
     const beforeMs = cluster.nowMs
     await put(1, 'a')
@@ -340,7 +340,8 @@ describe('the cost of watchers', () => {
   })
 
   it('watchers beyond the limits on waiting requests and disk reads are all served eventually', async () => {
-    const { cluster, put, watch, currentCursor } = await startCluster({ limits: { changesWaitingMax: 5 } })
+    const limits = { changesWaitingMax: 5, unsharedWatchesMax: 40 }
+    const { cluster, put, watch, currentCursor } = await startCluster({ limits })
     const from = await currentCursor()
     await put(1, 'a')
     const watchers = Array.from({ length: 40 }, () => watch({ from }))

@@ -93,6 +93,7 @@ const SNAPSHOT_PAUSE_MS = 2_000
 const COOLDOWN_MS = 3_000
 /** All keys must be readable within this time after the last fault. */
 const RECOVERY_MS = 10_000
+const SHARING_WATCHERS = 6
 /** Watchers get this multiple of the recovery time, because their pages may hold only one command each. */
 const CATCH_UP_FACTOR = 3
 /** All replicas must be complete within this time: ten of them may have to be replaced, two at a time. */
@@ -218,7 +219,7 @@ class Simulation {
       ...clients.map((client) => client.run()),
       ...readers.map((reader) => reader.runReadOnly()),
     ])
-    const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, index) => this.#startWatcher(index))
+    const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, index) => this.#startWatchers(index)).flat()
     const backups = this.#plan.backups ? new BackupWorkload(cluster, this.#random.fork('backups')) : null
     const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
     await this.#runChecked(this.#plan.healedMs)
@@ -263,12 +264,18 @@ class Simulation {
     await checkFailover(cluster, this.#random.fork('one fault'))
   }
 
-  #startWatcher(index: number): Watcher {
+  /** Starts the watchers of one client. Every second client has several, mostly of single keys, which share their polls. */
+  #startWatchers(index: number): Watcher[] {
     const cluster = this.#cluster
-    const deps = { random: this.#random.fork(`watcher ${index}`), keys: this.#keys, calls: this.#calls }
-    const watcher = new Watcher({ ...cluster.clientCore(), ...deps, counters: cluster.clientCounters })
-    watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
-    return watcher
+    const isSharing = index % 2 === 1
+    const client = cluster.clientCore(undefined, undefined, isSharing ? { unsharedWatchesMax: 0 } : {})
+    return Array.from({ length: isSharing ? SHARING_WATCHERS : 1 }, (_, at) => {
+      const random = this.#random.fork(at === 0 ? `watcher ${index}` : `watcher ${index}.${at}`)
+      const deps = { random, keys: this.#keys, calls: this.#calls, counters: cluster.clientCounters }
+      const watcher = new Watcher({ ...client, ...deps, isNarrow: at > 0 })
+      watcher.run().catch((error: Error) => cluster.report(`a watcher failed: ${error.stack}`))
+      return watcher
+    })
   }
 
   async #endWatchers(watchers: readonly Watcher[], timeoutMs: number): Promise<void> {

@@ -25,6 +25,8 @@ interface WatcherOptions {
   readonly keys: WorkloadKeys
   readonly counters: ClientCounters
   readonly calls: Pick<CallChecker, 'createWatchChecker'>
+  /** Whether to watch a single key. It is often idle, so that the watch parks. */
+  readonly isNarrow?: boolean
 }
 
 interface Watch extends Pick<FeedRequest, 'start' | 'end'> {
@@ -75,12 +77,14 @@ export class Watcher {
   }
 
   #randomWatch(): Watch {
-    const { random, keys, calls } = this.#options
+    const { random, keys, calls, isNarrow = false } = this.#options
     const [first, last] = random.chance(0.5)
       ? ['', '~']
       : [random.pick(keys.registers), random.pick(keys.registers)].sort()
     // '~' sorts after all key names, so the span includes `last` and keys such as `05/a` below it.
-    const span = { start: rawKey(first!), end: rawKey(`${last}/~`) }
+    const wide = { start: rawKey(first!), end: rawKey(`${last}/~`) }
+    const single = isNarrow ? random.pick(keys.registers) : null
+    const span = single === null ? wide : { start: rawKey(single), end: rawKey(`${single}\0`) }
     const snapshot = random.chance(0.5)
     return { ...span, from: snapshot ? 'snapshot' : 'now', checker: calls.createWatchChecker({ ...span, snapshot }) }
   }

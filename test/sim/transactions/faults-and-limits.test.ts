@@ -4,15 +4,9 @@ import { keySpan } from '../../../src/common/base/span.js'
 import { VERSION_TICKS_PER_MS } from '../../../src/common/base/version.js'
 import { Resolver } from '../../../src/store/replicas/requests/transactions/resolver.js'
 import { k, put, putWrite, split, transfer, v, write } from '../../store/replicas/requests.js'
-import { type Stepper, stepwise } from './stepper.js'
+import { dropResolverMessages, type Stepper, stepwise } from './stepper.js'
 
 const set = (...keys: string[]) => keys.map((key) => putWrite(key, 'new'))
-
-/** Returns a function that ends the fault. */
-function dropResolverMessages(): () => void {
-  const deliver = vi.spyOn(Resolver.prototype, 'deliver').mockReturnValue()
-  return () => deliver.mockRestore()
-}
 
 /** Makes node 1 lead the home range and node 2 the participant. */
 async function separateLeaders(s: Stepper): Promise<void> {

@@ -118,7 +118,8 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
 
 function createWatcher({ cluster, random }: World): Watcher {
   const deps = { random: random.fork('watcher'), calls: cluster.callChecker(rawKey), counters: cluster.clientCounters }
-  return new Watcher({ ...cluster.clientCore(), ...deps, keys: KEYS })
+  const limits = random.fork('parking').chance(0.5) ? { unsharedWatchesMax: 0 } : {}
+  return new Watcher({ ...cluster.clientCore(undefined, undefined, limits), ...deps, keys: KEYS })
 }
 
 /** Splits at `key`, if possible while a transaction is open. A fault may prevent it. */

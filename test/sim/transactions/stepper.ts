@@ -1,4 +1,4 @@
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import type { Key, Version } from '../../../src/common/base/ids.js'
 import { contains } from '../../../src/common/base/span.js'
 import { VERSION_TICKS_PER_MS } from '../../../src/common/base/version.js'
@@ -7,6 +7,7 @@ import { requestKeys } from '../../../src/common/protocol/operations.js'
 import type { RangeRequest, WriteRequest } from '../../../src/common/protocol/requests.js'
 import type { Priority, TransactionPart } from '../../../src/common/protocol/transactions.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
+import { Resolver } from '../../../src/store/replicas/requests/transactions/resolver.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { Client, get, k, origin, put, putWrite, scan, v, write } from '../../store/replicas/requests.js'
 
@@ -117,6 +118,12 @@ export class Stepper {
     cluster.restart(id)
     await cluster.runFor(1_500)
   }
+}
+
+/** Keeps all locks from being resolved. Returns a function that ends the fault. */
+export function dropResolverMessages(): () => void {
+  const deliver = vi.spyOn(Resolver.prototype, 'deliver').mockReturnValue()
+  return () => deliver.mockRestore()
 }
 
 /** Creates a test. No transaction may stay open after it. */

@@ -76,17 +76,22 @@ class CheckedStore {
   scan({ span, reverse, limit, versionsBack }: ValueOf<typeof anyScan>): void {
     const at = Math.max(0, this.#version - versionsBack) as Version
     const read = (rest: Span): void =>
-      this.#store.scan({ storage, span: rest, at, reverse, limit, bytesMax: 1_000, keysOnly: true }, (rows, next, newest) => {
-        const covered = reverse ? { start: next ?? rest.start, end: rest.end } : { ...rest, end: next ?? rest.end }
-        const keys = (reverse ? KEYS.toReversed() : KEYS).filter((key) => contains(covered, key))
-        const history = (key: Key) => this.#records.filter((each) => each.key === key && each.version <= at)
-        expect(rows!.map(({ key }) => key)).toEqual(keys.filter((key) => history(key).at(-1)?.value))
-        // A transaction relies on `newest` to notice that a row has been written or deleted.
-        const changes = keys.flatMap((key) => history(key).filter((each, index, all) => each.value ?? all[index - 1]?.value))
-        expect(newest).toBeGreaterThanOrEqual(Math.max(0, ...changes.map(({ version }) => version)))
-        if (next === null) this.finishedScans++
-        else read(reverse ? { ...rest, end: next } : { ...rest, start: next })
-      })
+      this.#store.scan(
+        { storage, span: rest, at, reverse, limit, bytesMax: 1_000, keysOnly: true },
+        (rows, next, newest) => {
+          const covered = reverse ? { start: next ?? rest.start, end: rest.end } : { ...rest, end: next ?? rest.end }
+          const keys = (reverse ? KEYS.toReversed() : KEYS).filter((key) => contains(covered, key))
+          const history = (key: Key) => this.#records.filter((each) => each.key === key && each.version <= at)
+          expect(rows!.map(({ key }) => key)).toEqual(keys.filter((key) => history(key).at(-1)?.value))
+          // A transaction relies on `newest` to notice that a row has been written or deleted.
+          const changes = keys.flatMap((key) =>
+            history(key).filter((each, index, all) => each.value ?? all[index - 1]?.value),
+          )
+          expect(newest).toBeGreaterThanOrEqual(Math.max(0, ...changes.map(({ version }) => version)))
+          if (next === null) this.finishedScans++
+          else read(reverse ? { ...rest, end: next } : { ...rest, start: next })
+        },
+      )
     read(span)
   }
 }

@@ -50,7 +50,12 @@ export class EmptySpans {
    * Trims the spans that are empty at version `at` off the side of `span` where a scan begins. Returns what is left, and
    * the version since which the trimmed part has been empty. Returns null if there is nothing to trim.
    */
-  trim(scan: { storage: StorageId; span: Span; at: Version; reverse: boolean }): { rest: Span | null; since: Version } | null {
+  trim(scan: {
+    storage: StorageId
+    span: Span
+    at: Version
+    reverse: boolean
+  }): { rest: Span | null; since: Version } | null {
     const { storage, at, reverse } = scan
     const spans = this.#spans.get(storage)
     if (spans === undefined) return null

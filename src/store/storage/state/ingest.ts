@@ -43,7 +43,8 @@ export class SnapshotIngester {
         exclusive,
         write: (onWritten) => this.#db.batch(puts, onWritten),
         done: () => {
-          for (const { storage, record } of records) if (record.value !== null) this.#emptySpans.onWrite(storage, record.key)
+          for (const { storage, record } of records)
+            if (record.value !== null) this.#emptySpans.onWrite(storage, record.key)
           release()
           done()
         },

@@ -149,7 +149,12 @@ class LevelStateStore implements StateStore {
       clock,
       onFlushed: (record) => this.#writeBuffer.remove(record),
     })
-    this.#ingester = new SnapshotIngester({ db, queue: this.#queue, writer: this.#writer, emptySpans: this.#emptySpans })
+    this.#ingester = new SnapshotIngester({
+      db,
+      queue: this.#queue,
+      writer: this.#writer,
+      emptySpans: this.#emptySpans,
+    })
     const onDeleted = () => this.#compactions.request()
     this.#deletions = new DeleteScheduler({ db, queue: this.#queue, writer: this.#writer, clock, limits, onDeleted })
     this.#compactions = new CompactionScheduler({
@@ -270,7 +275,8 @@ class LevelStateStore implements StateStore {
     }
     this.#throttle.onWrite(Math.max(batch.records.length, batch.changeLogs.length))
     this.#queue.push(encoded, requiredWalBatch)
-    for (const { storage, record } of batch.records) if (record.value === null) this.#scout.onDelete(storage, record.key)
+    for (const { storage, record } of batch.records)
+      if (record.value === null) this.#scout.onDelete(storage, record.key)
   }
 
   onWalDurable(walBatch: number): void {

@@ -1,7 +1,7 @@
 import { AdmissionQueue } from '../../../../common/base/admission-queue.js'
 import { NO_VERSION, type Version } from '../../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, minVersion, nextVersion, versionMs } from '../../../../common/base/version.js'
-import type { HistoryDigest, StoredChange } from '../../../../common/protocol/changes.js'
+import { type HistoryDigest, OLD_LOCK, type StoredChange } from '../../../../common/protocol/changes.js'
 import { type ChangesRequest, clientOf, type ReplyError, type ReplySink } from '../../../../common/protocol/requests.js'
 import type { AppliedEntry } from '../../../kv/state-machine.js'
 import { isSoleVoter } from '../../base/configuration.js'
@@ -221,7 +221,7 @@ export class Watches {
     const page = this.#recentPage(watched, poll, end)
     if (page.changes.length > 0 || page.upTo < end) return this.#reply(poll, page)
     if (versionMs(replica.clock) - versionMs(resolved) > LOCK_AGE_MS_MAX && poll.request.after === end)
-      return this.#unavailable(poll, 'has a lock whose transaction is still undecided: see `holdfast status`')
+      return this.#unavailable(poll, `${OLD_LOCK}: see \`holdfast status\``)
     if (nowMs - watched.advancedAtMs > limits.changesIdleMs + limits.changesWaitMs) {
       return this.#unavailable(poll, 'is not receiving entries from a leader')
     }
