@@ -85,6 +85,9 @@ export function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }
   const origin = `${'encrypted' in socket ? 'https' : 'http'}://${host}`
   // A Host with a slash would change the path that `authenticate` sees.
   if (!/^[\w.:[\]-]+$/.test(host) || !URL.canParse(origin)) throw invalidArgument('the Host', host, 'host or host:port')
+  if (!url!.startsWith('/')) throw invalidArgument('the request target', url, 'a path')
+  // A `Request` cannot have this method.
+  if (method === 'TRACE') throw new HttpError(405, 'INVALID_ARGUMENT', 'the method TRACE is not served')
   const names = Object.keys(headers).filter((name) => !name.startsWith(':'))
   return new Request(origin + baseUrl + url, { method, headers: names.map((name) => [name, String(headers[name])]) })
 }

@@ -235,6 +235,15 @@ describe('fetch', () => {
     expect([(await fetch(url, init)).status, handler.mock.calls]).toEqual([status, []])
   })
 
+  it.each([
+    [{ method: 'TRACE' }, 405],
+    [{ path: 'http://evil.example/' }, 400],
+  ])('refuses %j, which no Request can stand for', async (options, status) => {
+    const { url, logs } = await serve(() => new Response())
+    const [response] = await once(get(url, { ...options, agent: false }), 'response')
+    expect([response.resume().statusCode, logs]).toEqual([status, []])
+  })
+
   it('cannot be combined with fallback', async () => {
     const both = { fetch: () => new Response(), fallback: () => {} }
     expect(() => defineApp(both)).toThrow('remove one')

@@ -5,10 +5,14 @@ import { createAdaptorServer } from '@hono/node-server'
 import express from 'express'
 import Fastify from 'fastify'
 import { Hono } from 'hono'
+import { createServer as createViteServer } from 'vite'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
+import { gatewayLimits } from '../../../src/app/http/limits.js'
 import { expose, type HttpHandler, type HttpHandlerOptions, type RunningApp } from '../../../src/app/index.js'
+import { realClock } from '../../../src/client/real-ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { ProjectFolder } from '../../support/project-folder.js'
 import { Cart, openApp } from './fixtures.js'
 import { authenticate, connectPage, FRIEND, LONG, openRaw, socketSuite } from './socket-suite.js'
 
@@ -78,6 +82,16 @@ describe('the gateway', () => {
   it('refuses a Host that may have been rebound to this machine', async () => {
     const { whoAmI } = connectPage(app.url!, { origin: 'http://evil.example', headers: { host: 'evil.example' } })
     await expect(whoAmI()).rejects.toThrow('the Host "evil.example" is not allowed')
+  })
+
+  it("is reached through the proxy of Vite's development server, as the guide says", async () => {
+    const proxy = { '/-/socket': { target: app.url!.replace('http', 'ws'), ws: true } }
+    const project = new ProjectFolder()
+    const server = { host: '127.0.0.1', port: 0, proxy, watch: null }
+    const vite = await createViteServer({ root: project.path, configFile: false, logLevel: 'silent', server })
+    onTestFinished(() => vite.close().finally(() => project.remove()))
+    const { origin } = new URL((await vite.listen()).resolvedUrls!.local[0]!)
+    expect(await connectPage(origin, { origin, headers: { cookie: 'ann' } }).whoAmI()).toBe('ann')
   })
 
   it('refuses another version of the protocol', async () => {
@@ -213,6 +227,24 @@ describe('attach', () => {
     for (const options of [OPTIONS, { openapi: true }])
       await fastify.register(app.httpHandler(options).fastify, { prefix: '/a' })
     expect((await fastify.inject('/a/-/client.js')).statusCode).toBe(200)
+  })
+
+  it('tells the page to try again if the middleware takes too long, and ignores its late verdict', async () => {
+    const api = app.httpHandler(OPTIONS)
+    const server = createServer()
+    onTestFinished(() => server.close().closeAllConnections())
+    api.attach(server)
+    const setTimer = vi.spyOn(realClock, 'setTimer')
+    const opened = openRaw(await listen(server))
+    const [request, response] = await once(server, 'request')
+    const [, onTimeout] = setTimer.mock.calls.findLast(([delayMs]) => delayMs === gatewayLimits.hookMs)!
+    setTimer.mockRestore()
+    onTimeout()
+    expect((await opened).greeting).toMatchObject({ op: 'refused', error: { code: 'UNAVAILABLE', isRetryable: true } })
+    errors.length = 0
+    api.node(request, response)
+    await api.close()
+    expect(errors).toEqual([])
   })
 
   it('is named in the log if it was forgotten', async () => {

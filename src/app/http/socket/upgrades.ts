@@ -95,6 +95,7 @@ export class SocketUpgrades {
 
   /** A page cannot see the response to a failed handshake, so a mistake in the setup is also logged, once. */
   #explainOrdinaryRequest({ headers }: Request): HoldfastError {
+    if (headers.has(ID_HEADER)) return new HoldfastError('UNAVAILABLE', 'the handshake has already been refused')
     if (!headers.has('sec-websocket-key'))
       return new HttpError(426, 'INVALID_ARGUMENT', "this route serves the WebSocket of 'holdfast/browser'")
     const problem =
