@@ -36,7 +36,8 @@ const EPISODES = {
     await pause(scene, [server])
   },
   'host killed': (scene) => kill(scene, hostsOf(scene).slice(0, 1)),
-  'hosts paused': (scene) => pause(scene, hostsOf(scene).slice(0, scene.random.pick([1, 3]))),
+  'host paused': (scene) => pause(scene, hostsOf(scene).slice(0, 1)),
+  'all hosts paused': (scene) => pause(scene, hostsOf(scene)),
   /** Only the timer index can then tell the new owner of the visitors. */
   async blackout(scene) {
     for (const visitor of scene.audience.visitors) visitor.vanish()
@@ -52,11 +53,23 @@ export async function runEpisodes(scene: Scene, gapMs: number): Promise<void> {
   for (;;) {
     await world.sleep(gapMs + random.between(0, 1_500))
     if (world.isHealed) return
-    const name = random.pick(EPISODE_NAMES)
-    world.count(`fault: ${name}`)
-    world.cluster.trace.event(world.cluster.nowMs, 'plan', name)
-    await EPISODES[name](scene)
+    await runEpisode(scene, random.pick(EPISODE_NAMES))
   }
+}
+
+/**
+ * Injects a fault whose effect the rest of the run would hide: the fleet replaces a paused host, and a new visitor makes
+ * a host load its room.
+ */
+export function runLastEpisode(scene: Scene): Promise<void> {
+  return runEpisode(scene, scene.random.pick(['all hosts paused', 'blackout'] as const))
+}
+
+function runEpisode(scene: Scene, name: keyof typeof EPISODES): Promise<void> {
+  const { world } = scene
+  world.count(`fault: ${name}`)
+  world.cluster.trace.event(world.cluster.nowMs, 'plan', name)
+  return EPISODES[name](scene)
 }
 
 /** Gives the servers the same random faults as hosts, such as partitions from the store or from the hosts. */

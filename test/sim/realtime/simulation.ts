@@ -7,7 +7,7 @@ import type { World } from '../entities/world.js'
 import { Audience } from './audience.js'
 import { CoinWorkload } from './coins.js'
 import { CommandWorkload } from './commands.js'
-import { injectServerFaults, runEpisodes } from './faults.js'
+import { injectServerFaults, runEpisodes, runLastEpisode } from './faults.js'
 import { OutputWorkload } from './output.js'
 import { isGentle, randomRealtimePlan } from './plan.js'
 import { PresenceWorkload } from './presence.js'
@@ -74,6 +74,7 @@ class Simulation {
     }
     if (!this.#isGentle) injectServerFaults(scene)
     await Promise.all([this.#audience.run(), fleet.run(db), runEpisodes(scene, this.#isGentle ? GENTLE_GAP_MS : 0)])
+    if (this.#isGentle && scene.random.chance(0.5)) await runLastEpisode(scene)
     await this.#verify(await this.#settle())
     for (const page of this.#audience.pages) page.close()
     await this.#servers.stopAll()
