@@ -19,7 +19,8 @@ export function problemsText(problems: readonly Problem[]): string {
 function commandFor({ kind, type, category }: Problem): string | null {
   if (kind === 'noHost') return 'host list'
   if (kind === 'suspended') return `entity list ${type} --suspended`
-  if (kind === 'timer' || kind === 'tick' || kind === 'load') return `entity list ${type} --failing`
+  if (kind === 'timer' || kind === 'presence' || kind === 'tick' || kind === 'load')
+    return `entity list ${type} --failing`
   if (kind === 'outbox') return `outbox list ${type}`
   if (kind === 'deadLetter') return `dead-letter list ${type}`
   if (kind === 'stuckRun') return `workflow list ${type} --status stuck`

@@ -1,5 +1,7 @@
 // Follows the advice of the command line tool from a problem to its repair.
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
+import { Table } from '../../examples/realtime/table.js'
+import { leasesOf } from '../../src/app/host/app.js'
 import { createApp, type RunningApp } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
@@ -15,7 +17,7 @@ beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   app = await createApp(cluster.db, {
     name: 'chat',
-    modules: [Room, upload, exportRoom, exportAll],
+    modules: [Room, Table, upload, exportRoom, exportAll],
     timeout: '1m',
     watchdogTimeout: 0,
     logger: toLeveledLogger(silentLogger),
@@ -45,6 +47,14 @@ it('leads from the list of apps to every failing timer, its stack trace and its 
   bugs.isFixed = true
   for (const id of ['a', 'b']) await holdfast(`entity resume room/${id}`)
   await eventually(async () => (await holdfast(list!)).out === '')
+})
+
+it('shows who is present in an entity, and when they connected', async () => {
+  const address = { type: 'table', id: 'a' }
+  await app.entity(Table, 'a').open()
+  leasesOf(app).acquire(address, { caller: 'ann', isResponsive: () => true, onRefused() {} })
+  await eventually(async () => (await holdfast('entity get table/a')).err.includes('present: ann'))
+  expect((await holdfast('entity history table/a')).out).toContain('ann connected')
 })
 
 it('leads from a stuck run to the descendant whose step can be completed', async () => {

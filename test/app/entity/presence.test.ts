@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { Table } from '../../../examples/realtime/table.js'
 import { entity, type PresenceOptions } from '../../../src/app/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { Room, roomEntity } from '../host/presence-fixture.js'
@@ -59,6 +60,17 @@ describe('presence in testEntity', () => {
     expect(room.exists).toBe(false)
     room.call.open()
     expect(room.call.who()).toEqual(['ann'])
+  })
+
+  it('lets a player of the example forfeit a minute after leaving', () => {
+    const table = testEntity(Table)
+    table.call.open()
+    table.connect('ann')
+    table.disconnect('ann')
+    table.advance('62s')
+    expect(table.state).toEqual({ online: new Set(), forfeited: new Set() })
+    table.advance('1s')
+    expect(table.state.forfeited).toEqual(new Set(['ann']))
   })
 
   it('lasts through a reload, and ends after the grace period', () => {
