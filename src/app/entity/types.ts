@@ -165,10 +165,14 @@ export interface EntityModel<S, E> {
  *
  * @example
  * ```ts
- * const presence: PresenceOptions<unknown, unknown> = {
- *   onConnect: (ctx, caller) => ctx.cancelTimer(`forfeit:${caller}`),
- *   onDisconnect: (ctx, caller) => ctx.setTimer(`forfeit:${caller}`, '1m'),
- * }
+ * entity('lobby', { initialState: () => ({}), events: {} }, {
+ *   commands: { open() {} },
+ *   presence: {
+ *     onDisconnect(ctx) {
+ *       if (ctx.present.size === 0) ctx.delete()
+ *     },
+ *   },
+ * })
  * ```
  */
 export interface PresenceOptions<S, E> {

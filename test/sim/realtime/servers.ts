@@ -1,25 +1,31 @@
 import { gatewayLimits } from '../../../src/app/http/limits.js'
 import { type HttpDeps, HttpService } from '../../../src/app/http/service.js'
 import type { SocketEvents } from '../../../src/app/http/socket/port.js'
+import type { Exposure } from '../../../src/app/index.js'
+import type { Clock } from '../../../src/common/base/ports.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { AcceptSocket } from '../../support/memory-socket.js'
 import { APP } from '../entities/model.js'
 import type { World } from '../entities/world.js'
-import type { Workload } from './workload.js'
+
+/** The part of a `Workload` that servers use. */
+interface Exposer {
+  exposures(clock: Clock): readonly Exposure[]
+}
 
 /** The processes that hold sockets, and the load balancer in front of them. */
 export class Servers {
   /** The servers that the load balancer knows. */
   readonly members: SimHost[] = []
   readonly #world: World
-  readonly #workloads: readonly Workload[]
+  readonly #workloads: readonly Exposer[]
   readonly #random: SeededRandom
   readonly #maxStreamDuration: number
   readonly #services = new Map<SimProcess, HttpService>()
 
-  constructor(world: World, workloads: readonly Workload[]) {
+  constructor(world: World, workloads: readonly Exposer[]) {
     this.#world = world
     this.#workloads = workloads
     this.#random = world.cluster.random.fork('servers')

@@ -81,7 +81,8 @@ export class LeaseRenewer {
     if (entity === undefined) {
       entity = new EntityLeases(this.#deps, { type, id })
       this.#entities.set(name, entity)
-      this.#groups[this.#entitiesAdded++ % GROUPS]!.set(name, entity)
+      this.#groups[this.#entitiesAdded % GROUPS]!.set(name, entity)
+      this.#entitiesAdded++
     }
     if (this.#isClosed) entity.close()
     else this.#stopTimer ??= every(this.#deps.ports.clock, RENEWAL_MS / GROUPS, () => this.#renewNextGroup())
@@ -103,7 +104,8 @@ export class LeaseRenewer {
   }
 
   #renewNextGroup(): void {
-    const group = this.#groups[this.#turns++ % GROUPS]!
+    const group = this.#groups[this.#turns % GROUPS]!
+    this.#turns++
     for (const [name, entity] of group) {
       entity.renewAll()
       if (!entity.isUnused) continue
