@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { REPLICAS_MAX, SNAPSHOT_RATE } from '../../src/common/base/placement.js'
@@ -71,6 +71,13 @@ function planCommand(context: Context): Command {
   })
 }
 
+interface ConfigureFlags {
+  readonly replicas?: number
+  readonly deadAfter?: number
+  readonly snapshotRate?: number
+  readonly mergeRanges?: 'on' | 'off'
+}
+
 function configureCommand(context: Context): Command {
   return clusterCommand('configure', {
     summary: 'change the placement settings of the whole cluster',
@@ -91,17 +98,24 @@ function configureCommand(context: Context): Command {
       'bytes per second at which each node copies replicas (1MiB to 256MiB; initially 32MiB)',
       size(SNAPSHOT_RATE),
     )
-    .action(async (options: ClusterOptions & { replicas?: number; deadAfter?: number; snapshotRate?: number }) => {
-      const { replicas, deadAfter, snapshotRate } = options
-      if (!replicas && !deadAfter && !snapshotRate)
+    .addOption(
+      new Option(
+        '--merge-ranges <state>',
+        'merge neighbouring empty ranges (initially on, but off after an upgrade from 0.2.0: upgrade all clients first)',
+      ).choices(['on', 'off']),
+    )
+    .action(async (options: ClusterOptions & ConfigureFlags) => {
+      const { replicas, deadAfter, snapshotRate, mergeRanges } = options
+      if (!replicas && !deadAfter && !snapshotRate && !mergeRanges)
         throw new HoldfastError(
           'INVALID_ARGUMENT',
-          'nothing to change: pass --replicas, --dead-after or --snapshot-rate',
+          'nothing to change: pass --replicas, --dead-after, --snapshot-rate or --merge-ranges',
         )
       await configure(context, options, {
         ...(replicas && { replicas }),
         ...(deadAfter && { deadAfter }),
         ...(snapshotRate && { snapshotBytesPerSecond: snapshotRate }),
+        ...(mergeRanges && { mergeRanges: mergeRanges === 'on' }),
       })
       if (replicas === undefined || replicas >= FAULT_TOLERANT_REPLICAS) return
       const loss = replicas === 1 ? ', and losing one disk loses its data' : ''

@@ -67,21 +67,43 @@ export async function buildCommit(commit: string, scope: Scope): Promise<Build> 
   return build
 }
 
+/** Replaces a text in a source file. */
+export interface Patch {
+  readonly file: string
+  readonly text: string
+  readonly replacement: string
+}
+
 /**
- * Bundles this checkout's command line tool with `RANGE_VERSION` incremented, as if this release changed the replicated
- * format. Otherwise finalizing an upgrade would usually do nothing, and could not be tested. The result has no SDK.
+ * Increments `RANGE_VERSION`, as if this release changed the replicated format. Otherwise finalizing an upgrade would
+ * often do nothing, and could not be tested.
  */
-export async function buildWithNextRangeVersion(scope: Scope): Promise<Build> {
+export const NEXT_RANGE_VERSION: readonly Patch[] = [
+  {
+    file: 'src/common/base/range-version.ts',
+    text: 'const RANGE_VERSION = ',
+    replacement: 'const RANGE_VERSION = 1 + ',
+  },
+]
+
+/** Keeps history for seconds instead of minutes, so that emptied ranges merge within a run. */
+export const SHORT_RETENTION: readonly Patch[] = [
+  { file: 'src/common/base/limits.ts', text: 'historyRetentionMs: 600_000', replacement: 'historyRetentionMs: 4_000' },
+  { file: 'src/common/base/limits.ts', text: 'readPinMs: 30_000', replacement: 'readPinMs: 1_000' },
+]
+
+/** Bundles this checkout's command line tool with some changes. The result has no SDK. */
+export async function buildPatched(scope: Scope, patches: readonly Patch[]): Promise<Build> {
   const root = await mkdtemp(join(tmpdir(), 'holdfast-build-'))
   scope.defer(root, () => rm(root, { recursive: true, force: true }))
   for (const name of ['src', 'cli', 'proto', 'package.json', 'tsconfig.json', 'rolldown.config.js'])
     await cp(join(THIS_BUILD.root, name), join(root, name), { recursive: true })
   await symlink(join(THIS_BUILD.root, 'node_modules'), join(root, 'node_modules'))
-  const file = join(root, 'src/common/base/range-version.ts')
-  const source = await readFile(file, 'utf8')
-  const patched = source.replace('const RANGE_VERSION = ', '$&1 + ')
-  if (patched === source) throw new Error(`RANGE_VERSION is not declared in ${file}`)
-  await writeFile(file, patched)
+  for (const { file, text, replacement } of patches) {
+    const source = await readFile(join(root, file), 'utf8')
+    if (!source.includes(text)) throw new Error(`${file} does not contain "${text}"`)
+    await writeFile(join(root, file), source.replace(text, replacement))
+  }
   await run(process.execPath, ['node_modules/rolldown/bin/cli.mjs', '-c'], { cwd: root })
   return new Build(THIS_BUILD.name, root)
 }

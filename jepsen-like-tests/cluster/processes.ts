@@ -150,7 +150,7 @@ export class NodeProcess {
     this.#sentSignal = null
     const fromByte = fstatSync(log).size
     // The default cache size assumes that a node has the machine to itself. Older builds reject the setting.
-    const defaults = this.build === THIS_BUILD ? { HOLDFAST_CACHE_SIZE: '128MiB' } : {}
+    const defaults = this.build.name === THIS_BUILD.name ? { HOLDFAST_CACHE_SIZE: '128MiB' } : {}
     this.#child = spawn(command!, rest, { stdio: ['ignore', log, log], env: { ...defaults, ...process.env, ...env } })
     // This listener is registered first, so it runs before another one can restart the node.
     this.#child.once('exit', (code, signal) => {

@@ -1,5 +1,5 @@
 // npm run jepsen -- upgrade [--from COMMIT] [--ci]
-import { buildCommit, buildWithNextRangeVersion } from '../cluster/builds.js'
+import { buildCommit, buildPatched, NEXT_RANGE_VERSION, SHORT_RETENTION } from '../cluster/builds.js'
 import { runCommand } from '../runner/command.js'
 import { runUpgrade } from '../runs/upgrade.js'
 
@@ -11,7 +11,7 @@ await runCommand(
     name: 'jepsen -- upgrade',
     about:
       'Upgrades three nodes one by one, rolls them back, and upgrades them again, while clients and hosts of both builds ' +
-      'run. No call may fail. Then finalizes the upgrade, and checks that the old build no longer starts.',
+      'run. No call may fail. Then finalizes the upgrade, checks that the old build no longer starts, and merges ranges.',
     settings: {
       from: { value: BASELINE_COMMIT, about: 'the commit to upgrade from' },
       calls: { value: 1_000, min: 1, max: 1_000_000, about: 'checked calls after each restart' },
@@ -24,7 +24,8 @@ await runCommand(
     runUpgrade({
       scope,
       oldBuild: await buildCommit(from, scope),
-      newBuild: await buildWithNextRangeVersion(scope),
+      newBuild: await buildPatched(scope, NEXT_RANGE_VERSION),
+      mergingBuild: await buildPatched(scope, [...NEXT_RANGE_VERSION, ...SHORT_RETENTION]),
       isShort: ci,
       ...(ci ? { calls: calls / 10, timeoutMs: 60_000 } : { calls, timeoutMs }),
     }),

@@ -1,5 +1,6 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { type Build, THIS_BUILD } from '../cluster/builds.js'
 import { NodeProcess, ProcessCluster } from '../cluster/processes.js'
 import type { Nemesis, NodePlan } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
@@ -14,6 +15,8 @@ export interface TestClusterOptions {
   readonly nemeses: readonly Nemesis[]
   readonly splitAt: readonly string[]
   readonly random: () => number
+  /** Default: this checkout. */
+  readonly build?: Build
 }
 
 /** Lets the nemeses adjust the nodes' configuration, starts the cluster in `network`, and waits until it serves. */
@@ -39,6 +42,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Pro
     processes.push(new NodeProcess({ addresses: plan, directory, logFile, join: peers, advertise, flags, env }))
   }
   const cluster = new ProcessCluster(processes)
+  for (const node of processes) node.build = options.build ?? THIS_BUILD
   scope.defer('processes', () => cluster.stop())
   network.attach(cluster.nodes)
   await cluster.bootstrap(options.splitAt)

@@ -12,10 +12,10 @@ export interface Mix {
  * workload of each.
  */
 export const ciMixes: readonly Mix[] = [
-  { workload: 'register,set,bank', nemesis: 'kill,powercut,torn,split,transfer', nodes: 3 },
+  { workload: 'register,set,bank,merge', nemesis: 'kill,powercut,torn,split,transfer', nodes: 3 },
   { workload: 'register,append,list-append', nemesis: 'pause,slow-node,stop-leader,transfer', nodes: 3 },
   { workload: 'register,counter,list-append', nemesis: 'replies,delay,kill-leader,clock,eio', nodes: 3 },
-  { workload: 'register,scan,bank', nemesis: 'partition,loss', nodes: 3 },
+  { workload: 'register,scan,bank,merge', nemesis: 'partition,loss', nodes: 3 },
   {
     workload: 'register,batch,list-append',
     nemesis: 'partition-ring,partition-bridge,pause-minority,kill-minority,split',

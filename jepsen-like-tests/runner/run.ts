@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises'
 import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { validateHistory } from '../../test/histories/check-history.js'
 import { HistoryRecorder } from '../clients/history.js'
+import { buildPatched, SHORT_RETENTION, THIS_BUILD } from '../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { eventually, type ProcessCluster } from '../cluster/processes.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
@@ -132,7 +133,9 @@ class JepsenRun {
     const { nodes, out, workloads } = this.#options
     const splitAt = workloads.flatMap((workload) => workload.splitAt).sort()
     const random = seeded(this.#options.seed + 1)
-    const cluster = await startTestCluster({ scope: this.#scope, out, nodes, network, nemeses, splitAt, random })
+    const mergesRanges = workloads.some((workload) => workload.mergesRanges)
+    const build = mergesRanges ? await buildPatched(this.#scope, SHORT_RETENTION) : THIS_BUILD
+    const cluster = await startTestCluster({ scope: this.#scope, out, nodes, network, nemeses, splitAt, random, build })
     const db = await this.#connect(cluster, TIMEOUT_MS)
     const splitKey = (): string => pick(random, workloads).splitKey(random)
     const onCallError = (error: unknown): void => {

@@ -1,8 +1,11 @@
+import { HistoryRecorder } from '../clients/history.js'
 import { type Build, THIS_BUILD } from '../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
 import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
+import { checkKeys } from '../runner/checker.js'
 import { messageOf, type Scope } from '../runner/command.js'
 import { seeded } from '../runner/random.js'
+import { merge } from '../workloads/merge.js'
 import { RollingRestart } from './rolling-restart.js'
 import { MixedLoad, WORKLOADS } from './upgrade-load.js'
 
@@ -14,6 +17,8 @@ interface UpgradeOptions {
   readonly oldBuild: Build
   /** The build that the nodes are upgraded to. It must support a newer range version than `oldBuild`. */
   readonly newBuild: Build
+  /** Like `newBuild`, but with a retention that lets ranges merge within seconds. */
+  readonly mergingBuild: Build
   /** How many calls must succeed after each restart. */
   readonly calls: number
   readonly timeoutMs: number
@@ -29,7 +34,26 @@ export async function runUpgrade(options: UpgradeOptions): Promise<string[]> {
   const load = new MixedLoad({ scope, timeoutMs, builds: [oldBuild, THIS_BUILD], endpoints: rolling.cluster.endpoints })
   await load.start()
   const violations = await new UpgradeRun(options, rolling, load).run()
-  return [...violations, ...(await load.finish()), ...(await rolling.finish(timeoutMs))]
+  violations.push(...(await load.finish()))
+  violations.push(...(await mergeRanges(rolling, options)))
+  return [...violations, ...(await rolling.finish(timeoutMs))]
+}
+
+/** Turns merging on in the upgraded cluster, and runs the merge workload until some ranges have merged. */
+async function mergeRanges(rolling: RollingRestart, { mergingBuild, timeoutMs }: UpgradeOptions): Promise<string[]> {
+  const { cluster, db } = rolling
+  const { settings } = await db.cluster.placement(LONG_TIMEOUT)
+  const violations = settings.mergeRanges ? ['the upgrade has turned merging on by itself'] : []
+  for (const node of cluster.nodes) await rolling.restart(node, mergingBuild)
+  await runCli(['placement', 'configure', '--merge-ranges', 'on', '--endpoint', cluster.nodes[0]!.clientAddress])
+  const history = new HistoryRecorder()
+  const running = await merge.start({ history, random: seeded(2), connection: () => db, abortRatio: 0, timeoutMs })
+  await eventually('merges', STUCK_AFTER_MS, async () => running.whyIncomplete?.() === null || null)
+  await running.stop()
+  const found = [...(await running.check(db)), ...checkKeys(history.operations).violations]
+  await waitUntilHealthy(cluster, db, STUCK_AFTER_MS)
+  console.log('empty ranges were merged')
+  return [...violations, ...found.map(({ description }) => description), ...(await differingDigests(db))]
 }
 
 class UpgradeRun {

@@ -39,6 +39,8 @@ export interface Workload {
   readonly about: string
   /** If true, faults continue until enough of the workload's transactions have committed across ranges. */
   readonly commitsAcrossRanges?: boolean
+  /** If true, the nodes keep history for only a few seconds. */
+  readonly mergesRanges?: boolean
   /** Keys at which ranges are split before the workload starts. */
   readonly splitAt: readonly string[]
   /** Returns a key at which a range may be split while the workload runs. */

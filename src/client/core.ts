@@ -293,6 +293,7 @@ export class ClientCore {
       deadAfterMs = null,
       paused = null,
       snapshotBytesPerSecond = null,
+      mergeRanges = null,
       node = null,
       finalizeUpgrade = null,
     } = changes
@@ -302,6 +303,7 @@ export class ClientCore {
       deadAfterMs,
       paused,
       snapshotBytesPerSecond,
+      mergeRanges,
       node,
       finalizeUpgrade,
     } as const

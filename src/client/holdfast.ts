@@ -107,11 +107,12 @@ class ClusterClient implements ClusterApi {
       deadAfter: 'a duration or undefined',
       paused: 'true or false or undefined',
       snapshotBytesPerSecond: count,
+      mergeRanges: 'true or false or undefined',
     })
-    const { replicas = null, deadAfter, paused = null, snapshotBytesPerSecond = null } = settings
+    const { replicas = null, deadAfter, paused = null, snapshotBytesPerSecond = null, mergeRanges = null } = settings
     const deadAfterMs =
       deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
-    await this.#core.configure({ replicas, deadAfterMs, paused, snapshotBytesPerSecond }, options)
+    await this.#core.configure({ replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges }, options)
   }
 
   drain(node: number, options: CallOptions = {}): Promise<void> {

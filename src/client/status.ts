@@ -3,6 +3,7 @@ import { META_RANGE, type NodeId, type RangeId } from '../common/base/ids.js'
 import type { RequestTotals } from '../common/base/request-counter.js'
 import type { Route } from '../common/protocol/routes.js'
 import type { NodeSecurity, NodeStatus, ReplicaStatus } from '../common/protocol/status.js'
+import { withoutAbsorbed } from '../common/range/absorbed.js'
 import { boundToJson, type JsonKey } from './data/key-json.js'
 
 /** A node in the status of a cluster. */
@@ -166,7 +167,9 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
       seen.states.push(replicaReport(info, replica))
     }
   }
+  const existing = new Set(withoutAbsorbed([...seenRanges.values()].map(({ descriptor }) => descriptor)))
   const ranges = [...seenRanges.values()]
+    .filter(({ descriptor }) => existing.has(descriptor))
     // Omit a range with an empty span. Only replicas that await their first snapshot reported it, and they do not know
     // its bounds.
     .filter(({ descriptor: { span } }) => span.start !== span.end)

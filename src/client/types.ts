@@ -246,6 +246,12 @@ export interface ClusterSettings {
    * 256 MiB, and initially 32 MiB. A change also applies to running snapshots.
    */
   readonly snapshotBytesPerSecond?: number | undefined
+  /**
+   * Whether neighbouring ranges are merged once both have been empty for ten minutes. Initially true, except in a
+   * cluster that release 0.2.0 has created. There, turn it on after finalizing the upgrade and upgrading all clients:
+   * the watches of a 0.2.0 client fail with `DATA_LOSS` at a former boundary.
+   */
+  readonly mergeRanges?: boolean | undefined
 }
 
 /** Options of {@link ClusterApi.placement}. */

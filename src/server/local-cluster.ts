@@ -5,6 +5,7 @@ import { expectOptions } from '../common/base/arguments.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { type LeveledLogger, toLeveledLogger } from '../common/base/logger.js'
 import { silentLogger } from '../common/base/ports.js'
+import { RANGE_VERSION } from '../common/base/range-version.js'
 import { reservePorts } from '../common/process/free-ports.js'
 import { openDataDirectory } from '../store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../store/storage/identity.js'
@@ -114,16 +115,16 @@ async function createDataDirectories(path: string, count: number, ports: readonl
   const members = Array.from({ length: count }, (_, index) => ({
     token: newToken(),
     pid: process.pid,
+    rangeVersion: RANGE_VERSION,
     clientAddress: `127.0.0.1:${ports[2 * index]}`,
     peerAddress: `127.0.0.1:${ports[2 * index + 1]}`,
   }))
-  const { cluster, nodes, ranges, tokens, replicationFactor } = createBootstrapConfig(newClusterId(), members, {
+  const { cluster, ...bootstrap } = createBootstrapConfig(newClusterId(), members, {
     replicas: null,
     splitAt: [],
   })
-  const bootstrap = { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens], replicationFactor }
   return Promise.all(
-    nodes.map(async ({ node, clientAddress, peerAddress }, index) => {
+    bootstrap.nodes.map(async ({ node, clientAddress, peerAddress }, index) => {
       const dataDir = join(path, `node-${node}`)
       const { files, release } = await openDataDirectory(dataDir)
       try {

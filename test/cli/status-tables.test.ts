@@ -38,7 +38,13 @@ test('the summary warns if no replica of some range responded', () => {
 })
 
 test('the placement summary does not call a cluster with problems balanced, and marks a truncated count', () => {
-  const settings = { replicas: 3, deadAfterMs: 5_000, paused: false, snapshotBytesPerSecond: 2 ** 25 }
+  const settings = {
+    replicas: 3,
+    deadAfterMs: 5_000,
+    paused: false,
+    snapshotBytesPerSecond: 2 ** 25,
+    mergeRanges: true,
+  }
   const line = (length: number, health: 'suspect' | 'dead' = 'dead') =>
     describePlacement({
       settings,

@@ -40,6 +40,10 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/client/unknown-outcome.test.ts' },
   { file: 'test/sim/client/weak-reads.test.ts' },
   { file: 'test/sim/ranges/split-durability.slow.test.ts' },
+  { file: 'test/sim/ranges/merges.test.ts' },
+  { file: 'test/sim/recovery/interrupted-merge.test.ts' },
+  { file: 'test/store/replicas/merges.test.ts' },
+  { file: 'test/client/change-merger.test.ts' },
 ]
 
 /** For the mutants of a simulation other than the store's, the tests of situations that its seeds rarely or never reach. */
@@ -97,6 +101,7 @@ export const properties: readonly Suite[] = [
   { file: 'test/common/range/recovery.test.ts' },
   { file: 'test/client/schedules.property.test.ts' },
   { file: 'test/store/kv/state-machine.model.test.ts' },
+  { file: 'test/store/kv/merge.model.test.ts' },
   { file: 'test/store/storage/wal/model.test.ts' },
   { file: 'test/store/storage/state-cache.test.ts' },
   { file: 'test/store/storage/state-churn.slow.test.ts' },

@@ -88,7 +88,7 @@ function emitTags(message) {
 function emitRecord(message) {
   const name = nameOf(message)
   const fields = message.fields.map(describeField)
-  const properties = fields.map((field) => `  readonly ${field.name}: ${field.type}`)
+  const properties = fields.map((field) => `  readonly ${field.name}${field.mayBeOmitted ? '?' : ''}: ${field.type}`)
   const write = fields.map((field) => field.write)
   return [`export interface ${name} {`, ...properties, '}', ...emitCodec(name, write, readRecord(message, 'return'))]
 }
@@ -194,6 +194,17 @@ function describeField(field) {
       result: local,
     }
   }
+  if (annotationsOf(field).absent === 'undefined') {
+    return {
+      ...common,
+      mayBeOmitted: true,
+      type: `${checkedType} | undefined`,
+      write: `if (${property} !== undefined) ${value.write(tag, property)}`,
+      declaration: `let ${local}: ${checkedType} | undefined`,
+      cases: [`case ${tag}: ${local} = ${checked(value.read)}; break`],
+      result: local,
+    }
+  }
   const isOptional = field.proto.proto3Optional || field.oneof !== undefined
   if (isOptional || field.message !== undefined) {
     return {
@@ -245,7 +256,7 @@ function describeValue(field, label, check) {
 function annotationsOf(declaration) {
   const comment = trailingCommentOf(declaration)
   if (!comment) return {}
-  const [, name, value] = /^(check|codec|unknown|permission): (.+)$/.exec(comment) ?? []
+  const [, name, value] = /^(check|codec|unknown|permission|absent): (.+)$/.exec(comment) ?? []
   if (name === undefined) throw new Error(`${declaration} has an unknown annotation "${comment}": see proto/README.md`)
   return { [name]: value }
 }

@@ -1,5 +1,5 @@
-import type { Key, Version } from '../../common/base/ids.js'
-import { LAST_VERSION, maxVersion } from '../../common/base/version.js'
+import { type Key, NO_VERSION, type Version } from '../../common/base/ids.js'
+import { LAST_VERSION, maxVersion, minVersion } from '../../common/base/version.js'
 import {
   bytesOfChange,
   bytesOfChanges,
@@ -23,13 +23,17 @@ export interface WatchSegment {
   bytes: number
   /**
    * The version of the split that separated this segment from its left neighbour, or LAST_VERSION while that is
-   * unknown. Only writes up to this version can have keys in both.
+   * unknown or a merge has removed the boundary. Only writes up to this version can have keys in both.
    */
   splitVersion: Version
+  /** The version at which the range reported `splitVersion`, which says nothing about later merges. */
+  reportedAt: Version
+  /** What the last page said about merges. */
+  merged: SegmentPage['merged']
 }
 
 /** The changes to a segment's keys below `end`, complete up to `version`. */
-export interface SegmentPage extends Pick<ChangesReplyBody, 'changes' | 'splitVersion' | 'history'> {
+export interface SegmentPage extends Pick<ChangesReplyBody, 'changes' | 'splitVersion' | 'history' | 'merged'> {
   readonly end: Key
   readonly version: Version
 }
@@ -54,6 +58,9 @@ interface IndexedChange {
  *
  * So a change is held back until every segment that shared its range at the time has been received up to the change's
  * version. This cannot block forever: both ranges inherit the clock at the split, so both can report up to version 8.
+ *
+ * After a merge of ranges, writes can cross the former boundary again. Its two segments hold each other back until they
+ * are joined, or until the right one has shown that a later split has restored the boundary.
  */
 export class ChangeMerger {
   readonly #segments: WatchSegment[]
@@ -71,13 +78,21 @@ export class ChangeMerger {
     return this.#segments.map(({ start, after, history }) => ({ start, after, history }))
   }
 
+  /** Whether some segment must be polled, to tell how a neighbour's merge has affected it. */
+  get awaitsReports(): boolean {
+    return this.#segments.some((_, at) => this.#isOutdated(at))
+  }
+
   /** Buffers a range's reply. A page that covers only part of the segment reveals a split, and divides the segment. */
   receive(segment: WatchSegment, page: SegmentPage): void {
     if (page.end < segment.end) this.#split(segment, page.end)
     append(segment, page.changes)
     segment.upTo = page.version
     segment.history = page.history
-    if (page.splitVersion < segment.splitVersion) segment.splitVersion = page.splitVersion
+    segment.splitVersion = page.splitVersion
+    segment.reportedAt = page.history.version
+    segment.merged = page.merged
+    if (page.merged !== undefined) this.#joinSegments()
   }
 
   /** How much of a batch can be delivered. */
@@ -97,7 +112,29 @@ export class ChangeMerger {
       const undelivered = segment.changes[0]?.version ?? LAST_VERSION
       segment.after = maxVersion(segment.after, Math.min(horizons[at]!, undelivered - 1) as Version)
     }
+    this.#joinSegments()
     return batch.map(({ change }) => change)
+  }
+
+  /** Replaces the neighbours that lie in one range by a new segment. A reply for one of the old ones must be dropped. */
+  #joinSegments(): void {
+    for (let at = this.#segments.length - 1; at > 0; at--) {
+      const joined = join(this.#segments[at - 1]!, this.#segments[at]!)
+      if (joined !== null) this.#segments.splice(at - 1, 2, joined)
+    }
+  }
+
+  /** Whether the segment's last page predates a merge that a neighbour has reported. */
+  #isOutdated(at: number): boolean {
+    const mergedAt = (index: number) => this.#segments[index]?.merged?.version ?? NO_VERSION
+    return this.#segments[at]!.reportedAt < maxVersion(mergedAt(at - 1), mergedAt(at + 1))
+  }
+
+  /** The highest version at which a write may have keys on both sides of the start of this segment. */
+  #sharedUpTo(at: number): Version {
+    const { splitVersion, reportedAt } = this.#segments[at]!
+    const mergedAt = this.#segments[at - 1]!.merged?.version ?? NO_VERSION
+    return reportedAt < mergedAt ? LAST_VERSION : splitVersion
   }
 
   #split(segment: WatchSegment, start: Key): void {
@@ -115,10 +152,12 @@ export class ChangeMerger {
    * and to the left.
    */
   #horizons(): readonly number[] {
-    const horizons: number[] = this.#segments.map(({ upTo }) => upTo)
+    // A parked segment advances without pages, and so can pass a merge that has removed its other boundary too.
+    const horizons: number[] = this.#segments.map(({ upTo, reportedAt }, at) =>
+      this.#isOutdated(at) ? minVersion(upTo, reportedAt) : upTo,
+    )
     const holdBack = ({ at, by }: { at: number; by: number }): void => {
-      const { splitVersion } = this.#segments[Math.max(at, by)]!
-      if (horizons[by]! < splitVersion) horizons[at] = Math.min(horizons[at]!, horizons[by]!)
+      if (horizons[by]! < this.#sharedUpTo(Math.max(at, by))) horizons[at] = Math.min(horizons[at]!, horizons[by]!)
     }
     for (let at = 1; at < horizons.length; at++) holdBack({ at, by: at - 1 })
     for (let at = horizons.length - 2; at >= 0; at--) holdBack({ at, by: at + 1 })
@@ -156,12 +195,31 @@ export class ChangeMerger {
   #isOneCommand(first: IndexedChange, second: IndexedChange): boolean {
     const { version } = first.change
     if (version !== second.change.version) return false
-    return this.#segments.slice(first.at + 1, second.at + 1).every(({ splitVersion }) => version <= splitVersion)
+    for (let at = first.at + 1; at <= second.at; at++) if (version > this.#sharedUpTo(at)) return false
+    return true
   }
 }
 
 function newSegment({ start, after, history }: FrontierEntry, end: Key): WatchSegment {
-  return { start, end, after, upTo: after, history, changes: [], bytes: 0, splitVersion: LAST_VERSION }
+  const unknown = { splitVersion: LAST_VERSION, reportedAt: NO_VERSION, merged: undefined }
+  return { start, end, after, upTo: after, history, changes: [], bytes: 0, ...unknown }
+}
+
+/**
+ * Joins two segments if one range has answered for both, and one position can describe what was delivered from them.
+ * Changes that only one has received so far are fetched again.
+ */
+function join(left: WatchSegment, right: WatchSegment): WatchSegment | null {
+  const { merged, history } = right
+  if (merged === undefined || merged.rangeStart > left.start || left.merged?.version !== merged.version) return null
+  // A later history, from the time when the segment was parked, may be that of a range without the left keys.
+  if (history.version !== right.reportedAt) return null
+  const after = maxVersion(left.after, right.after)
+  const upTo = minVersion(left.upTo, right.upTo)
+  const changes = [...left.changes, ...right.changes].sort((a, b) => a.version - b.version)
+  if (upTo < after || changes.some(({ version }) => version <= after)) return null
+  const received = changes.filter(({ version }) => version <= upTo)
+  return { ...left, end: right.end, after, upTo, history, merged, changes: received, bytes: bytesOfChanges(received) }
 }
 
 function append(segment: WatchSegment, changes: readonly StoredChange[]): void {

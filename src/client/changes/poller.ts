@@ -72,7 +72,8 @@ export class ChangePoller {
       if (this.#failure !== null) throw this.#failure
       const nowMs = clock.monotonicMs()
       const fill = this.#merger.fill(this.#options)
-      this.#startPolls({ isHeldBack: fill === 'empty' && this.#merger.segments.some(({ bytes }) => bytes > 0) })
+      const holdsChanges = fill === 'empty' && this.#merger.segments.some(({ bytes }) => bytes > 0)
+      this.#startPolls({ isHeldBack: holdsChanges || this.#merger.awaitsReports })
       if (fill !== 'empty') dueMs ??= nowMs + this.#options.lingerMs
       if (fill === 'full' || nowMs >= (dueMs ?? idleAtMs)) return this.#merger.take(this.#options)
       const cancel = dueMs === null ? null : clock.setTimer(Math.ceil(dueMs - nowMs), () => this.#wake())
@@ -102,6 +103,7 @@ export class ChangePoller {
   #startPolls({ isHeldBack }: { readonly isHeldBack: boolean }): void {
     if (isHeldBack) this.#parking.unparkAll()
     const { segments } = this.#merger
+    this.#cancelPollsOfJoinedSegments()
     const share = Math.max(PAGE_BYTES_MIN, Math.floor(this.#options.bytesMax / segments.length))
     // While a batch lingers to fill up, keep polling ranges that have already used their share. Otherwise a single busy
     // range could never fill it.
@@ -119,6 +121,15 @@ export class ChangePoller {
       source.isInFlight = true
       const isParked = !isHeldBack && source.rotation !== null && this.#parking.maybePark(segment, source.rotation)
       if (!isParked) void this.#read(segment, source, share)
+    }
+  }
+
+  #cancelPollsOfJoinedSegments(): void {
+    const current = new Set(this.#merger.segments)
+    for (const [segment, { abort }] of this.#polls) {
+      if (current.has(segment)) continue
+      this.#polls.delete(segment)
+      abort.abort()
     }
   }
 
@@ -141,13 +152,13 @@ export class ChangePoller {
       const call = { ...this.#call, signal: source.abort.signal }
       const page = await changesPage(body, call)
       // The replica knows of no split at the segment's start. It may be lagging, so the leader decides.
-      if (page.splitVersion === LAST_VERSION && segment.start !== this.#options.start)
+      if (page.splitVersion === LAST_VERSION && page.merged === undefined && segment.start !== this.#options.start)
         await expectRangeStart(this.#deps, segment, call)
       source.rotation = page.rotation
-      this.#merger.receive(segment, page)
+      if (this.#merger.segments.includes(segment)) this.#merger.receive(segment, page)
       this.#parking.onPage(segment, page)
     } catch (error) {
-      this.#failure ??= error as Error
+      if (this.#merger.segments.includes(segment)) this.#failure ??= error as Error
     }
     source.isInFlight = false
     this.#wake()

@@ -11,6 +11,8 @@ export interface BootstrapConfig {
   readonly ranges: readonly Descriptor[]
   /** How many voters each range should have. The initial ranges have fewer if there are not enough nodes yet. */
   readonly replicationFactor: number
+  /** The range version that the cluster starts with. Default: 1. */
+  readonly rangeVersion?: number | undefined
   /** Assigns a node id to each data directory, which is identified by its random token. */
   readonly tokens: readonly { readonly node: NodeId; readonly token: string }[]
 }

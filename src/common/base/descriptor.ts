@@ -26,13 +26,21 @@ export interface ReplicaDescriptor {
 export interface Descriptor {
   readonly range: RangeId
   readonly span: Span
-  /** Incremented by every change of the span. */
+  /** Rises with every change of the span. The successive owners of a key have increasing generations. */
   readonly generation: Generation
   /** Incremented by every change of the replicas. */
   readonly epoch: number
   readonly replicas: readonly ReplicaDescriptor[]
   /** The id of the next replica to be added: ids are never reused. */
   readonly nextReplica: ReplicaId
+  /** The latest merge of this range, or of one that it was later split from. Undefined if there was none. */
+  readonly lastMerge?: LastMerge | undefined
+}
+
+/** Identifies a merge by the range that absorbed its neighbour, and the generation that this gave it. */
+export interface LastMerge {
+  readonly range: RangeId
+  readonly generation: Generation
 }
 
 /** A node and its addresses (host:port) for clients and for other nodes. */
@@ -45,7 +53,7 @@ export interface NodeInfo {
 
 /** Upper bound of a descriptor's size in a command or message; keys may be long. */
 export function descriptorBytes({ span, replicas }: Descriptor): number {
-  return 64 + 32 * replicas.length + span.start.length + (span.end?.length ?? 0)
+  return 80 + 32 * replicas.length + span.start.length + (span.end?.length ?? 0)
 }
 
 /** Whether the voters are being changed: during a joint configuration both the old and the new ones decide. */

@@ -46,6 +46,8 @@ export interface PlacementSettings {
   readonly paused: boolean
   /** The bytes per second at which each node sends, and receives, the snapshots that move and repair replicas. */
   readonly snapshotBytesPerSecond: number
+  /** Whether neighbouring ranges are merged once both are empty. */
+  readonly mergeRanges: boolean
 }
 
 /** The copying that remains until all ranges are repaired and balanced. */
@@ -164,5 +166,8 @@ export function describePlacementState(report: PlacementSummary): string {
 export function describePlacement(report: PlacementSummary): string {
   const { settings } = report
   const rate = `snapshots at up to ${formatMebibytes(settings.snapshotBytesPerSecond)}/s`
-  return `${describePlacementState(report)}; settings: ${pluralize(settings.replicas, 'replica')} of each range, a node counts as dead after ${settings.deadAfterMs / 1_000} s, ${rate}`
+  const merges = settings.mergeRanges
+    ? ''
+    : ', empty ranges are not merged (`holdfast placement configure --merge-ranges on`)'
+  return `${describePlacementState(report)}; settings: ${pluralize(settings.replicas, 'replica')} of each range, a node counts as dead after ${settings.deadAfterMs / 1_000} s, ${rate}${merges}`
 }

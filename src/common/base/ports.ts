@@ -50,6 +50,7 @@ export type CounterName =
   | 'requests_rejected_total'
   | 'transaction_conflicts_total'
   | 'lock_waits_total'
+  | 'range_merges_total'
   | 'snapshots_total'
   | 'snapshot_bytes_total'
   | 'overload_seconds_total'

@@ -12,8 +12,12 @@ import { HoldfastError } from './errors.js'
  * version.
  *
  * - 1: the initial version.
+ * - 2: ranges record their last write, and can merge (decision 0098). The write `expire` is new too.
  */
-export const RANGE_VERSION = 1
+export const RANGE_VERSION = 2
+
+/** The first range version in which ranges can merge. */
+export const MERGE_RANGE_VERSION = 2
 
 /**
  * Checks that this binary supports a range's version. Otherwise it would apply entries differently from the other

@@ -34,6 +34,8 @@ export interface ReplicaInventory {
   readonly replayLimit: RaftLogPosition
   readonly last: RaftLogPosition
   readonly isLogCorrupt: boolean
+  /** Set during a merge: 'sealed' in the left range, and 'retired' in the right one. */
+  readonly merge?: 'sealed' | 'retired' | undefined
 }
 
 /**
@@ -109,6 +111,8 @@ export interface ReplicaRef {
 
 /** An action that the recovery planner assigns to a node. */
 export type RecoveryStep =
+  /** Makes a leader give up a merge, because the keys of its right neighbour are about to be recovered. */
+  | { readonly kind: 'unseal'; readonly source: ReplicaRef }
   /** Applies the log, committed or not. */
   | { readonly kind: 'replay'; readonly source: ReplicaRef }
   /** Removes a replica whose keys are all covered by newer replicas. */

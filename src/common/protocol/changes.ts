@@ -67,6 +67,11 @@ export interface ChangesReplyBody {
    * that version from this key on are left out, and must be requested separately.
    */
   readonly resumeKey: Key | null
+  /**
+   * Set if the range, or one that it was split from, has absorbed another. Writes after `version`, that of the latest
+   * merge, may have keys on both sides of an earlier boundary. `rangeStart` is the start key of the range that answers.
+   */
+  readonly merged?: { readonly version: Version; readonly rangeStart: Key } | undefined
 }
 
 /** Part of the message with which a replica refuses a poll that an old lock holds back. Clients look for this text. */

@@ -19,6 +19,7 @@ export interface ConfigureBody {
   readonly deadAfterMs: number | null
   readonly paused: boolean | null
   readonly snapshotBytesPerSecond: number | null
+  readonly mergeRanges: boolean | null
   readonly node: MembershipChange | null
   /** See `ClusterApi.finalizeUpgrade`. It cannot be combined with other settings. */
   readonly finalizeUpgrade: boolean | null
@@ -34,8 +35,8 @@ export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
   replyKind: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
-  check({ replicas, deadAfterMs, paused, snapshotBytesPerSecond: rate, node, finalizeUpgrade }) {
-    if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? rate ?? node) !== null)
+  check({ replicas, deadAfterMs, paused, snapshotBytesPerSecond: rate, mergeRanges, node, finalizeUpgrade }) {
+    if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? rate ?? mergeRanges ?? node) !== null)
       invalid('finalizeUpgrade cannot be combined with other settings')
     if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
     if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.min) {

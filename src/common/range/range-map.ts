@@ -11,7 +11,7 @@ export type RangeExtent = Pick<Descriptor, 'range' | 'span' | 'generation' | 'ep
  * moves the later items, which takes a few microseconds for ten thousand ranges and happens once per split.
  *
  * Descriptors may arrive in any order, and the newest wins. Two overlapping descriptors can always be ordered: a split
- * increments the generation, and a change of replicas within one generation increments the epoch.
+ * or merge raises the generation, and a change of replicas within one generation increments the epoch.
  */
 export class RangeMap<T> implements Iterable<T> {
   readonly #extentOf: (item: T) => RangeExtent
@@ -33,6 +33,12 @@ export class RangeMap<T> implements Iterable<T> {
   find(key: Key): T | null {
     const item = this.#items[this.#firstEndingAfter(key)]
     return item !== undefined && this.#extentOf(item).span.start <= key ? item : null
+  }
+
+  /** The item whose span has `key` as its exclusive end. */
+  endingAt(key: Key): T | null {
+    const item = this.#items[this.#firstEndingAfter(key) - 1]
+    return item !== undefined && this.#extentOf(item).span.end === key ? item : null
   }
 
   /** The items that share a key with `span`, in key order. */

@@ -150,12 +150,13 @@ function auditFieldsOf(request: Request): Record<string, unknown> | null {
   if (request.kind === 'recover') return request.command.kind === 'inventory' ? null : { command: request.command.kind }
   if (request.kind === 'compact') return request.start ? {} : null
   if (request.kind !== 'configure') return null
-  const { replicas, deadAfterMs, paused, snapshotBytesPerSecond, finalizeUpgrade, node } = request
+  const { replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges, finalizeUpgrade, node } = request
   const all = {
     replicas,
     deadAfterMs,
     paused,
     snapshotBytesPerSecond,
+    mergeRanges,
     finalizeUpgrade,
     target: node?.id,
     membership: node?.membership,

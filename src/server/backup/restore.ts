@@ -3,6 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, NodeId, StorageId, Version } from '../../common/base/ids.js'
 import { POLICY_KEY } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
+import { RANGE_VERSION } from '../../common/base/range-version.js'
 import { contains, overlaps } from '../../common/base/span.js'
 import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/version.js'
 import { RangeMap } from '../../common/range/range-map.js'
@@ -240,7 +241,7 @@ function checkpointOf({ descriptor, storage, expiring }: LocalRange, node: NodeI
   const empty = initialBookkeeping(descriptor)
   const checkpoint = {
     replica: replicas.find((each) => each.node === node)!.replica,
-    bookkeeping: { ...empty, clock, expiring, expiryThreshold: clock, gcThreshold: clock },
+    bookkeeping: { ...empty, rangeVersion: RANGE_VERSION, clock, expiring, expiryThreshold: clock, gcThreshold: clock },
     storages: [{ span, storage }],
     applied: LOG_START,
     truncated: LOG_START,

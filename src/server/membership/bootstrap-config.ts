@@ -34,7 +34,7 @@ export interface BootstrapOptions {
  */
 export function createBootstrapConfig(
   cluster: ClusterId,
-  members: readonly Pick<IdentifyResponse, 'clientAddress' | 'peerAddress' | 'pid' | 'token'>[],
+  members: readonly Pick<IdentifyResponse, 'clientAddress' | 'peerAddress' | 'pid' | 'token' | 'rangeVersion'>[],
   options: BootstrapOptions,
 ): BootstrapConfig {
   const nodes: NodeInfo[] = members.map(({ clientAddress, peerAddress, pid }, index) => ({
@@ -50,6 +50,7 @@ export function createBootstrapConfig(
     tokens,
     ranges: initialRanges(tokens, options),
     replicationFactor: options.replicas ?? DEFAULT_REPLICAS,
+    rangeVersion: Math.min(...members.map(({ rangeVersion = 1 }) => rangeVersion)),
   }
 }
 

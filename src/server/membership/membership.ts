@@ -10,6 +10,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, IncarnationId, NodeId } from '../../common/base/ids.js'
 import { DEFAULT_REPLICAS } from '../../common/base/placement.js'
 import type { Fatal, Logger } from '../../common/base/ports.js'
+import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import type { NodeIdentity } from '../../store/storage/identity.js'
 import type { InitResponse } from '../api/client-server.js'
@@ -161,6 +162,7 @@ export class Membership {
       nodes: this.#deps.nodes(),
       others,
       initialMembers,
+      rangeVersion: RANGE_VERSION,
     }
   }
 
@@ -285,12 +287,12 @@ export class Membership {
       if (own === undefined) {
         throw new HoldfastError('WRONG_CLUSTER', `this node is not an initial member of cluster ${config.cluster}`)
       }
-      const { nodes, ranges, tokens, replicationFactor } = config
+      const { nodes, ranges, tokens, replicationFactor, rangeVersion } = config
       const identity = {
         ...this.#identity,
         cluster: config.cluster,
         node: own.node,
-        bootstrap: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens], replicationFactor },
+        bootstrap: { nodes: [...nodes], ranges: [...ranges], tokens: [...tokens], replicationFactor, rangeVersion },
         address: this.#deps.self().peerAddress,
         acceptor: INITIAL_ACCEPTOR_STATE,
       }

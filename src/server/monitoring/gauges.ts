@@ -63,6 +63,10 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
     ),
     leaders: store('Ranges that this node leads', ({ leaders }) => leaders),
     ranges_without_leader: store('Ranges on this node without a known leader', ({ leaderless }) => leaderless.length),
+    range_merges_in_progress: {
+      help: 'Empty ranges that this node leads and that take no writes until their neighbour has decided about a merge',
+      sample: () => sources.open?.store.mergesInProgress ?? 0,
+    },
     ranges_under_replicated: {
       help: 'Ranges of the cluster with fewer live voters than the replication factor; 0 except on the leader of the meta range',
       sample: () => sources.open?.store.underReplicatedRanges ?? 0,

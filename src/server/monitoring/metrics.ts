@@ -32,6 +32,7 @@ const counters: Readonly<Record<CounterName, { readonly help: string; readonly l
     labels: ['reason'],
   },
   lock_waits_total: { help: 'Requests that had to wait for a transaction', labels: [] },
+  range_merges_total: { help: 'Empty ranges that were absorbed by a range that this node leads', labels: [] },
   snapshots_total: {
     help: 'Raft snapshots, by direction (in, out) and outcome (done, rejected, failed)',
     labels: ['direction', 'outcome'],

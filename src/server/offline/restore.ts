@@ -7,6 +7,7 @@ import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import { limits } from '../../common/base/limits.js'
 import { REPLICAS_MAX } from '../../common/base/placement.js'
 import type { Logger } from '../../common/base/ports.js'
+import { RANGE_VERSION } from '../../common/base/range-version.js'
 import { versionMs } from '../../common/base/version.js'
 import { formatAddress, parseDialAddress } from '../../common/process/addresses.js'
 import { restoreDataDirectory } from '../../store/storage/data-directory.js'
@@ -161,6 +162,7 @@ function restoredBootstrapConfig(
     peerAddress,
     clientAddress: peerAddress,
     pid: 0,
+    rangeVersion: RANGE_VERSION,
     token: hash(cluster, peerAddress),
   }))
   let splitAt = snapshot.ranges.slice(1).map(({ start }) => start)

@@ -43,6 +43,9 @@ function addKeysRead(command: Command, keys: Key[]): void {
       keys.push(counterKey('range'))
       keys.push(counterKey('node'))
       return
+    case 'unpublish':
+      for (const { span } of command.descriptors) keys.push(descriptorKey(span.end))
+      return
     case 'allocate':
       keys.push(counterKey(command.counter))
       if (command.token !== null) keys.push(tokenKey(command.counter, command.token))
@@ -57,6 +60,10 @@ function addKeysRead(command: Command, keys: Key[]): void {
     case 'gcThreshold':
     case 'digest':
     case 'rangeVersion':
+    case 'seal':
+    case 'retire':
+    case 'absorb':
+    case 'unseal':
       return
     default:
       assertNever(command)

@@ -18,7 +18,9 @@ export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
 export const SETTINGS_KEY = metaKey('s')
 export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
-export interface ClusterSettings extends Omit<PlacementSettings, 'snapshotBytesPerSecond'> {
+export interface ClusterSettings extends Omit<PlacementSettings, 'snapshotBytesPerSecond' | 'mergeRanges'> {
+  /** Absent, and so false, in a cluster that release 0.2.0 has created. */
+  readonly mergeRanges?: boolean | undefined
   /** Absent until an operator overrides the default. */
   readonly snapshotBytesPerSecond?: number | undefined
   /** The membership status of each node id. Nodes that are not listed are 'active'. */
@@ -108,7 +110,8 @@ function withCanonicalOrder(value: Descriptor | NodeInfo): Descriptor | NodeInfo
   }
   const { range, span, generation, epoch, nextReplica } = value
   const replicas = value.replicas.map(({ replica, node, role }) => ({ replica, node, role }))
-  return { range, span: { start: span.start, end: span.end }, generation, epoch, replicas, nextReplica }
+  const lastMerge = value.lastMerge && { range: value.lastMerge.range, generation: value.lastMerge.generation }
+  return { range, span: { start: span.start, end: span.end }, generation, epoch, replicas, nextReplica, lastMerge }
 }
 
 function decode(value: Uint8Array): unknown {

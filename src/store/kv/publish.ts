@@ -14,7 +14,7 @@ import {
   nodeKey,
   tokenKey,
 } from './meta.js'
-import type { AllocateCommand, Outcome, PublishCommand } from './types.js'
+import type { AllocateCommand, Outcome, PublishCommand, UnpublishCommand } from './types.js'
 
 // Applies the commands of the meta range, the system range that tells clients and nodes where all other ranges are. It
 // also holds the counters from which new range and node ids are allocated.
@@ -51,6 +51,16 @@ export function applyPublish(command: PublishCommand, range: RangeId, batch: Ent
   raiseCounter('range', highestRange(command) + 1, { complete, batch, version: command.version })
   raiseCounter('node', highestNode(command) + 1, { complete, batch, version: command.version })
   return { kind: 'done', version: command.version }
+}
+
+export function applyUnpublish({ descriptors, version }: UnpublishCommand, range: RangeId, batch: EntryBatch): Outcome {
+  if (range !== META_RANGE) return NOT_META_RANGE
+  for (const descriptor of descriptors) {
+    const key = descriptorKey(descriptor.span.end)
+    const stored = batch.isLost(key) ? null : batch.get(key)
+    if (stored !== null && !isNewer(decodeDescriptor(stored.value), descriptor)) batch.delete(key, version)
+  }
+  return { kind: 'done', version }
 }
 
 /** Allocates `count` consecutive ids and returns the first. A repeated token gets the same result. */

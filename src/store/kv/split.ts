@@ -44,7 +44,7 @@ export function validateSplit(command: SplitCommand, descriptor: Descriptor, end
  * votes or entries to forget.
  */
 export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): SplitDescriptors {
-  const { span } = descriptor
+  const { span, lastMerge } = descriptor
   const replicas = onePerNode(descriptor.replicas)
   const generation = (descriptor.generation + 1) as Generation
   return {
@@ -56,6 +56,7 @@ export function splitDescriptor(command: SplitCommand, descriptor: Descriptor): 
       epoch: 0,
       replicas: replicas.map(({ node, role }, index) => ({ replica: (index + 1) as ReplicaId, node, role })),
       nextReplica: (replicas.length + 1) as ReplicaId,
+      ...(lastMerge && { lastMerge }),
     },
   }
 }

@@ -2,7 +2,7 @@ import { assert, assertNever } from '../../common/base/assert.js'
 import type { Descriptor, Span } from '../../common/base/descriptor.js'
 import type { Key, LogIndex, RangeId, Term, Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
-import { checkRangeVersion } from '../../common/base/range-version.js'
+import { checkRangeVersion, MERGE_RANGE_VERSION } from '../../common/base/range-version.js'
 import { maxVersion } from '../../common/base/version.js'
 import type { HistoryDigest } from '../../common/protocol/changes.js'
 import type { RequestOrigin } from '../../common/protocol/origin.js'
@@ -11,8 +11,16 @@ import { keysRead } from './command-keys.js'
 import { addToDigest } from './digest.js'
 import { EntryBatch } from './entry-batch.js'
 import { isObsoleteAncestor } from './lineage.js'
+import {
+  applyMergeCommand,
+  describeMerging,
+  isMerging,
+  isRetired,
+  mergeStateOfChild,
+  withoutObsoleteDigests,
+} from './merge.js'
 import { isRecordable, withoutValues } from './outcomes.js'
-import { applyAllocate, applyPublish } from './publish.js'
+import { applyAllocate, applyPublish, applyUnpublish } from './publish.js'
 import { validateReplicaChange, withReplicas } from './replicas.js'
 import { SessionTable } from './sessions.js'
 import { splitDescriptor, validateSplit } from './split.js'
@@ -31,6 +39,7 @@ import type {
   Command,
   ExpiryThresholdCommand,
   GcThresholdCommand,
+  MergeCommand,
   Outcome,
   RangeMetadata,
   RangeVersionCommand,
@@ -70,6 +79,8 @@ export interface AppliedEntry {
   /** One per command, in order. */
   readonly outcomes: readonly Outcome[]
   readonly split: SplitEffect | null
+  /** Whether the range has absorbed its right neighbour. It is empty then, and must start on a new storage id. */
+  readonly hasAbsorbed: boolean
   /** The new descriptor, if a `replicas` command of this entry changed it. */
   readonly replicas: Descriptor | null
   /** The range's digest (a checksum of all its writes) after this entry, if a command requested it. */
@@ -205,6 +216,7 @@ export class RangeStateMachine {
     }
     const changeLog = this.#changeLogRecord(entry.timestamp, batch)
     this.#advance(entry.timestamp, batch.records, changeLog)
+    const hasAbsorbed = this.#bookkeeping.descriptor !== context.descriptor
     const replicas = this.#maybeChangeReplicas(entry, outcomes)
     const split = this.#maybeSplit(entry, outcomes)
     const { records } = batch
@@ -214,6 +226,7 @@ export class RangeStateMachine {
       changeLog,
       outcomes,
       split,
+      hasAbsorbed,
       replicas,
       digest,
     }
@@ -236,7 +249,8 @@ export class RangeStateMachine {
    * Advances the clock and digest. This runs for every entry, so it lists the fields instead of using a slow spread.
    */
   #advance(clock: Version, records: readonly StateRecord[], changeLog: ChangeLogRecord | null): void {
-    const { descriptor, gcThreshold, rangeVersion, lineage, splits } = this.#bookkeeping
+    const { descriptor, gcThreshold, rangeVersion, lineage, splits, merge } = this.#bookkeeping
+    const isWritten = records.length > 0 && rangeVersion >= MERGE_RANGE_VERSION
     const expiryThreshold = this.#sessions.threshold
     const digest = addToDigest(this.#bookkeeping.digest, records, this.#ports.recordDigest)
     const lastLogged = changeLog?.timestamp ?? this.#bookkeeping.lastLogged
@@ -244,6 +258,8 @@ export class RangeStateMachine {
       descriptor,
       clock,
       lastLogged,
+      lastWritten: isWritten ? clock : this.#bookkeeping.lastWritten,
+      merge,
       expiring: extendExpiring(this.#bookkeeping.expiring, records),
       expiryThreshold,
       gcThreshold,
@@ -325,11 +341,11 @@ export class RangeStateMachine {
     const { descriptor, batch } = context
     switch (command.kind) {
       case 'write':
-        return applyWriteWithLocks(command, context)
+        return isMerging(this.#bookkeeping) ? this.#mergeInProgress : applyWriteWithLocks(command, context)
       case 'resolve':
         return applyResolve(command, context)
       case 'push':
-        return applyPush(command, context)
+        return isRetired(this.#bookkeeping) ? this.#mergeInProgress : applyPush(command, context)
       case 'forget':
         for (const version of command.versions) this.#transactions.delete(version)
         return { kind: 'done', version: command.version }
@@ -338,12 +354,15 @@ export class RangeStateMachine {
         return { kind: 'done', version: command.version }
       case 'split': {
         const { version, child } = command
+        if (isMerging(this.#bookkeeping)) return this.#mergeInProgress
         return validateSplit(command, descriptor, at === commandCount - 1) ?? { kind: 'split', version, child }
       }
       case 'expiryThreshold':
         return this.#raiseExpiryThreshold(command)
       case 'publish':
         return applyPublish(command, descriptor.range, batch)
+      case 'unpublish':
+        return applyUnpublish(command, descriptor.range, batch)
       case 'allocate':
         return applyAllocate(command, descriptor.range, batch)
       case 'replicas':
@@ -356,9 +375,29 @@ export class RangeStateMachine {
         return { kind: 'done', version: command.version }
       case 'rangeVersion':
         return this.#raiseRangeVersion(command)
+      case 'seal':
+      case 'retire':
+      case 'absorb':
+      case 'unseal':
+        return this.#merge(command, batch, at === commandCount - 1)
       default:
         return assertNever(command)
     }
+  }
+
+  get #mergeInProgress(): Outcome {
+    return { kind: 'retryLater', reason: describeMerging(this.#bookkeeping) }
+  }
+
+  #merge(command: MergeCommand, batch: EntryBatch, endsEntry: boolean): Outcome {
+    if (command.kind === 'absorb' && !(endsEntry && command.right.clock < command.version))
+      return { kind: 'invalid', reason: 'an absorb must end its entry, and follow all versions of the right range' }
+    const isQuiet = batch.records.length === 0 && this.#transactions.pointers.length === 0
+    const changed = applyMergeCommand(command, this.#bookkeeping, isQuiet)
+    if (changed === null) return { kind: 'retryLater', reason: 'the range has changed since this step of a merge' }
+    this.#bookkeeping = changed
+    this.#sessions.raiseThreshold(changed.expiryThreshold)
+    return { kind: 'done', version: command.version }
   }
 
   #raiseExpiryThreshold({ threshold, version }: ExpiryThresholdCommand): Outcome {
@@ -386,13 +425,17 @@ export class RangeStateMachine {
     if (!(threshold <= version)) return { kind: 'invalid', reason: 'the GC threshold must not be in the future' }
     this.#dropOldLineage()
     const gcThreshold = maxVersion(capAtOldest(threshold, this.#transactions.pointers), this.#bookkeeping.gcThreshold)
-    this.#bookkeeping = { ...this.#bookkeeping, gcThreshold }
+    this.#bookkeeping = withoutObsoleteDigests({ ...this.#bookkeeping, gcThreshold })
     return { kind: 'done', version }
   }
 
   #raiseRangeVersion({ to, version }: RangeVersionCommand): Outcome {
     checkRangeVersion(to, { known: this.#ports.rangeVersion, range: this.#bookkeeping.descriptor.range })
     const rangeVersion = Math.max(to, this.#bookkeeping.rangeVersion)
+    const { rangeVersion: before, lastLogged } = this.#bookkeeping
+    // Earlier versions did not record the last write, which cannot be newer than the last change log record.
+    if (before < MERGE_RANGE_VERSION && rangeVersion >= MERGE_RANGE_VERSION)
+      this.#bookkeeping = { ...this.#bookkeeping, lastWritten: lastLogged }
     this.#bookkeeping = { ...this.#bookkeeping, rangeVersion }
     return { kind: 'done', version }
   }
@@ -423,6 +466,7 @@ export class RangeStateMachine {
       ...this.#bookkeeping,
       descriptor: child,
       lineage,
+      merge: mergeStateOfChild(command, this.#bookkeeping),
       splits: [],
       open: childTransactions.pointers,
     })

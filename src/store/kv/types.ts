@@ -64,6 +64,13 @@ export interface PublishCommand {
   readonly nodes: readonly NodeInfo[]
 }
 
+/** Deletes the index rows that merges have made obsolete, unless newer descriptors have replaced them. */
+export interface UnpublishCommand {
+  readonly kind: 'unpublish'
+  readonly version: Version
+  readonly descriptors: readonly Descriptor[]
+}
+
 /** Meta range only: allocates `count` ids from a counter; ids are never reused. */
 export interface AllocateCommand {
   readonly kind: 'allocate'
@@ -141,6 +148,82 @@ interface ReopenCommand {
   readonly open: OpenTransaction
 }
 
+/**
+ * Begins a merge, in the left range: it takes no writes until it has absorbed `right` or is unsealed. The leader has
+ * found the range empty at this `generation` and `lastWritten`.
+ */
+export interface SealCommand extends Seal {
+  readonly kind: 'seal'
+  readonly generation: Generation
+  readonly lastWritten: Version
+}
+
+/**
+ * Decides a merge, in the right range. It retires for the seal with the version `seal`, or else refuses that seal for
+ * good. The leader has found the range empty at this `lastWritten`, or passes null to refuse.
+ */
+export interface RetireCommand {
+  readonly kind: 'retire'
+  readonly version: Version
+  readonly seal: Version
+  readonly lastWritten: Version | null
+}
+
+/** Completes a merge: the left range takes over the keys of the range that has retired for its seal. */
+export interface AbsorbCommand {
+  readonly kind: 'absorb'
+  readonly version: Version
+  readonly seal: Version
+  readonly right: RetiredRange
+}
+
+/** Ends a merge that the right range has refused. */
+export interface UnsealCommand {
+  readonly kind: 'unseal'
+  readonly version: Version
+  readonly seal: Version
+}
+
+export type MergeCommand = SealCommand | RetireCommand | AbsorbCommand | UnsealCommand
+
+/** One attempt at a merge, identified by the version of its `seal` command. */
+export interface Seal {
+  readonly version: Version
+  readonly right: RangeId
+  /** A generation that `right` has had. */
+  readonly rightGeneration: Generation
+}
+
+/** All that a merge carries over from the right range. */
+export interface RetiredRange {
+  readonly end: Key | null
+  readonly generation: Generation
+  /** The range has served no version above this one. */
+  readonly clock: Version
+  readonly lastWritten: Version
+  readonly gcThreshold: Version
+  /** The range has neither executed nor aborted a request that was first sent at this version or later. */
+  readonly expiryThreshold: Version
+  /** Its own digest, followed by its `MergeState.digests`. */
+  readonly digests: readonly number[]
+}
+
+/** The part of a range's metadata that merges need (see merge.ts). */
+export interface MergeState {
+  /** The merge in which this is the left range, or null. */
+  readonly seal: Seal | null
+  /** The seal for which the range has retired, or null. A retired range serves nothing, and stays retired. */
+  readonly retiredFor: Version | null
+  /** The range refuses all seals up to this version. */
+  readonly refusedUpTo: Version
+  /** The range keeps its start key until it is written after this version, because an operator has chosen that key. */
+  readonly presplitAt: Version
+  /** The version of the descriptor's `lastMerge`, or NO_VERSION. */
+  readonly mergedAt: Version
+  /** The final digests of the ranges that were merged into this one, by which their watch cursors are recognized. */
+  readonly digests: readonly number[]
+}
+
 export type Command =
   | WriteCommand
   | ResolveCommand
@@ -150,11 +233,13 @@ export type Command =
   | SplitCommand
   | ExpiryThresholdCommand
   | PublishCommand
+  | UnpublishCommand
   | AllocateCommand
   | ReplicasCommand
   | GcThresholdCommand
   | DigestCommand
   | RangeVersionCommand
+  | MergeCommand
 
 /** The newest record of a key as a reader sees it. A tombstone is `value: null`. */
 export interface StoredValue {
@@ -295,6 +380,10 @@ export interface RangeMetadata {
   readonly clock: Version
   /** Timestamp of the newest change log record, or NO_VERSION if there has been none. */
   readonly lastLogged: Version
+  /** No record has a higher version. It is kept from range version 2 on, and is undefined before the first write. */
+  readonly lastWritten?: Version | undefined
+  /** Undefined stands for the initial state: read it with `mergeStateOf`. */
+  readonly merge?: MergeState | undefined
   /** Session outcomes below this version are discarded, and requests first sent before it are rejected. */
   readonly expiryThreshold: Version
   /** Reads at this version or later are allowed. Older overwritten versions may have been garbage-collected. */

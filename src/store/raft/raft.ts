@@ -473,6 +473,17 @@ export class Raft {
     return from > commit ? [] : log.read({ from, to: commit, bytesMax })
   }
 
+  /** Returns the entries after the commit index, up to `to`. */
+  uncommittedEntries(to: LogIndex): readonly Entry[] {
+    const { commit, log } = this.#core
+    let entries: readonly Entry[] = []
+    while (commit + entries.length < to) {
+      const from = (commit + entries.length + 1) as LogIndex
+      entries = entries.concat(log.read({ from, to, bytesMax: Number.POSITIVE_INFINITY }))
+    }
+    return entries
+  }
+
   /** The term of the entry at `index`, which must lie between the truncation point and the last index. */
   termAt(index: LogIndex): Term {
     return this.#core.log.term(index)

@@ -21,6 +21,7 @@ export interface IncarnationRecord {
 export interface StoredBootstrapConfig {
   /** Unknown to a node that joined later. */
   readonly replicationFactor?: number
+  readonly rangeVersion?: number | undefined
   readonly nodes: readonly NodeInfo[]
   readonly ranges: readonly Descriptor[]
   /** Maps the token of each data directory to the node id that it was assigned. */

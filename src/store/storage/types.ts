@@ -217,6 +217,8 @@ export interface Checkpoint {
    * such snapshot.
    */
   readonly vacated?: VacatedSpan
+  /** For a voter that has never had a state: the generation of its range when it was created. */
+  readonly placedAt?: Generation
   /** The state is corrupt and must not be served. It is kept until it is repaired or replaced. */
   readonly isInvalidated?: true
   /** The invalidated state only lacks records in known gaps, so it can be repaired without a full snapshot. */

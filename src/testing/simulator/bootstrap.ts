@@ -2,6 +2,7 @@ import type { Descriptor, NodeInfo, Span } from '../../common/base/descriptor.js
 import type { Generation, Key, NodeId, RangeId, ReplicaId } from '../../common/base/ids.js'
 import { META_RANGE } from '../../common/base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../common/base/keyspace.js'
+import { RANGE_VERSION } from '../../common/base/range-version.js'
 import type { BootstrapConfig } from '../../store/replicas/base/bootstrap-config.js'
 
 interface BootstrapOptions {
@@ -10,12 +11,15 @@ interface BootstrapOptions {
   readonly replicas?: number
   /** The initial split keys. Default: none, so there is one data range. */
   readonly splitAt?: readonly Key[]
+  /** Default: the newest. */
+  readonly rangeVersion?: number
 }
 
 /** Returns the bootstrap config of a simulated cluster: its nodes, the meta range and the data ranges. */
-export function simBootstrapConfig({ nodes, replicas = nodes, splitAt = [] }: BootstrapOptions): BootstrapConfig {
+export function simBootstrapConfig(options: BootstrapOptions): BootstrapConfig {
+  const { nodes, replicas = nodes, splitAt = [], rangeVersion = RANGE_VERSION } = options
   const infos = Array.from({ length: nodes }, (_, index) => simNodeInfo(index + 1))
-  return { nodes: infos, ranges: initialRanges(infos.slice(0, replicas), splitAt) }
+  return { nodes: infos, ranges: initialRanges(infos.slice(0, replicas), splitAt), rangeVersion }
 }
 
 export function simNodeInfo(id: number): NodeInfo {

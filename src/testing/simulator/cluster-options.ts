@@ -15,6 +15,8 @@ export interface SimClusterOptions {
   readonly replicas?: number
   /** Stored keys at which the data is split into ranges, in order. Default: one data range. */
   readonly splitAt?: readonly Key[]
+  /** The range version that the cluster starts with. Default: the newest. */
+  readonly rangeVersion?: number
   /** Quality of the network links. Default: about 0.3 ms one way, no losses. */
   readonly quality?: LinkQuality
   /** Maximum duration of a WAL sync. Default 1 ms. */

@@ -149,6 +149,11 @@ export class SimCluster {
     return this.#checkers.leaders.changes
   }
 
+  /** The number of completed merges. */
+  get merges(): number {
+    return this.#checkers.merges.count
+  }
+
   /** Number of entries applied, each counted once for the whole cluster. */
   get entriesApplied(): number {
     return this.#checkers.applied.count

@@ -1,8 +1,10 @@
 import { type Descriptor, type ReplicaDescriptor, voterNodes } from '../../common/base/descriptor.js'
 import { type LogIndex, META_RANGE, type RangeId } from '../../common/base/ids.js'
+import { withoutAbsorbed } from '../../common/range/absorbed.js'
+import { isMerging } from '../../store/kv/merge.js'
 import type { SimNode } from './node.js'
 
-/** The newest descriptor of each range that a running node has applied. */
+/** The newest descriptor of each range that a running node has applied, except those of absorbed ranges. */
 export function descriptorsOf(nodes: readonly SimNode[]): Map<RangeId, Descriptor> {
   const descriptors = new Map<RangeId, Descriptor>()
   for (const node of nodes) {
@@ -11,7 +13,7 @@ export function descriptorsOf(nodes: readonly SimNode[]): Map<RangeId, Descripto
       if (hasState && (known === undefined || isNewer(descriptor, known))) descriptors.set(range, descriptor)
     }
   }
-  return descriptors
+  return new Map(withoutAbsorbed([...descriptors.values()]).map((descriptor) => [descriptor.range, descriptor]))
 }
 
 function isNewer(a: Descriptor, b: Descriptor): boolean {
@@ -36,7 +38,15 @@ export function hasTransitionalRole(
  */
 export function whyNotRecovered(nodes: readonly SimNode[]): string | null {
   for (const { endpoint, whyUnhealthy } of nodes) if (whyUnhealthy !== null) return `${endpoint} ${whyUnhealthy}`
-  for (const [range, descriptor] of descriptorsOf(nodes)) {
+  const descriptors = descriptorsOf(nodes)
+  for (const { id, store } of nodes) {
+    for (const { range, machine } of store!.replicas) {
+      if (!descriptors.has(range))
+        return `node ${id} keeps a replica of range ${range}, which no node has a state of or is absorbed`
+      if (isMerging(machine.bookkeeping)) return `range ${range} is being merged on node ${id}`
+    }
+  }
+  for (const [range, descriptor] of descriptors) {
     for (const { id, store } of nodes) {
       const isOrphaned = store!.replica(range) !== undefined && !descriptor.replicas.some(({ node }) => node === id)
       if (isOrphaned) return `node ${id} keeps a replica of range ${range} that was removed`

@@ -23,6 +23,8 @@ const bytes = fc.uint8Array({ maxLength: 300 }).map((each) => Buffer.from(each))
 const codec = fc.constantFrom(...codecs)
 const version = count as fc.Arbitrary<Version>
 const nullable = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | null> => fc.option(arbitrary, { nil: null })
+const optional = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T | undefined> =>
+  fc.option(arbitrary, { nil: undefined })
 const listOf = <T>(arbitrary: fc.Arbitrary<T>): fc.Arbitrary<T[]> => fc.array(arbitrary, { maxLength: 4 })
 const record = <T>(fields: { [Field in keyof T]: fc.Arbitrary<T[Field]> }): fc.Arbitrary<T> =>
   fc.record(fields as never) as fc.Arbitrary<T>
@@ -56,6 +58,7 @@ export const descriptor: fc.Arbitrary<Descriptor> = record<Descriptor>({
     }),
   ),
   nextReplica: branded(id),
+  lastMerge: optional(record({ range: branded(id), generation: branded(id) })),
 })
 
 const resolverFields = {
@@ -94,7 +97,13 @@ const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 2 })
 const operations = few(record({ ...operationFields, from: nullable(id), bytes: count, reason: fc.string() }))
 const placementReport = record({
   allocator: id,
-  settings: record({ replicas: id, deadAfterMs: count, paused: fc.boolean(), snapshotBytesPerSecond: count }),
+  settings: record({
+    replicas: id,
+    deadAfterMs: count,
+    paused: fc.boolean(),
+    snapshotBytesPerSecond: count,
+    mergeRanges: fc.boolean(),
+  }),
   progress: nullable(record({ remainingReplicas: count, remainingBytes: count, remainingMs: nullable(count) })),
   balanced: fc.boolean(),
   nodes: few(
@@ -196,6 +205,7 @@ export const request: fc.Arbitrary<Request> = fc.oneof(
     replicas: nullable(count),
     deadAfterMs: nullable(count),
     snapshotBytesPerSecond: nullable(count),
+    mergeRanges: nullable(fc.boolean()),
     paused: nullable(fc.boolean()),
     finalizeUpgrade: nullable(fc.boolean()),
     node: nullable(record({ id, membership })),
@@ -278,6 +288,7 @@ export const reply: fc.Arbitrary<Reply> = fc.oneof(
       ),
     ),
     splitVersion: version,
+    merged: optional(record({ version, rangeStart: binary })),
     resumeKey: nullable(binary),
   }),
   record({ ...head, kind: fc.constantFrom('transferred' as const, 'configured' as const) }),
@@ -324,6 +335,17 @@ const entry = record({
   payload: bytes,
 }) as fc.Arbitrary<Entry>
 const bookkeeping = record<RangeMetadata>({
+  lastWritten: optional(version),
+  merge: optional(
+    record({
+      seal: nullable(record({ version, right: branded(id), rightGeneration: branded(id) })),
+      retiredFor: nullable(version),
+      refusedUpTo: version,
+      presplitAt: version,
+      mergedAt: version,
+      digests: listOf(count),
+    }),
+  ),
   descriptor,
   clock: version,
   expiryThreshold: version,
@@ -448,6 +470,32 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   record({ type: fc.constant('pin' as const), range: about.range, term: branded<never>(count) }),
   record({ type: fc.constantFrom('push' as const, 'resolved' as const), ...resolverFields }),
   record({ type: fc.constant('resolve' as const), ...resolverFields, commit: nullable(version) }),
+  record({ type: fc.constant('mergeOffer' as const), range: about.range, right: descriptor, gcThreshold: version }),
+  record({
+    type: fc.constant('retireRequest' as const),
+    range: about.range,
+    left: about.range,
+    seal: version,
+    gcThreshold: version,
+    isForwarded: fc.boolean(),
+  }),
+  record({
+    type: fc.constant('retireAnswer' as const),
+    range: about.range,
+    seal: version,
+    oldestRead: nullable(version),
+    retired: nullable(
+      record({
+        end: nullable(binary),
+        generation: branded<never>(id),
+        clock: version,
+        lastWritten: version,
+        gcThreshold: version,
+        expiryThreshold: version,
+        digests: listOf(count),
+      }),
+    ),
+  }),
   record({ type: fc.constant('statsRequest' as const), poll: count, lastReceived: count }),
   record({
     type: fc.constant('statsResponse' as const),

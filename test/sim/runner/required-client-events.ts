@@ -1,3 +1,5 @@
+import { MERGE_EVENTS } from '../store/merges.js'
+
 /**
  * The events that simulated clients must encounter repeatedly during `npm run sim -- --ci`. The names are keys of
  * `SimulationResult.clientCounts`.
@@ -13,4 +15,5 @@ export const REQUIRED_CLIENT_EVENTS: readonly string[] = [
   'rejected SESSION_EXPIRED',
   'ended CONDITION_FAILED',
   'ended OUTCOME_UNKNOWN',
+  ...MERGE_EVENTS,
 ]

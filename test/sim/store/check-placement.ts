@@ -26,8 +26,8 @@ export async function checkPlacementConverges(cluster: SimCluster, timeoutMs: nu
     await cluster.runFor(STABLE_TICKS * tickMs)
     const after = layout()
     if (after.join() === before.join()) break
-    // A size-based split justifies further moves. So does a change of range sizes through garbage collection.
-    if (after.length > before.length || (cluster.nowMs < untilMs && bytesOf(await fetchReport()) !== bytesOf(report)))
+    // A split or merge justifies further moves. So does a change of range sizes through garbage collection.
+    if (after.length !== before.length || (cluster.nowMs < untilMs && bytesOf(await fetchReport()) !== bytesOf(report)))
       continue
     cluster.report(`a balanced cluster moved replicas: epochs ${before} became ${after}`)
   }

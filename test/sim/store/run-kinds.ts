@@ -3,6 +3,7 @@ import { randomWatchLimits } from '../../../src/testing/simulator/plans/random-l
 import { type RandomPlanOptions, randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { registerAt } from '../../../src/testing/simulator/workload/registers.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
+import { withMerges } from './merges.js'
 import { withPlacementFaults } from './random-placement.js'
 
 /**
@@ -40,6 +41,8 @@ const WATCHERS = 2
 const BACKUPS_CHANCE = 0.12
 /** The fraction of runs in which ranges split by size. */
 const SPLIT_BY_SIZE_CHANCE = 0.2
+/** The fraction of 'minute' runs in which ranges merge all the time. */
+const MERGES_CHANCE = 0.3
 /** The fraction of runs in which nodes join and leave. */
 const PLACEMENT_FAULTS_CHANCE = 0.2
 const SPLIT_EVERY_MS = 80
@@ -55,7 +58,9 @@ export function runKindOf(seed: number): RunKind {
 /** Creates the plan for a seed of this kind. `options` apply only to the kind 'minute'. */
 export function randomPlanOfKind(kind: RunKind, seed: number, options: Partial<RandomPlanOptions> = {}): FaultPlan {
   const base = maybeAddPlacementFaults(kind, randomBasePlan(kind, seed, options), new SeededRandom(seed).fork('moves'))
-  const sized = maybeSplitBySize(kind, base, new SeededRandom(seed).fork('sizes'))
+  const merging = new SeededRandom(seed).fork('merges')
+  const merged = kind === 'minute' && merging.chance(MERGES_CHANCE) ? withMerges(base, merging) : base
+  const sized = maybeSplitBySize(kind, merged, new SeededRandom(seed).fork('sizes'))
   const isBackedUp =
     !['hour', 'many ranges', 'slow'].includes(kind) && new SeededRandom(seed).fork('backups').chance(BACKUPS_CHANCE)
   const plan = isBackedUp ? { ...sized, backups: true } : sized

@@ -21,6 +21,7 @@ import { BackupWorkload } from './backups.js'
 import { checkFailover } from './check-failover.js'
 import { checkPlacementConverges } from './check-placement.js'
 import { LogCounters } from './log-counters.js'
+import { MergeWorkload } from './merges.js'
 import { checkRestores } from './restore.js'
 import { randomPlanOfKind, runKindOf } from './run-kinds.js'
 import { Watcher } from './watcher.js'
@@ -222,7 +223,10 @@ class Simulation {
     const watchers = Array.from({ length: this.#plan.watchers ?? 0 }, (_, index) => this.#startWatchers(index)).flat()
     const backups = this.#plan.backups ? new BackupWorkload(cluster, this.#random.fork('backups')) : null
     const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
+    const merges = this.#plan.merges ? new MergeWorkload(cluster, this.#calls, this.#random.fork('merges')) : null
+    merges?.start()
     await this.#runChecked(this.#plan.healedMs)
+    merges?.stop()
     backups?.stop()
     for (const watcher of watchers) watcher.catchUp()
     // All faults have ended. Every key must become readable in time, while the workload is still running.
@@ -237,6 +241,7 @@ class Simulation {
     await cluster.run(() => probed, recoveryMs)
     const [last] = this.#createClients(clients.length + 1, 1)
     await cluster.run(() => last!.readAll(recoveryMs), recoveryMs)
+    await merges?.finish()
     await this.#endWatchers(watchers, CATCH_UP_FACTOR * recoveryMs)
     if (backups !== null) {
       await cluster.run(() => backedUp!.then(() => backups.backup().snapshot()), CATCH_UP_FACTOR * recoveryMs)
@@ -259,7 +264,7 @@ class Simulation {
     await this.#awaitOrphanCleanup()
     await cluster.checkStored()
     await this.#checkGcWhenIdle()
-    this.#calls.finish(allKeyNames(this.#keys))
+    this.#calls.finish([...allKeyNames(this.#keys), ...(merges === null ? [] : MergeWorkload.keyNames)])
     this.#checkHistory()
     await checkFailover(cluster, this.#random.fork('one fault'))
   }

@@ -178,6 +178,26 @@ export class WorkloadClient {
     }
   }
 
+  /** Deletes every key once. Returns whether all deletes were acknowledged. */
+  async deleteAll(): Promise<boolean> {
+    const { keys } = this.#options
+    const call = { timeout: ATTEMPT_TIMEOUT_MS }
+    for (const name of keys.registers) await this.#delete([name], call)
+    for (const pair of keys.pairs) await this.#delete(keysOfPair(pair), call)
+    return allKeyNames(keys).every((name) => this.#known.get(name)?.value === null)
+  }
+
+  /** Makes one read of a random kind. */
+  async readOnce(): Promise<void> {
+    const names = this.#randomNames(this.#randomName())
+    const dice = this.#random.below(4)
+    await this.#withRandomTimeout(async (call) => {
+      if (dice === 0) await this.#calls.get(names, call)
+      else if (dice === 1) await this.#scan(call)
+      else await this.#calls.getFromAnyReplica(names, call, this.#randomWeakRead())
+    })
+  }
+
   /** Makes several calls without waiting for the previous ones: they must still take effect in this order. */
   async #burst(name: string): Promise<void> {
     const calls = Array.from({ length: 2 + this.#random.below(BURST_MAX - 1) }, () =>

@@ -31,6 +31,8 @@ await runSuite({
       'episodes',
       'third attempts',
       'splits',
+      'merges',
+      'merging ranges consumed',
       'range clocks skewed',
       'rejected CONFLICT',
       'watched changes',

@@ -8,6 +8,7 @@ import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { EntityJob, EntityOutcome } from '../entities/simulation.js'
 import { BackupWorkload } from '../store/backups.js'
+import { MergeWorkload } from '../store/merges.js'
 import { checkRestores } from '../store/restore.js'
 import { randomPlanOfKind } from '../store/run-kinds.js'
 import { Watcher } from '../store/watcher.js'
@@ -81,6 +82,8 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
   const copier = new SlowCopier(world)
   const watcher = createWatcher(world)
   const backups = plan.backups ? new BackupWorkload(cluster, random.fork('backups')) : null
+  const merges = plan.merges ? new MergeWorkload(cluster, cluster.callChecker(rawKey), random.fork('merges')) : null
+  merges?.start()
   watcher.run().catch(report)
   const ended = Promise.all([
     workload.run(),
@@ -95,9 +98,11 @@ async function run(world: World, plan: FaultPlan, { Workload, splits }: (typeof 
     cluster.checkNow()
   }
   world.isStopped = true
+  merges?.stop()
   backups?.stop()
   watcher.catchUp()
   await cluster.run(() => ended, RECOVERY_MS)
+  await merges?.finish()
   // No client touches the keys any more, so the nodes must find the locks of dead clients by themselves.
   await expectWithin(cluster, RESOLVED_MS, () => cluster.openTransaction)
   await expectWithin(cluster, RECOVERY_MS, () => watcher.missing)

@@ -178,6 +178,7 @@ describe('entries', () => {
       changeLog: null,
       outcomes: [],
       split: null,
+      hasAbsorbed: false,
       replicas: null,
       digest: null,
     })
@@ -220,6 +221,7 @@ describe('at most once', () => {
       changeLog: null,
       outcomes: [outcomes[0]],
       split: null,
+      hasAbsorbed: false,
       replicas: null,
       digest: null,
     })
@@ -497,7 +499,15 @@ describe('split', () => {
     const range = new Harness()
     const { outcomes } = range.apply(splitAt(1, 'm', { session: 's' }))
     const again = range.apply(splitAt(2, 'm', { session: 's', child: 8 }))
-    expect(again).toEqual({ records: [], changeLog: null, outcomes, split: null, replicas: null, digest: null })
+    expect(again).toEqual({
+      records: [],
+      changeLog: null,
+      outcomes,
+      split: null,
+      hasAbsorbed: false,
+      replicas: null,
+      digest: null,
+    })
     expect(range.machine.bookkeeping.descriptor.generation).toBe(2)
   })
 

@@ -3,6 +3,7 @@ import type { Span } from '../../../src/common/base/descriptor.js'
 import type { LogIndex, RangeId, ReplicaId, StorageId, Term } from '../../../src/common/base/ids.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import type { SnapshotOfferMessage } from '../../../src/store/replicas/base/ports.js'
+import { placeholderBookkeeping } from '../../../src/store/replicas/node/state/factory.js'
 import { ReplicaLifecycle, type ReplicaLifecycleDeps } from '../../../src/store/replicas/node/state/lifecycle.js'
 import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import { corruptionAfterRepair } from '../../../src/store/storage/corruption.js'
@@ -363,10 +364,12 @@ describe('a snapshot found to be corrupt before its installation', () => {
 describe('a new replica', () => {
   it('is created only after a durable tombstone for older ids', () => {
     const { lifecycle, replicas, calls, durable } = createFixture()
-    lifecycle.create(range, 4 as ReplicaId)
+    lifecycle.create(placeholderBookkeeping(range).descriptor, 4 as ReplicaId)
     expect([calls, replicas.size, lifecycle.minReplicaId(range)]).toEqual([['tombstone 4'], 0, 4])
     durable()
     expect(replicas.size).toBe(1)
-    expect(() => lifecycle.create(range, 3 as ReplicaId)).toThrow('removed replica id')
+    expect(() => lifecycle.create(placeholderBookkeeping(range).descriptor, 3 as ReplicaId)).toThrow(
+      'removed replica id',
+    )
   })
 })

@@ -36,6 +36,7 @@ function node(lowest = 0, isSkipped = false) {
   const voters: number[] = []
   const discarded: Replica[] = []
   const creator = new ReplicaCreator({
+    isAbsorbed: () => false,
     replicas,
     random: new SeededRandom(1),
     minReplicaId: () => id(lowest),

@@ -35,6 +35,7 @@ export const anyDescriptor = fc.record({
   epoch: anyNumber,
   replicas: fc.array(anyReplica),
   nextReplica: anyNumber,
+  lastMerge: fc.option(fc.record({ range: anyNumber, generation: anyNumber }), { nil: undefined }),
 }) as unknown as fc.Arbitrary<Descriptor>
 
 const anyNode = fc.record({ node: anyNumber, clientAddress: fc.string(), peerAddress: fc.string(), pid: anyNumber })
@@ -104,6 +105,31 @@ export const anyCommand = fc.oneof(
   fc.record({ kind: fc.constant('gcThreshold'), version: anyVersion, threshold: anyVersion }),
   fc.record({ kind: fc.constant('digest'), version: anyVersion }),
   fc.record({ kind: fc.constant('rangeVersion'), version: anyVersion, to: anyNumber }),
+  fc.record({
+    kind: fc.constant('seal'),
+    version: anyVersion,
+    generation: anyNumber,
+    lastWritten: anyVersion,
+    right: anyNumber,
+    rightGeneration: anyNumber,
+  }),
+  fc.record({ kind: fc.constant('retire'), version: anyVersion, seal: anyVersion, lastWritten: fc.option(anyVersion) }),
+  fc.record({ kind: fc.constant('unpublish'), version: anyVersion, descriptors: fc.array(anyDescriptor) }),
+  fc.record({ kind: fc.constant('unseal'), version: anyVersion, seal: anyVersion }),
+  fc.record({
+    kind: fc.constant('absorb'),
+    version: anyVersion,
+    seal: anyVersion,
+    right: fc.record({
+      end: fc.option(anyKey),
+      generation: anyNumber,
+      clock: anyVersion,
+      lastWritten: anyVersion,
+      gcThreshold: anyVersion,
+      expiryThreshold: anyVersion,
+      digests: fc.array(anyNumber),
+    }),
+  }),
 ) as unknown as fc.Arbitrary<Command>
 
 export const anyRecord: fc.Arbitrary<StateRecord> = fc.record({

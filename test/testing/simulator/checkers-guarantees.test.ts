@@ -226,7 +226,7 @@ const record = (key: string, version: number, text: string | null): StateRecord 
   ({ key, version, codec: 'utf8', value: text === null ? null : Buffer.from(text) }) as unknown as StateRecord
 
 function entry(...records: StateRecord[]): AppliedEntry {
-  return { records, changeLog: null, outcomes: [], split: null, replicas: null, digest: null }
+  return { records, changeLog: null, outcomes: [], split: null, hasAbsorbed: false, replicas: null, digest: null }
 }
 
 describe('the digest of a range compared to the model', () => {

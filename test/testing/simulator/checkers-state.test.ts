@@ -23,7 +23,16 @@ function newViolations(): Violations {
 const NODE = 1 as never
 
 function entryOf(parts: Partial<AppliedEntry>): AppliedEntry {
-  return { records: [], changeLog: null, outcomes: [], split: null, replicas: null, digest: null, ...parts }
+  return {
+    records: [],
+    changeLog: null,
+    outcomes: [],
+    split: null,
+    hasAbsorbed: false,
+    replicas: null,
+    digest: null,
+    ...parts,
+  }
 }
 
 function record(key: string, version: number, text: string | null): StateRecord {

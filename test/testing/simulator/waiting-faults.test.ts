@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import type { Phase } from '../../../src/testing/simulator/faults/phases.js'
+import type { AwaitedPhase } from '../../../src/testing/simulator/faults/phases.js'
 import { WaitingFaults } from '../../../src/testing/simulator/faults/waiting-faults.js'
 import type { Fault } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
 
-function setUp(tryInject: (fault: Fault, phases: Set<Phase>) => boolean) {
+function setUp(tryInject: (fault: Fault, phases: Set<AwaitedPhase>) => boolean) {
   const scheduler = new Scheduler()
-  const phases = new Set<Phase>()
+  const phases = new Set<AwaitedPhase>()
   const injected: string[] = []
   const waiting = new WaitingFaults({
     scheduler,
@@ -17,7 +17,7 @@ function setUp(tryInject: (fault: Fault, phases: Set<Phase>) => boolean) {
       return tookEffect
     },
   })
-  const enter = (phase: Phase, { atMs, forMs }: { atMs: number; forMs: number }) => {
+  const enter = (phase: AwaitedPhase, { atMs, forMs }: { atMs: number; forMs: number }) => {
     scheduler.schedule(atMs, () => phases.add(phase))
     scheduler.schedule(atMs + forMs, () => phases.delete(phase))
   }
@@ -25,7 +25,7 @@ function setUp(tryInject: (fault: Fault, phases: Set<Phase>) => boolean) {
 }
 
 /** `forMs` distinguishes the faults. */
-function fault(forMs: number, during?: Phase): Fault {
+function fault(forMs: number, during?: AwaitedPhase): Fault {
   return { kind: 'transfer', target: 'leader', atMs: 0, forMs, ...(during === undefined ? {} : { during }) }
 }
 

@@ -1,5 +1,5 @@
 import type { Span } from '../../base/descriptor.js'
-import type { Generation, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
+import type { Generation, Key, NodeId, RangeId, ReplicaId } from '../../base/ids.js'
 import { NO_VERSION } from '../../base/ids.js'
 import { DATA_SPAN, META_SPAN } from '../../base/keyspace.js'
 import type {
@@ -62,7 +62,14 @@ interface Claim {
  */
 export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPassPlan {
   const ranges = byRange(inventories)
-  const viable = new Set(ranges.filter(canElect))
+  const electable = ranges.filter(canElect)
+  const byEnd = new Map(electable.toReversed().map((replicas) => [replicas[0]!.descriptor.span.end, replicas]))
+  // Returns the range that might still absorb the keys from this one on.
+  const absorberOf = (start: Key) => [byEnd.get(start)].find((left) => left !== undefined && mayBeSealed(left))
+  // A retired range never serves again, so its quorum is useless unless its neighbour absorbs it.
+  const viable = new Set(
+    electable.filter((replicas) => !isRetired(replicas) || absorberOf(replicas[0]!.descriptor.span.start)),
+  )
   const claimed = new RangeMap<RangeExtent>((extent) => extent)
   // Assigns to a replica the parts of its span that no earlier call has taken, and returns those parts.
   const claim = ({ descriptor, state }: Survivor): readonly Span[] => {
@@ -101,9 +108,12 @@ export function planRecovery(inventories: readonly NodeInventory[]): RecoveryPas
   const empty = gaps.map(
     (span): NodeStep => ({ node: first, step: { kind: 'forceQuorum', source: null, spans: [span] } }),
   )
+  // Merges must end first. A late `absorb` would give the recovered keys a second owner.
+  const absorbers = [...new Set(losses.map(({ span }) => absorberOf(span.start)))].filter((each) => each !== undefined)
+  for (const [each] of absorbers) awaited.add(rangeOf(each!))
   return {
     losses: losses.sort((a, b) => compareEnds(a.span.start, b.span.start)),
-    steps: losses.length === 0 ? [] : nextSteps(claims, empty),
+    steps: losses.length === 0 ? [] : absorbers.length > 0 ? absorbers.flatMap(unsealStep) : nextSteps(claims, empty),
     awaited: [...awaited],
     next: nextIds(inventories),
   }
@@ -168,6 +178,20 @@ function replicasThatMaySplit(replicas: readonly Survivor[]): readonly Survivor[
     if (state === 'none' || !newest.replicas.some((each) => each.replica === replica)) return false
     return !isServed(replicas) || descriptor.generation < newest.generation
   })
+}
+
+function isRetired(replicas: readonly Survivor[]): boolean {
+  return replicas.some(({ merge }) => merge === 'retired')
+}
+
+/** Only a leader knows for certain that its range is not sealed. */
+function mayBeSealed(replicas: readonly Survivor[]): boolean {
+  return !isRetired(replicas) && (!isServed(replicas) || replicas.some(({ merge }) => merge === 'sealed'))
+}
+
+function unsealStep(replicas: readonly Survivor[]): readonly NodeStep[] {
+  const leaders = replicas.filter(({ isServing, merge }) => isServing && merge === 'sealed')
+  return leaders.map((leader) => ({ node: leader.node, step: { kind: 'unseal', source: toReplicaRef(leader) } }))
 }
 
 function isServed(replicas: readonly Survivor[]): boolean {

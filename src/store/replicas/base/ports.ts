@@ -15,6 +15,7 @@ import type { PeerInventory, RecoveryRecord } from '../../../common/base/recover
 import type { RangeMetadata } from '../../kv/types.js'
 import type { Entry, Message } from '../../raft/types.js'
 import type { SnapshotPosition } from '../../storage/types.js'
+import type { MergeMessage } from './merge-messages.js'
 import type { ResolverMessage } from './resolver-messages.js'
 
 // The messages that nodes exchange besides Raft's own, and the injected interfaces ("ports") through which the store
@@ -353,6 +354,7 @@ export type PeerMessage =
   | AllocatedMessage
   | DiskFullMessage
   | ResolverMessage
+  | MergeMessage
   | ReplicaMessage
   | PlacementMessage
   | MoveMessage

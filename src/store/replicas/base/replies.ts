@@ -67,9 +67,13 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
     case 'rangeMoved':
       return errorReply(
         id,
-        failure('RANGE_MOVED', 'the range was split after the client cached its route; retry with the new route', {
-          routes: movedRoutes(),
-        }),
+        failure(
+          'RANGE_MOVED',
+          'the range was split or merged after the client cached its route; retry with the new route',
+          {
+            routes: movedRoutes(),
+          },
+        ),
       )
     case 'outOfOrder':
       return errorReply(

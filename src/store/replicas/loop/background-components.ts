@@ -1,7 +1,9 @@
+import type { NodeInfo } from '../../../common/base/descriptor.js'
 import { type IncarnationId, META_RANGE, type NodeId, type RangeId, type Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify, Clock, Logger, Metrics, Random } from '../../../common/base/ports.js'
 import { neverBuggify, silentMetrics } from '../../../common/base/ports.js'
+import type { Lock } from '../../kv/transactions/table.js'
 import type { StateStore, Wal } from '../../storage/types.js'
 import { Drain } from '../background/drain.js'
 import { GcScheduler } from '../background/gc/garbage-collector.js'
@@ -10,6 +12,8 @@ import { MembershipChanger } from '../background/membership/membership-changer.j
 import { OrphanedReplicas } from '../background/membership/orphaned-replicas.js'
 import { ReplicaCreator } from '../background/membership/replica-creator.js'
 import { SkippedSplits } from '../background/membership/skipped-splits.js'
+import { MergeCleaner } from '../background/merges/merge-cleaner.js'
+import { RangeMerger } from '../background/merges/range-merger.js'
 import { RangeVersions } from '../background/range-versions.js'
 import { ConsistencyChecker } from '../background/repair/consistency-checker.js'
 import { EntryRepair } from '../background/repair/entry-repair.js'
@@ -35,6 +39,7 @@ import type { LockWaits } from '../requests/transactions/lock-waits.js'
 import { Expirer } from '../requests/ttl/expirer.js'
 
 export interface BackgroundDeps {
+  readonly self: NodeInfo
   readonly replicas: Map<RangeId, Replica>
   readonly recent: RecentReplicas
   readonly factory: ReplicaFactory
@@ -44,6 +49,7 @@ export interface BackgroundDeps {
   readonly stateSync: StateSync
   readonly diskSpace: DiskSpace
   readonly lockWaits: LockWaits
+  wound(lock: Lock): void
   readonly throttle: SnapshotThrottle
   readonly index: MetaIndex
   readonly ids: RangeIdPool
@@ -93,6 +99,7 @@ const INTERVAL_TICKS = {
   floors: 25,
   digests: 500,
   sizes: 500,
+  merges: 25,
   rangeVersions: 50,
   replay: 25,
   expiringRanges: 50,
@@ -100,7 +107,7 @@ const INTERVAL_TICKS = {
 
 /**
  * Creates and schedules a node's background work: membership changes, snapshots, repairs, garbage collection, splits,
- * the expiry of keys, and draining.
+ * merges, the expiry of keys, and draining.
  */
 export class BackgroundComponents {
   readonly lifecycle: ReplicaLifecycle
@@ -113,9 +120,11 @@ export class BackgroundComponents {
   readonly stateRepair: StateRepair
   readonly consistency: ConsistencyChecker
   readonly splitter: Splitter
+  readonly merger: RangeMerger
   readonly expirer: Expirer
   readonly versions: RangeVersions
   readonly #collector: GcScheduler
+  readonly #mergeCleaner: MergeCleaner
   readonly #thresholds: ThresholdAdvancer
   readonly #deps: BackgroundDeps
   #drain: Drain | null = null
@@ -161,7 +170,8 @@ export class BackgroundComponents {
       random,
       minReplicaId,
       skippedSplits,
-      create: (range, replica) => lifecycle.create(range, replica),
+      isAbsorbed: (range) => index.isAbsorbed(range),
+      create: (of, replica) => lifecycle.create(of, replica),
       createSplitVoter: (of, replica) => lifecycle.createSplitVoter(of, replica),
       discard: remove,
       send,
@@ -228,6 +238,8 @@ export class BackgroundComponents {
     })
     this.consistency = new ConsistencyChecker({ limits, replicas, send, markActive, onDivergence })
     this.splitter = new Splitter(deps)
+    this.merger = new RangeMerger({ ...deps, self: deps.self.node, monotonicMs })
+    this.#mergeCleaner = new MergeCleaner({ ...deps, remove })
     this.expirer = new Expirer({ ...deps, monotonicMs })
     const sync = (done: () => void) => stateSync.start(done)
     const snapshots = () => [...this.sender.pinnedStates, ...this.receiver.pinnedStates]
@@ -264,6 +276,9 @@ export class BackgroundComponents {
       run: () => consistency.poll(recent.rotation(), now()),
     })
     every(INTERVAL_TICKS.sizes, { run: () => this.splitter.poll() })
+    every(INTERVAL_TICKS.merges, { run: () => this.merger.startRound(recent.values()) })
+    every(INTERVAL_TICKS.merges, { run: () => this.#mergeCleaner.poll(recent.values()) })
+    pollWhileWaiting(1, this.merger)
     every(INTERVAL_TICKS.replay, { hasWork: () => stateSync.isReplayLong, run: () => stateSync.request() })
     pollWhileWaiting(INTERVAL_TICKS.rangeVersions, versions)
   }
@@ -280,8 +295,8 @@ export class BackgroundComponents {
 
   /** The components that handle messages from other nodes. */
   get messageHandlers() {
-    const { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency } = this
-    return { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency }
+    const { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency, merger } = this
+    return { orphans, creator, membership, sender, receiver, repair, stateRepair, consistency, merger }
   }
 
   /**

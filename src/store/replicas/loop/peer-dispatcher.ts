@@ -4,6 +4,7 @@ import type { PlacementAgent } from '../background/allocator/placement-agent.js'
 import type { MembershipChanger } from '../background/membership/membership-changer.js'
 import { type OrphanedReplicas, removalNotice } from '../background/membership/orphaned-replicas.js'
 import type { ReplicaCreator } from '../background/membership/replica-creator.js'
+import type { RangeMerger } from '../background/merges/range-merger.js'
 import type { RecoveryHandler } from '../background/recovery/recovery.js'
 import type { ConsistencyChecker } from '../background/repair/consistency-checker.js'
 import type { EntryRepair } from '../background/repair/entry-repair.js'
@@ -36,6 +37,7 @@ export interface PeerDispatcherDeps {
   readonly repair: EntryRepair
   readonly stateRepair: StateRepair
   readonly consistency: ConsistencyChecker
+  readonly merger: RangeMerger
   /**
    * Makes the range's Raft log reach an MVCC version, with an empty entry if necessary, so that a follower can serve
    * reads at that version.
@@ -138,6 +140,10 @@ export class PeerDispatcher {
       case 'resolve':
       case 'resolved':
         return this.#deps.resolver.deliver(message)
+      case 'mergeOffer':
+      case 'retireRequest':
+      case 'retireAnswer':
+        return this.#deps.merger.handleMessage(from, message)
       case 'nodeHeartbeat':
         // `NodeHeartbeats` already handled it when the frame arrived.
         return

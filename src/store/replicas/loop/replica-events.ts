@@ -26,14 +26,23 @@ interface ReplicaEventDeps {
   metaPublisher(): MetaPublisher
   requests(): RequestHandler
   background(): BackgroundComponents
-  /** Called when the replica becomes the leader, and when a split changes a leader's span. */
+  /** Called when the replica becomes the leader, and when a split or merge changes a leader's span. */
   onLeading(replica: Replica): void
+  onAbsorbed(replica: Replica): void
   onApplied(replica: Replica, applied: AppliedEntry): void
 }
 
 /** Creates the callbacks that forward replica events to the store components that react to them. */
 export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
   const { index, nodes, outbox, logger, metaPublisher, requests, background } = deps
+  const onAbsorbed = (replica: Replica): void => {
+    const { range, generation } = replica.descriptor
+    logger.log('info', 'merged', { range, generation })
+    background().splitter.measureSoon(replica)
+    if (replica.isLeader) deps.onLeading(replica)
+    metaPublisher().reportSoon()
+    deps.onAbsorbed(replica)
+  }
   return {
     send(replica, message) {
       const node = replica.nodeOf(message.to)
@@ -47,6 +56,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
         }
       }
       if (applied.changeLog !== null) replica.retention.recordWrite(replica.clock)
+      if (applied.hasAbsorbed) onAbsorbed(replica)
       background().lifecycle.onApplied(replica)
       deps.onApplied(replica, applied)
       background().expirer.onApplied(replica, applied.records)

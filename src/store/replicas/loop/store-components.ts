@@ -178,6 +178,7 @@ export class StoreComponents {
       lockWaits: this.lockWaits,
       transactions: this.transactions,
       onRead: () => this.throttle.onRequest(),
+      isPreparingMerge: (replica) => this.background.merger.isPreparing(replica),
       limits,
       replicas,
       routes,
@@ -219,6 +220,7 @@ export class StoreComponents {
     this.background = new BackgroundComponents({
       ...options,
       lockWaits: this.lockWaits,
+      wound: (lock) => resolver.wound(lock),
       replicas,
       recent: this.recent,
       factory,
@@ -323,6 +325,10 @@ export class StoreComponents {
       codec,
       buggify,
       walBatch: () => this.writer.lastNumber,
+      allocateStorage: () => {
+        this.#loop.wake()
+        return this.writer.allocateStorage()
+      },
       tick: () => this.ticker.now,
       now: () => this.time.now,
       monotonicMs: () => clock.monotonicMs(),
@@ -337,6 +343,10 @@ export class StoreComponents {
         requests: () => this.requests,
         background: () => this.background,
         onLeading: (replica) => this.placement.stats.markDirty(replica),
+        onAbsorbed: (replica) => {
+          this.stateSync.request()
+          if (replica.isLeader) this.#options.metrics?.count('range_merges_total', 1)
+        },
         onApplied: (replica, applied) => {
           this.stateSync.countApplied(replica.range, applied.outcomes.length)
           if (applied.outcomes.length > 0) this.throttle.onRequest()

@@ -473,6 +473,11 @@ export class Store {
     return this.#components.placement.underReplicatedRanges
   }
 
+  /** The number of sealed ranges that this node leads. */
+  get mergesInProgress(): number {
+    return this.#components.background.merger.sealedCount
+  }
+
   /** The size and limit of every queue in the store. */
   queues(): readonly QueueUsage[] {
     const { requests, replicas, background, transfers, followerReads, watches } = this.#components

@@ -31,7 +31,7 @@ interface Lookup {
  */
 export class ReplicaAppliedState {
   readonly #range: RangeId
-  readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch' | 'limits'>
+  readonly #host: Pick<ReplicaHost, 'state' | 'codec' | 'walBatch' | 'allocateStorage' | 'limits'>
   readonly #self: Pick<ReplicaInit, 'id' | 'raft'>
   readonly #onFetched: () => void
   #machine: RangeStateMachine
@@ -175,7 +175,20 @@ export class ReplicaAppliedState {
     this.#lost = NONE
     this.#applied = { index: entry.index, term: entry.term }
     this.#write(applied, changeLogRecord)
+    if (applied.hasAbsorbed) this.#startEmpty()
     return applied
+  }
+
+  /**
+   * Moves the merged span to a new storage id. The old id may still hold rows of the right range from before a split,
+   * without their later deletes, or be in the process of deleting them.
+   *
+   * The old records stay until a checkpoint covers the merge, so a restart can replay it, with yet another id. Local
+   * replicas of other ranges are left alone, although their spans may overlap this one for a while. An older one may
+   * still have to apply a split, and a newer one has more data. They share no storage id with it, so no harm results.
+   */
+  #startEmpty(): void {
+    this.#storages = [{ span: this.#machine.bookkeeping.descriptor.span, storage: this.#host.allocateStorage() }]
   }
 
   /** Starts scanning for the commands' span conditions. Those outside the range are skipped. */

@@ -123,7 +123,7 @@ export class Checkpoints {
 
   /**
    * The span that the replica had before it first skipped a split by installing a snapshot, or null. `SkippedSplits`
-   * uses it to recognize the ranges that were split off. Spans only shrink, so it covers later skipped splits too.
+   * uses it to recognize the ranges that were split off. It covers later skipped splits too.
    */
   get vacated(): VacatedSpan | null {
     return this.#vacated

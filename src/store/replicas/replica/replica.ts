@@ -2,9 +2,11 @@ import type { Descriptor, ReplicaDescriptor } from '../../../common/base/descrip
 import type { Key, LogIndex, NodeId, RangeId, ReplicaId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import { overlaps } from '../../../common/base/span.js'
 import type { ReplicaStatus } from '../../../common/protocol/status.js'
+import type { KnownRange } from '../../../common/range/absorbed.js'
 import { neededChangeLogs } from '../../kv/lineage.js'
+import { isRetired } from '../../kv/merge.js'
 import type { RangeStateMachine } from '../../kv/state-machine.js'
-import type { Command, Lineage, RangeMetadata } from '../../kv/types.js'
+import type { Command, Lineage, RangeMetadata, SplitPosition } from '../../kv/types.js'
 import type { Raft } from '../../raft/raft.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { PersistedWrite } from '../../raft/write-tracker.js'
@@ -52,6 +54,8 @@ export class Replica implements WalClient, Schedulable {
   scheduledTick = 0
   /** Owned by `ReplicaCounters`. */
   counterFlags = 0
+  /** What the leader said about the range when it placed this replica. Until a snapshot, nothing else is known. */
+  placedBy: KnownRange | null = null
   readonly #host: ReplicaHost<Replica>
   readonly #checkpoints: Checkpoints
   #isDraining = false
@@ -165,6 +169,11 @@ export class Replica implements WalClient, Schedulable {
 
   get descriptor(): Descriptor {
     return this.machine.bookkeeping.descriptor
+  }
+
+  /** Whether the range has given up its keys in a merge. */
+  get isRetired(): boolean {
+    return isRetired(this.machine.bookkeeping)
   }
 
   /** The timestamp of the last applied entry. The replica has every write up to this version, except on locked keys. */
@@ -374,6 +383,15 @@ export class Replica implements WalClient, Schedulable {
     if (!this.hasUnapplied || next === this.#firstCorruptIndex) return false
     this.#host.markActive(this)
     return true
+  }
+
+  /** The splits in the part of the log that is not known to be committed, up to the first corrupt entry. */
+  uncommittedSplits(): readonly (SplitPosition & { readonly child: RangeId })[] {
+    const to = Math.min(this.raft.lastIndex, (this.#firstCorruptIndex ?? Number.POSITIVE_INFINITY) - 1) as LogIndex
+    return this.raft.uncommittedEntries(to).flatMap((entry) => {
+      const last = this.#commandsOf(entry).at(-1)
+      return last?.kind === 'split' ? [{ index: entry.index, term: entry.term, child: last.child }] : []
+    })
   }
 
   /**

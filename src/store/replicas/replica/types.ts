@@ -1,4 +1,4 @@
-import type { LogIndex, RangeId, ReplicaId, Term, Version } from '../../../common/base/ids.js'
+import type { LogIndex, RangeId, ReplicaId, StorageId, Term, Version } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Buggify } from '../../../common/base/ports.js'
 import type { SessionTable } from '../../kv/sessions.js'
@@ -17,6 +17,8 @@ export interface ReplicaHost<R = never> {
   readonly codec: EntryCodec
   /** The number of the WAL batch that makes all entries appended so far durable on this node. */
   walBatch(): number
+  /** Returns a new storage id. Later state writes wait until it is durable, because they wait for `walBatch`. */
+  allocateStorage(): StorageId
   /** The node's clock in ticks. */
   tick(): number
   /** This node's estimate of the cluster's time (see `LogTime`). A command proposed now gets at least this version. */

@@ -30,6 +30,7 @@ import type {
 import { isForAnyReplica, type WeakRead } from '../../../common/protocol/weak-read.js'
 import { isCommit } from '../../../common/protocol/write.js'
 import { ttlOf, writeKind } from '../../../common/protocol/writes.js'
+import { describeMerging, isMerging } from '../../kv/merge.js'
 import { needsLogTime } from '../../kv/ttl.js'
 import type { StateStore } from '../../storage/types.js'
 import type { StoreOutbox } from '../base/outbox.js'
@@ -81,6 +82,8 @@ export interface RequestHandlerDeps {
   markActive(replica: Replica): void
   /** Called for each read that arrives, so that background work can yield to clients. */
   onRead(): void
+  /** Whether the range is waiting for its transactions to end, in order to merge. */
+  isPreparingMerge(replica: Replica): boolean
   recover(request: RecoverRequest): Reply
   status(id: number): Reply
   handlePlacement(request: PlacementRequest | ConfigureRequest, sink: ReplySink): void
@@ -226,7 +229,9 @@ export class RequestHandler {
       )
       return null
     }
-    const message = `this node has no replica of range ${request.range} at generation ${request.generation} that covers these keys`
+    const message = replica?.isRetired
+      ? describeMerging(replica.machine.bookkeeping)
+      : `this node has no replica of range ${request.range} at generation ${request.generation} that covers these keys`
     const routes = this.#deps.routes.forKeys(requestKeys(request))
     this.reject(request, sink, failure('RANGE_MOVED', message, { routes }))
     return null
@@ -329,6 +334,10 @@ export class RequestHandler {
       const message = 'this node cannot start a TTL until it has observed the clocks of a majority; retry shortly'
       return this.reject(request, sink, failure('UNAVAILABLE', message))
     }
+    if (isMerging(replica.machine.bookkeeping))
+      return this.#rejectOverloaded(request, sink, describeMerging(replica.machine.bookkeeping))
+    if (request.transaction?.prepare && this.#deps.isPreparingMerge(replica))
+      return this.#rejectOverloaded(request, sink, `range ${replica.range} is empty and is about to be merged`)
     // A push gets a version above this one.
     const firstSent = request.transaction?.prepare?.id.firstSent
     if (firstSent !== undefined && this.#rejectIfTooFarAhead(request, firstSent, sink)) return

@@ -31,6 +31,7 @@ import {
   writeReplicas,
 } from './fields.js'
 import { FORMAT, readFlags, readFormat, writeFlags } from './header.js'
+import { readAbsorb, readLastMerge, readRetire, readSeal, writeLastMerge, writeMergeCommand } from './merge.js'
 import { readOpenTransaction, writeOpenTransaction } from './transaction.js'
 
 // Layout of a Raft entry's payload: format (1 byte), CRC-32 of the rest (4 bytes), flags and optional fields (see
@@ -55,6 +56,11 @@ const Kind = {
   push: 11,
   forget: 12,
   reopen: 13,
+  seal: 14,
+  retire: 15,
+  absorb: 16,
+  unseal: 17,
+  unpublish: 18,
 } as const
 /**
  * The kinds of id that an 'allocate' command hands out. The index is stored on disk, so the order must never change.
@@ -65,6 +71,13 @@ const counters: readonly AllocateCommand['counter'][] = ['range', 'node']
 const HAS_ORIGIN = 1
 /** A flag of write commands: the leader's log time follows the batch. */
 const HAS_LOG_TIME = 0x80
+/** A flag of publish commands: each descriptor is followed by its last merge. Only range version 2 has merges. */
+const HAS_MERGES = 0x40
+const KNOWN_FLAGS: Readonly<Record<number, number>> = {
+  [Kind.write]: HAS_ORIGIN | HAS_LOG_TIME,
+  [Kind.split]: HAS_ORIGIN,
+  [Kind.publish]: HAS_MERGES,
+}
 
 const writer = new ByteWriter()
 const sessions = new SessionIdEncoder()
@@ -117,11 +130,14 @@ function writeCommand(command: Command): void {
       writer.uint56(command.threshold)
       return
     case 'publish':
-      writeCommandHeader(Kind.publish, command.version, 0)
+      return writePublish(command)
+    case 'unpublish':
+      writeCommandHeader(Kind.unpublish, command.version, 0)
       writer.varint(command.descriptors.length)
-      for (const descriptor of command.descriptors) writeDescriptor(writer, descriptor)
-      writer.varint(command.nodes.length)
-      for (const node of command.nodes) writeNode(writer, node)
+      for (const descriptor of command.descriptors) {
+        writeDescriptor(writer, descriptor)
+        writeLastMerge(writer, descriptor)
+      }
       return
     case 'allocate':
       writeCommandHeader(Kind.allocate, command.version, 0)
@@ -166,9 +182,27 @@ function writeCommand(command: Command): void {
       writeCommandHeader(Kind.reopen, command.version, 0)
       writeOpenTransaction(writer, command.open)
       return
+    case 'seal':
+    case 'retire':
+    case 'absorb':
+    case 'unseal':
+      writeCommandHeader(Kind[command.kind], command.version, 0)
+      return writeMergeCommand(writer, command)
     default:
       assertNever(command)
   }
+}
+
+function writePublish({ version, descriptors, nodes }: PublishCommand): void {
+  const hasMerges = descriptors.some(({ lastMerge }) => lastMerge !== undefined)
+  writeCommandHeader(Kind.publish, version, hasMerges ? HAS_MERGES : 0)
+  writer.varint(descriptors.length)
+  for (const descriptor of descriptors) {
+    writeDescriptor(writer, descriptor)
+    if (hasMerges) writeLastMerge(writer, descriptor)
+  }
+  writer.varint(nodes.length)
+  for (const node of nodes) writeNode(writer, node)
 }
 
 function writeCommandHeader(kind: number, version: Version, flags: number): void {
@@ -192,8 +226,7 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
   const kind = reader.uint8()
   const flags = reader.uint8()
   const version = reader.uint56() as Version
-  const known = kind === Kind.write ? HAS_ORIGIN | HAS_LOG_TIME : kind === Kind.split ? HAS_ORIGIN : 0
-  if ((flags & ~known) !== 0)
+  if ((flags & ~(KNOWN_FLAGS[kind] ?? 0)) !== 0)
     throw new UnknownFormatError(`a command of kind ${kind} has unknown flags 0x${flags.toString(16)}`)
   switch (kind) {
     case Kind.write:
@@ -203,7 +236,11 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
     case Kind.expiryThreshold:
       return { kind: 'expiryThreshold', version, threshold: reader.uint56() as Version }
     case Kind.publish:
-      return readPublish(reader, version)
+      return readPublish(reader, { version, flags })
+    case Kind.unpublish: {
+      const descriptors = Array.from({ length: reader.count() }, () => readLastMerge(reader, readDescriptor(reader)))
+      return { kind: 'unpublish', version, descriptors }
+    }
     case Kind.allocate:
       return readAllocate(reader, version)
     case Kind.replicas:
@@ -226,6 +263,14 @@ function readCommand(reader: ByteReader, sessionIds: SessionId[]): Command {
       }
     case Kind.reopen:
       return { kind: 'reopen', version, open: readOpenTransaction(reader) }
+    case Kind.seal:
+      return readSeal(reader, version)
+    case Kind.retire:
+      return readRetire(reader, version)
+    case Kind.absorb:
+      return readAbsorb(reader, version)
+    case Kind.unseal:
+      return { kind: 'unseal', version, seal: reader.uint56() as Version }
     default:
       throw new UnknownFormatError(`unknown command kind ${kind}`)
   }
@@ -261,9 +306,12 @@ interface CommandHeader {
   readonly flags: number
 }
 
-function readPublish(reader: ByteReader, version: Version): PublishCommand {
+function readPublish(reader: ByteReader, { version, flags }: CommandHeader): PublishCommand {
   const descriptors = []
-  for (let remaining = reader.count(); remaining > 0; remaining--) descriptors.push(readDescriptor(reader))
+  for (let remaining = reader.count(); remaining > 0; remaining--) {
+    const descriptor = readDescriptor(reader)
+    descriptors.push((flags & HAS_MERGES) === 0 ? descriptor : readLastMerge(reader, descriptor))
+  }
   const nodes = []
   for (let remaining = reader.count(); remaining > 0; remaining--) nodes.push(readNode(reader))
   return { kind: 'publish', version, descriptors, nodes }

@@ -100,8 +100,8 @@ export class WalContents {
           this.#ranges.delete(range)
         }
         this.#tombstones.set(range, row.index as ReplicaId)
-        // Keep only the span of the range's first tombstone. A range only shrinks, so that span contains all later
-        // ones.
+        // Keep only the span of the range's first tombstone. It is the oldest, and so proves the most (see
+        // `SkippedSplits`).
         if (body?.length && !this.#vacated.has(range)) this.#vacated.set(range, unpackVacated(body))
         return
       case 'lineage':

@@ -11,6 +11,7 @@ import { checkEntrySizes } from './entry-sizes.js'
 import { LeaderChecker } from './leaders.js'
 import { LockTableChecker } from './lock-tables.js'
 import { LogChecker } from './logs.js'
+import { MergeChecker } from './merges.js'
 import { MoveChecker } from './moves.js'
 import { QueueChecker } from './queues.js'
 import { ReadReplyChecker } from './read-replies.js'
@@ -47,6 +48,7 @@ export class ClusterCheckers {
   readonly records: RecordsModel
   readonly readReplies: ReadReplyChecker
   readonly queues: QueueChecker
+  readonly merges: MergeChecker
   readonly #moves: MoveChecker
   readonly #terms: TermChecker
   readonly #sessions: SessionChecker
@@ -76,6 +78,7 @@ export class ClusterCheckers {
     this.records = new RecordsModel(this.violations)
     this.readReplies = new ReadReplyChecker(this.violations, this.records)
     this.queues = new QueueChecker(this.violations)
+    this.merges = new MergeChecker(this.violations, this.records)
     this.#moves = new MoveChecker(this.violations)
     this.#terms = new TermChecker(this.violations)
     this.#sessions = new SessionChecker(this.violations)
@@ -128,7 +131,9 @@ export class ClusterCheckers {
     if (isFirst) {
       this.#onFirstApplied(state, bookkeeping.descriptor, applied)
       const { gcThreshold: history, expiryThreshold: sessions } = bookkeeping
-      this.retention.onApplied(state, { history, sessions })
+      this.retention.onApplied(state, { history, sessions }, applied.hasAbsorbed)
+      const absorbed = this.merges.onApplied(bookkeeping, applied.hasAbsorbed)
+      if (absorbed !== null) this.durability.onAbsorbed(absorbed)
     }
     if (this.applied.isTampered(node, state)) return state
     this.#tables.checkIfNew(node, replica)

@@ -22,6 +22,7 @@ export class DurabilityChecker {
   readonly #newest = new Map<RangeId, CommittedEntry>()
   /** Replicas that have lost votes or data and must never vote again. */
   readonly #lostReplicas = new Set<string>()
+  readonly #absorbed = new Set<RangeId>()
 
   constructor(violations: Violations, logs: Pick<LogChecker, 'isDurable' | 'wasDurable' | 'minReplicaId'>) {
     this.#violations = violations
@@ -34,6 +35,7 @@ export class DurabilityChecker {
    */
   onCommitted({ index, term, descriptor }: CommittedEntry): void {
     const { range } = descriptor
+    if (this.#absorbed.has(range)) return
     // In a joint configuration, only the entry that enters it is checked against both voter sets. Later entries (those
     // with an unchanged epoch) may commit after the leader has appended the final configuration, when only the new
     // voters count.
@@ -48,6 +50,12 @@ export class DurabilityChecker {
       )
     }
     this.#newest.set(range, { index, term, descriptor })
+  }
+
+  /** Records that the range was merged into another, after which its replicas may be deleted. */
+  onAbsorbed(range: RangeId): void {
+    this.#absorbed.add(range)
+    this.#newest.delete(range)
   }
 
   /** Records a split. A node that has lost the parent range's data has also lost the child's. */

@@ -1,6 +1,7 @@
 import { descriptorsOf } from '../health.js'
 import type { SimNode } from '../node.js'
 import type { ClusterCheckers } from './cluster.js'
+import { findSharedKeys } from './merges.js'
 import { checkStored } from './stored.js'
 import { findPreambleDuplicate } from './wal-preamble.js'
 
@@ -16,6 +17,8 @@ export function checkInvariants(checkers: ClusterCheckers, nodes: readonly SimNo
       id,
       initialized.map((replica) => replica.descriptor),
     )
+    const shared = findSharedKeys(initialized)
+    checkers.violations.require(shared === null, () => `${endpoint}: ${shared}`)
     checkers.queues.check(id, store.queues())
   }
   checkers.durability.checkQuorums()

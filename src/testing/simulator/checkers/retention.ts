@@ -43,6 +43,7 @@ export class RetentionChecker {
   onApplied(
     { range, index, clock }: { range: RangeId; index: LogIndex; clock: Version },
     thresholds: Thresholds,
+    hasAbsorbed = false,
   ): void {
     const ms = this.#nowMs()
     const timeline = this.#ranges.get(range) ?? { thresholds, samples: [] }
@@ -54,8 +55,9 @@ export class RetentionChecker {
       ['outcomes', 'sessions', sessionsMs ?? 0],
     ] as const) {
       const threshold = thresholds[name]
-      // Only increases are checked, because a range created by a split inherits its parent's thresholds.
-      if (threshold <= timeline.thresholds[name]) continue
+      // Only increases are checked, because a range created by a split inherits its parent's thresholds. A merge
+      // adopts those of the absorbed range.
+      if (threshold <= timeline.thresholds[name] || hasAbsorbed) continue
       const old = timeline.samples.findLast((sample) => sample.ms <= ms - retentionMs * (1 - DRIFT))
       // `old` is the newest entry whose retention has passed, so the threshold may rise to just above it. If the range
       // has no such entry, it may still discard what precedes its first entry: that data was inherited in a split, and

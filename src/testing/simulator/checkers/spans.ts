@@ -14,9 +14,13 @@ export function findGapOrOverlap(descriptors: readonly Descriptor[]): string | n
   return null
 }
 
-/** Describes an overlap between two spans, or returns null if there is none. */
+/**
+ * Describes an overlap between two spans, or returns null if there is none. A range that has merged may overlap replicas
+ * that are behind or ahead of it.
+ */
 export function findOverlap(descriptors: readonly Descriptor[]): string | null {
-  const sorted = [...descriptors].sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
+  const unmerged = descriptors.filter(({ lastMerge }) => lastMerge === undefined)
+  const sorted = unmerged.sort((a, b) => (a.span.start < b.span.start ? -1 : 1))
   for (const [index, { range, span }] of sorted.entries()) {
     const next = sorted[index + 1]
     if (next !== undefined && (span.end === null || span.end > next.span.start)) {

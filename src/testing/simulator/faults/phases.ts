@@ -1,5 +1,6 @@
 import type { Descriptor } from '../../../common/base/descriptor.js'
 import type { LogIndex, NodeId, RangeId, Term } from '../../../common/base/ids.js'
+import { isMerging } from '../../../store/kv/merge.js'
 import type { Replica } from '../../../store/replicas/replica/replica.js'
 import { descriptorsOf, hasTransitionalRole } from '../health.js'
 import type { SimNode } from '../node.js'
@@ -28,6 +29,9 @@ export const PHASES = [
 ] as const
 
 export type Phase = (typeof PHASES)[number]
+
+/** What a fault can wait for. Only some runs have merges, so coverage does not count them as a phase. */
+export type AwaitedPhase = Phase | 'merge'
 
 type BusyPhase = Exclude<Phase, 'idle'>
 
@@ -58,7 +62,9 @@ export class PhaseDetector {
     return busy.length === 0 ? ['idle'] : busy
   }
 
-  isIn(phase: Phase): boolean {
+  isIn(phase: AwaitedPhase): boolean {
+    if (phase === 'merge')
+      return this.#running().some(({ store }) => some(store!.replicas, ({ machine }) => isMerging(machine.bookkeeping)))
     return phase === 'idle' ? !busyPhases.some((each) => this.#isBusyWith(each)) : this.#isBusyWith(phase)
   }
 

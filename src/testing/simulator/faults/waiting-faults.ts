@@ -1,6 +1,6 @@
 import type { Fault } from '../plans/fault-plan.js'
 import type { Scheduler } from '../world/scheduler.js'
-import type { Phase } from './phases.js'
+import type { AwaitedPhase } from './phases.js'
 
 /** Interval between checks. The shortest phase, a split, lasts for a few milliseconds. */
 const POLL_MS = 2
@@ -12,7 +12,7 @@ interface WaitingFault {
 
 export interface WaitingFaultsOptions {
   readonly scheduler: Scheduler
-  isIn(phase: Phase): boolean
+  isIn(phase: AwaitedPhase): boolean
   /** Tries to inject the fault, and returns whether it took effect. */
   tryInject(fault: Fault): boolean
 }
@@ -26,7 +26,7 @@ export class WaitingFaults {
   #waiting: WaitingFault[] = []
   #isPollScheduled = false
   /** Caches `isIn` during one poll. It is cleared after every injection attempt, which may change the phase. */
-  readonly #phaseCache = new Map<Phase, boolean>()
+  readonly #phaseCache = new Map<AwaitedPhase, boolean>()
 
   constructor(options: WaitingFaultsOptions) {
     this.#options = options
@@ -61,7 +61,7 @@ export class WaitingFaults {
     return tookEffect
   }
 
-  #isIn(phase: Phase): boolean {
+  #isIn(phase: AwaitedPhase): boolean {
     const known = this.#phaseCache.get(phase) ?? this.#options.isIn(phase)
     this.#phaseCache.set(phase, known)
     return known

@@ -1,5 +1,5 @@
 import type { LimitValues } from '../../../common/base/limits.js'
-import type { Phase } from '../faults/phases.js'
+import type { AwaitedPhase } from '../faults/phases.js'
 import type { DiskPart } from '../world/disk.js'
 import type { LinkQuality } from '../world/network.js'
 import type { PlacementAction } from './placement-actions.js'
@@ -67,7 +67,7 @@ export interface FaultTiming {
    * From `atMs` on, the fault waits until the cluster is in this phase and the fault can take effect. Default: it takes
    * effect at `atMs` or never.
    */
-  readonly during?: Phase
+  readonly during?: AwaitedPhase
   /**
    * How long the fault waits for its phase, or for its preconditions. With a phase, the default is 3,000. Without one,
    * data loss and torn writes wait for up to `forMs`, and other faults do not wait.
@@ -176,6 +176,8 @@ export interface FaultPlan {
   readonly watchers?: number
   /** Whether backups are made all the time, and restored at the end. Default false. */
   readonly backups?: boolean
+  /** Whether further keys are written, split and deleted in cycles, so that their ranges merge. Default false. */
+  readonly merges?: boolean
   /** Maximum pause of a client between two calls, in milliseconds. */
   readonly thinkMsMax: number
   /** Number of keys that are written individually; some more are written in pairs. Default 16. */
@@ -223,7 +225,7 @@ export function describePlan(plan: FaultPlan): string {
   const { nodes, replicas = nodes, ranges, clients, callers = 1, readers = 0, watchers = 0 } = plan
   const { thinkMsMax, faults, clockOffsetsMs, syncMsMax } = plan
   const calls = `${clients} clients with ${callers} concurrent callers that pause up to ${Math.round(thinkMsMax)} ms`
-  const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}${watchers === 0 ? '' : `, ${watchers} that watch`}${plan.backups ? ', backups' : ''}`
+  const size = `${nodes} nodes, ${ranges} data ranges with ${replicas} replicas, ${calls}${readers === 0 ? '' : `, ${readers} that only read`}${watchers === 0 ? '' : `, ${watchers} that watch`}${plan.backups ? ', backups' : ''}${plan.merges ? ', merges' : ''}`
   const rest = `clocks off by ${clockOffsetsMs.join(', ')} ms, syncs up to ${syncMsMax} ms`
   const limits = Object.entries(plan.limits ?? {}).map(([name, value]) => `${name} ${value}`)
   return [

@@ -39,7 +39,11 @@ export function placementReply(allocator: Allocator, self: NodeId, request: Plac
     view.ranges.every(({ bytes, isJoint, leader }) => bytes !== null && leader !== null && !isJoint)
   const report = {
     allocator: self,
-    settings: { ...settings, snapshotBytesPerSecond: allocator.snapshotBytesPerSecond },
+    settings: {
+      ...settings,
+      snapshotBytesPerSecond: allocator.snapshotBytesPerSecond,
+      mergeRanges: settings.mergeRanges ?? false,
+    },
     progress: allocator.progress(view),
     balanced: isSteady && planPlacement(view).length === 0,
     nodes: view.nodes.map((node) => nodeRow(node, view)),
@@ -71,6 +75,10 @@ function nodeRow(
 /** Validates and saves a change to the placement settings or to a node's membership status. */
 export function configure(allocator: Allocator, request: ConfigureRequest, reply: (reply: Reply) => void): void {
   const { id } = request
+  if (request.mergeRanges && !allocator.supportsMerges) {
+    const message = 'ranges cannot merge before the upgrade is finalized: run `holdfast node finalize-upgrade` first'
+    return reply(errorReply(id, failure('FAILED_PRECONDITION', message)))
+  }
   const settings = applyChange(allocator.settings, request)
   const rejection = validateChange({ ...allocator.view(), replicas: settings.replicas }, request)
   if (rejection !== null) return reply(errorReply(id, rejection))
@@ -88,7 +96,7 @@ export function configuredReply(id: number, result: ProposalResult): Reply {
  */
 function applyChange(
   settings: ClusterSettings,
-  { replicas, deadAfterMs, paused, snapshotBytesPerSecond, node }: ConfigureRequest,
+  { replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges, node }: ConfigureRequest,
 ): ClusterSettings {
   const { memberships } = settings
   const keepsMembership =
@@ -98,6 +106,7 @@ function applyChange(
     replicas: replicas ?? settings.replicas,
     deadAfterMs: deadAfterMs ?? settings.deadAfterMs,
     paused: paused ?? settings.paused,
+    mergeRanges: mergeRanges ?? settings.mergeRanges,
     snapshotBytesPerSecond: snapshotBytesPerSecond ?? settings.snapshotBytesPerSecond,
     memberships: keepsMembership ? memberships : { ...memberships, [node.id]: node.membership },
   }

@@ -3,6 +3,7 @@ import { META_RANGE, NO_VERSION, type NodeId, type RangeId, type Term } from '..
 import type { Limits } from '../../../../common/base/limits.js'
 import { DEAD_AFTER_MS, DEFAULT_REPLICAS, type PlacementProgress } from '../../../../common/base/placement.js'
 import type { Logger } from '../../../../common/base/ports.js'
+import { MERGE_RANGE_VERSION } from '../../../../common/base/range-version.js'
 import { type ClusterSettings, encodeSettings, SETTINGS_KEY } from '../../../kv/meta.js'
 import {
   type AllocatorOperation,
@@ -108,7 +109,14 @@ export class Allocator {
       minimum,
       bootstrap.replicationFactor ?? voterNodes(bootstrap.ranges[0] ?? descriptor).length,
     )
-    return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, memberships: {} }
+    // A cluster from an earlier release may still have clients whose watches would fail at a former boundary.
+    const mergeRanges = (bootstrap.rangeVersion ?? 1) >= MERGE_RANGE_VERSION
+    return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, mergeRanges, memberships: {} }
+  }
+
+  /** Whether the cluster's upgrade to a release with merges is finalized. */
+  get supportsMerges(): boolean {
+    return this.#meta.machine.bookkeeping.rangeVersion >= MERGE_RANGE_VERSION
   }
 
   get snapshotBytesPerSecond(): number {
@@ -169,6 +177,7 @@ export class Allocator {
   runCycle(): void {
     if (this.#cycles % COOLDOWN_SWEEP_CYCLES === 0) this.operations.expireCooldowns()
     for (const { node, membership } of this.#nodes) if (membership === 'active') this.#activeAt.set(node, this.#cycles)
+    this.#withdrawFromAbsorbedRanges()
     this.operations.checkProgress((range) => this.#observe(range))
     const isPollDue = this.#cycles % POLL_CYCLES === 0
     this.#cycles++
@@ -202,6 +211,17 @@ export class Allocator {
       this.operations.start(operation, this.#observe(operation.range))
       this.#send(operation)
     }
+  }
+
+  #withdrawFromAbsorbedRanges(): void {
+    const { index } = this.#deps
+    if (!index.hasMerges) return
+    const isGone = (range: RangeId): boolean => {
+      const descriptor = index.descriptorOf(range)
+      return descriptor === undefined || index.isAbsorbed(descriptor)
+    }
+    for (const operation of this.operations.running) if (isGone(operation.range)) this.operations.withdraw(operation)
+    if (this.#cycles % COOLDOWN_SWEEP_CYCLES === 0) this.poller.forgetRanges(isGone)
   }
 
   #poll(): void {

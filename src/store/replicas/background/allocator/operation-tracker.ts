@@ -94,9 +94,13 @@ export class OperationTracker {
     for (const [range, running] of this.#running) {
       const current = observe(range)
       if (isDone(running, current)) this.#complete(running.operation)
-      else if (!isStillWanted(running, current)) this.#end('placement operation withdrawn', running.operation)
+      else if (!isStillWanted(running, current)) this.withdraw(running.operation)
       else this.#checkAge(running, current)
     }
+  }
+
+  withdraw(operation: AllocatorOperation): void {
+    this.#end('placement operation withdrawn', operation)
   }
 
   expireCooldowns(): void {

@@ -86,6 +86,11 @@ export class StatsPoller {
     return this.#nodes.get(node)?.stats?.hasData ?? false
   }
 
+  /** Drops the stats of ranges that no longer exist. */
+  forgetRanges(isGone: (range: RangeId) => boolean): void {
+    for (const range of this.#ranges.keys()) if (isGone(range)) this.#ranges.delete(range)
+  }
+
   range(range: RangeId) {
     return this.#ranges.get(range)
   }

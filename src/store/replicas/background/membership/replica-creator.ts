@@ -9,10 +9,12 @@ import type { SkippedSplits } from './skipped-splits.js'
 export interface ReplicaCreatorDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly random: Random
+  /** Whether the range is known to have been merged into another. */
+  isAbsorbed(range: Descriptor): boolean
   /** The lowest id that a replica of the range may have on this node. */
   minReplicaId(range: RangeId): ReplicaId
   /** Creates an empty replica. Once that is done, `replicas` has it. */
-  create(range: RangeId, replica: ReplicaId): void
+  create(of: Descriptor, replica: ReplicaId): void
   /** Creates the voter of a range that a skipped split has created. It may vote immediately. */
   createSplitVoter(of: Descriptor, replica: ReplicaId): void
   readonly skippedSplits: Pick<SkippedSplits, 'mayHaveCreated' | 'wasCreatedBySkippedSplit'>
@@ -73,7 +75,7 @@ export class ReplicaCreator {
     // the id as vacant makes the leader replace it.
     const isTombstoned = replica < this.#deps.minReplicaId(range)
     if (this.#created.get(range) === replica && !isTombstoned) return
-    if (replicas.has(range) || this.#overlapsLocalReplica(descriptor)) return
+    if (replicas.has(range) || !this.#mayCreate(descriptor)) return
     if (this.#deps.skippedSplits.wasCreatedBySkippedSplit(descriptor, replica)) {
       this.#created.set(range, replica)
       return this.#deps.createSplitVoter(descriptor, replica)
@@ -85,7 +87,7 @@ export class ReplicaCreator {
     }
     this.#nonces.delete(range)
     this.#created.set(range, replica)
-    this.#deps.create(range, replica)
+    this.#deps.create(descriptor, replica)
   }
 
   /**
@@ -99,8 +101,16 @@ export class ReplicaCreator {
     const { range, nextReplica } = descriptor
     const local = replicas.get(range)
     if (local !== undefined) return send(from, { type: 'removalCheck', range, replica: local.id })
-    if (nextReplica < this.#deps.minReplicaId(range) || this.#overlapsLocalReplica(descriptor)) return
+    if (nextReplica < this.#deps.minReplicaId(range) || !this.#mayCreate(descriptor)) return
     send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(range) })
+  }
+
+  #mayCreate(descriptor: Descriptor): boolean {
+    if (this.#deps.isAbsorbed(descriptor) || this.#overlapsLocalReplica(descriptor)) return false
+    // A local replica that has yet to apply a merge does not overlap the ranges that it will split off afterwards.
+    const { lastMerge } = descriptor
+    const merger = lastMerge && this.#deps.replicas.get(lastMerge.range)
+    return merger === undefined || merger.descriptor.generation >= lastMerge!.generation
   }
 
   /**

@@ -1,7 +1,7 @@
 import type { Descriptor } from '../../../../common/base/descriptor.js'
 import type { RangeId, ReplicaId } from '../../../../common/base/ids.js'
 import { overlaps } from '../../../../common/base/span.js'
-import type { Wal } from '../../../storage/types.js'
+import type { VacatedSpan, Wal } from '../../../storage/types.js'
 import type { LocalReplica } from '../../replica/vacated.js'
 
 /**
@@ -26,6 +26,10 @@ import type { LocalReplica } from '../../replica/vacated.js'
  *
  * The argument also holds if the parent's replica was removed before it reached the split, because the range moved
  * while the node was down. Its tombstone then preserves `vacated`.
+ *
+ * A merge after `vacated` breaks that evidence: the left range now covers those keys at a higher generation, although it
+ * may be much older than the WAL. So a range with such a merge in its past counts only if it was split from the range
+ * that merged, and this node had a replica of that one before the merge.
  *
  * If either fact cannot be shown, the range replaces the id, as it does after a disk loss.
  *
@@ -58,15 +62,13 @@ export class SkippedSplits {
    * Whether a skipped split has created the descriptor's range. False if a replica of that range was ever here, under
    * any id.
    */
-  wasCreatedBySkippedSplit({ range, span, generation, replicas }: Descriptor, id?: ReplicaId): boolean {
+  wasCreatedBySkippedSplit(child: Descriptor, id?: ReplicaId): boolean {
+    const { range, span, replicas } = child
     if (this.#hadReplica(range)) return false
-    for (const { vacated, descriptor } of this.#replicas.values()) {
-      if (vacated === null || generation <= vacated.generation) continue
-      if (overlaps(vacated.span, span) && !overlaps(descriptor.span, span)) return true
+    for (const [parent, { vacated, descriptor }] of this.#replicas) {
+      if (vacated !== null && isSplitAfter(child, parent, vacated) && !overlaps(descriptor.span, span)) return true
     }
-    const isChild = [...this.#wal.vacated.values()].some(
-      (parent) => generation > parent.generation && overlaps(parent.span, span),
-    )
+    const isChild = [...this.#wal.vacated].some(([parent, vacated]) => isSplitAfter(child, parent, vacated))
     // Only voters need this shortcut. A new learner is created the normal way, with a nonce.
     return isChild && replicas.some(({ replica, role }) => replica === id && role !== 'learner')
   }
@@ -75,4 +77,10 @@ export class SkippedSplits {
   #hadReplica(range: RangeId): boolean {
     return this.#replicas.has(range) || this.#wal.recovered.has(range) || this.#minReplicaId(range) > 0
   }
+}
+
+/** Whether a range other than `parent` was created by a split after `parent` had this span and generation. */
+function isSplitAfter({ span, generation, lastMerge }: Descriptor, parent: RangeId, vacated: VacatedSpan): boolean {
+  if (lastMerge !== undefined && lastMerge.generation > vacated.generation) return lastMerge.range === parent
+  return generation > vacated.generation && overlaps(vacated.span, span)
 }

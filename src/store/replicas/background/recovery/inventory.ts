@@ -1,6 +1,7 @@
 import type { Generation, LogIndex, NodeId, RangeId, ReplicaId } from '../../../../common/base/ids.js'
 import { META_RANGE } from '../../../../common/base/ids.js'
 import type { IdCounters, RaftLogPosition, ReplicaInventory } from '../../../../common/base/recovery.js'
+import { mergeStateOf } from '../../../kv/merge.js'
 import type { Replica } from '../../replica/replica.js'
 import type { RecoveryDeps } from './deps.js'
 
@@ -19,7 +20,13 @@ export function inventoryOf(replica: Replica, deps: RecoveryDeps): ReplicaInvent
     replayLimit: replayLimitOf(replica, deps),
     last: { index: raft.lastIndex, term: raft.termAt(raft.lastIndex) },
     isLogCorrupt: deps.wal.corruptIndexes(range).some((index) => index > applied),
+    merge: mergeOf(replica),
   }
+}
+
+function mergeOf({ isRetired, machine }: Replica): ReplicaInventory['merge'] {
+  if (isRetired) return 'retired'
+  return mergeStateOf(machine.bookkeeping).seal === null ? undefined : 'sealed'
 }
 
 function stateOf(replica: Replica): ReplicaInventory['state'] {

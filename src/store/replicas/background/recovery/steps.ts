@@ -4,7 +4,9 @@ import { META_SPAN } from '../../../../common/base/keyspace.js'
 import type { IdCounters, RecoveryStep, ReplicaRef } from '../../../../common/base/recovery.js'
 import { difference, overlaps } from '../../../../common/base/span.js'
 import { compareLogPositions } from '../../../../common/range/recovery/quorum.js'
+import { mergeStateOf } from '../../../kv/merge.js'
 import type { Replica } from '../../replica/replica.js'
+import { propose } from '../merges/deps.js'
 import type { RecoveryDeps } from './deps.js'
 import { forceQuorum, type ReplacementRange } from './force-quorum.js'
 import { readInheritedTransactions } from './inherited-transactions.js'
@@ -35,8 +37,9 @@ export function runRecoverySteps(
   const run = (step: RecoveryStep, replacements: readonly ReplacementRange[] | null): void => {
     const source = sourceOf(step)
     if (source === undefined || replacements === null) return finishOne()
-    if (step.kind === 'replay') {
-      replay(deps, source!, step.source)
+    if (step.kind === 'replay' || step.kind === 'unseal') {
+      if (step.kind === 'replay') replay(deps, source!, step.source)
+      else unseal(deps, source!)
       return finishOne()
     }
     readInheritedTransactions(deps, source, (inherited) => {
@@ -77,6 +80,12 @@ function replay(deps: RecoveryDeps, replica: Replica, { replayLimit }: ReplicaRe
   replica.raft.stepDown()
   replica.raft.learnCommitted([replayLimit])
   deps.markActive(replica)
+}
+
+function unseal(deps: RecoveryDeps, replica: Replica): void {
+  const { seal } = mergeStateOf(replica.machine.bookkeeping)
+  if (seal !== null)
+    propose(deps, replica, { make: (version) => ({ kind: 'unseal', version, seal: seal.version }) }, () => {})
 }
 
 /** Whether the source has applied its whole log and covers the new range, and no other local replica overlaps it. */

@@ -5,6 +5,7 @@ import type { Logger } from '../../../../common/base/ports.js'
 import { compareEnds, contains } from '../../../../common/base/span.js'
 import { LAST_VERSION, maxVersion } from '../../../../common/base/version.js'
 import { descendsFrom } from '../../../kv/lineage.js'
+import { mergeStateOf } from '../../../kv/merge.js'
 import { capAtOldest } from '../../../kv/transactions/table.js'
 import type { RangeMetadata } from '../../../kv/types.js'
 import type { Checkpoint, SnapshotPosition, StateChunk, StateSlice, StateStore } from '../../../storage/types.js'
@@ -216,8 +217,12 @@ export class StateRepair {
     if (source === null) return answer(null)
     const { replica, storage, span } = source
     const { stateEpoch } = replica
+    const { mergedAt } = mergeStateOf(replica.machine.bookkeeping)
     const { state, replicas, limits, encodeChunk } = this.#deps
-    const isUnchanged = (): boolean => replicas.get(replica.range) === replica && replica.stateEpoch === stateEpoch
+    const isUnchanged = (): boolean =>
+      replicas.get(replica.range) === replica &&
+      replica.stateEpoch === stateEpoch &&
+      mergeStateOf(replica.machine.bookkeeping).mergedAt === mergedAt
     const bytesMax = limits.snapshotChunkBytes
     if (changeLog !== null) {
       const part = state.gaps.readablePrefix({ kind: 'changeLog', range: changeLog, from: after.version, to: upTo })
@@ -250,7 +255,9 @@ export class StateRepair {
   #sourceOf({ range, changeLog, after, upTo }: FetchRecordsMessage) {
     const { replicas } = this.#deps
     for (const replica of replicas.values()) {
-      const isRelated = replica.range === range || (changeLog === null && descendsFrom(replica.lineage, range))
+      // The clock of a retired range says nothing about its keys, which another range may have written since.
+      const isDescendant = changeLog === null && !replica.isRetired && descendsFrom(replica.lineage, range)
+      const isRelated = replica.range === range || isDescendant
       if (!isRelated || replica.clock < upTo) continue
       const slice = replica.readableStorages.find(({ span }) => changeLog !== null || contains(span, after.key))
       if (slice !== undefined && !sharesKeys(replica, replicas.values())) return { replica, ...slice }

@@ -3,6 +3,7 @@ import type { RangeId, StorageId, Version } from '../../../../common/base/ids.js
 import type { Limits } from '../../../../common/base/limits.js'
 import { difference } from '../../../../common/base/span.js'
 import { addToDigest } from '../../../kv/digest.js'
+import { mergeStateOf } from '../../../kv/merge.js'
 import type { RangeMetadata, StateRecord } from '../../../kv/types.js'
 import type { StateChunk } from '../../../storage/types.js'
 import type { SnapshotOfferMessage, SnapshotProgress } from '../../base/ports.js'
@@ -103,9 +104,11 @@ export class PartialSnapshots {
     this.#retained.delete(range)
     const { partial } = retained
     const isSplit = partial.bookkeeping.descriptor.generation !== bookkeeping.descriptor.generation
+    const isMerged = mergeStateOf(partial.bookkeeping).mergedAt !== mergeStateOf(bookkeeping).mergedAt
     // An incremental snapshot cannot resume across a split, because its digest also covers the keys that were split
-    // off.
+    // off. No snapshot can across a merge, which widens the span and drops the tombstones of the received rows.
     if (
+      isMerged ||
       !isAhead(partial) ||
       !canResumeFrom(partial.progress, bookkeeping, partial.oldestLock) ||
       (isSplit && partial.digests !== null)

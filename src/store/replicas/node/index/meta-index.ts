@@ -1,6 +1,7 @@
-import type { Descriptor, NodeInfo } from '../../../../common/base/descriptor.js'
+import type { Descriptor, NodeInfo, Span } from '../../../../common/base/descriptor.js'
 import type { Key, NodeId, RangeId } from '../../../../common/base/ids.js'
 import { contains } from '../../../../common/base/span.js'
+import { isAbsorbedBy, type KnownRange } from '../../../../common/range/absorbed.js'
 import { RangeMap } from '../../../../common/range/range-map.js'
 import {
   type ClusterSettings,
@@ -21,6 +22,10 @@ export class MetaIndex {
   #ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
   readonly #byId = new Map<RangeId, Descriptor>()
   readonly #nodes = new Map<NodeId, NodeInfo>()
+  /** The stored descriptors by their row's key, including outdated ones that no newer row has overwritten. */
+  readonly #rows = new Map<Key, Descriptor>()
+  /** Whether any descriptor shows a merge. */
+  hasMerges = false
   /** The cluster settings, or null if none are stored yet. */
   settings: ClusterSettings | null = null
   /** Rises with every change. */
@@ -28,11 +33,16 @@ export class MetaIndex {
 
   /** Applies a record of the meta range; call it in log order. Returns the node if the record describes one. */
   apply(record: Pick<StateRecord, 'key' | 'value'>): NodeInfo | null {
-    if (record.value === null) return null
+    if (record.value === null) {
+      this.#rows.delete(record.key)
+      return null
+    }
     this.revision++
     if (record.key === SETTINGS_KEY) this.settings = decodeSettings(record.value)
     if (contains(DESCRIPTOR_SPAN, record.key)) {
-      this.#add(decodeDescriptor(record.value))
+      const descriptor = decodeDescriptor(record.value)
+      this.#rows.set(record.key, descriptor)
+      this.#add(descriptor)
     } else if (contains(NODE_SPAN, record.key)) {
       const node = decodeNode(record.value)
       this.#nodes.set(node.node, node)
@@ -43,6 +53,7 @@ export class MetaIndex {
 
   #add(descriptor: Descriptor): void {
     this.#ranges.insert(descriptor)
+    this.hasMerges ||= descriptor.lastMerge !== undefined
     // At startup, records arrive in key order. If only the left range of a split is indexed, the older descriptor from
     // before the split comes after it and must not replace it.
     if (!this.has(descriptor)) this.#byId.set(descriptor.range, descriptor)
@@ -70,6 +81,7 @@ export class MetaIndex {
   replace(records: readonly Pick<StateRecord, 'key' | 'value'>[]): void {
     this.#ranges = new RangeMap<Descriptor>((descriptor) => descriptor)
     this.#byId.clear()
+    this.#rows.clear()
     this.#nodes.clear()
     this.settings = null
     for (const record of records) this.apply(record)
@@ -98,8 +110,46 @@ export class MetaIndex {
     return this.#byId.get(range)
   }
 
-  /** Whether the index has this descriptor or a newer one of the same range. */
+  /** The range that contains the key, as far as the index knows. */
+  ownerOf(key: Key): Descriptor | null {
+    return this.#ranges.find(key)
+  }
+
+  /** The range that ends where this span starts. */
+  leftOf({ start }: Span): Descriptor | null {
+    return this.#ranges.endingAt(start)
+  }
+
+  /** Whether the range no longer exists, because it was merged into another. */
+  isAbsorbed(range: KnownRange): boolean {
+    const owner = this.hasMerges ? this.ownerOf(range.span.start) : null
+    return owner !== null && isAbsorbedBy(range, owner)
+  }
+
+  /** Whether the index has a newer descriptor for every key of the range. */
+  supersedes({ span, generation }: KnownRange): boolean {
+    return (
+      this.#ranges.gaps(span).length === 0 &&
+      this.#ranges.overlapping(span).every((each) => each.generation > generation)
+    )
+  }
+
+  /** Forgets the ranges that were merged into others. It visits all ranges. */
+  forgetAbsorbed(): void {
+    for (const [range, descriptor] of this.#byId) if (this.isAbsorbed(descriptor)) this.#byId.delete(range)
+  }
+
+  /** The descriptors of the rows that nothing will overwrite, because a merge has removed the boundary under which they are stored. */
+  obsoleteRows(): readonly Descriptor[] {
+    return [...this.#rows.values()].filter(({ span, generation }) => {
+      const owner = span.end === null ? null : this.ownerOf(span.end)
+      return owner !== null && owner.span.start !== span.end && (owner.lastMerge?.generation ?? 0) > generation
+    })
+  }
+
+  /** Whether the index has this descriptor or a newer one of the same range, or knows that the range is gone. */
   has(descriptor: Descriptor): boolean {
+    if (this.isAbsorbed(descriptor)) return true
     const known = this.#byId.get(descriptor.range)
     if (known === undefined || known.generation < descriptor.generation) return false
     return known.generation > descriptor.generation || known.epoch >= descriptor.epoch

@@ -193,7 +193,7 @@ export class MetaPublisher {
 }
 
 /** Returns as many descriptors as fit into one message, and at least one. Their boundary keys can be long. */
-function limitToOneMessage(descriptors: readonly Descriptor[], limits: Limits): readonly Descriptor[] {
+export function limitToOneMessage(descriptors: readonly Descriptor[], limits: Limits): readonly Descriptor[] {
   let bytes = 0
   const end = descriptors.findIndex((descriptor, index) => {
     bytes += descriptorBytes(descriptor)

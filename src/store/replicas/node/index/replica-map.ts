@@ -27,7 +27,7 @@ export class ReplicaMap extends Map<RangeId, Replica> {
 
   /**
    * The first `limit` replicas, in key order, that overlap `span` and satisfy `matches`. The search begins at the last
-   * matching replica that starts at or before the span, so matching replicas must not overlap each other.
+   * matching replica that starts at or before the span, so it may miss one that overlaps another after a merge.
    */
   overlapping(span: Span, limit: number, matches: (replica: Replica) => boolean): Replica[] {
     const replicaAt = (index: number) => this.get(this.#sorted[index]!.range)!

@@ -57,7 +57,7 @@ export class Routes {
   }
 
   #forKey(key: Key): Route | null {
-    const [own] = this.#replicas.overlapping({ start: key, end: `${key}\0` as Key }, 1, knowsItsRange)
+    const [own] = this.#replicas.overlapping({ start: key, end: `${key}\0` as Key }, 1, this.#isRoutable)
     if (own !== undefined) return ownRoute(own)
     const indexed = this.#index.from(key, 1)[0]
     return indexed === undefined ? null : this.#route(indexed)
@@ -65,10 +65,14 @@ export class Routes {
 
   #route(descriptor: Descriptor): Route {
     const replica = this.#replicas.get(descriptor.range)
-    return replica !== undefined && knowsItsRange(replica)
-      ? ownRoute(replica)
-      : { descriptor, leader: replica?.leaderNode ?? null }
+    // Before it has applied a merge, the local replica lacks some of the range's keys.
+    const isCurrent = replica !== undefined && replica.descriptor.generation >= (descriptor.lastMerge?.generation ?? 0)
+    return isCurrent && knowsItsRange(replica) ? ownRoute(replica) : { descriptor, leader: replica?.leaderNode ?? null }
   }
+
+  /** A replica that a merge has left behind would hide the range that has its keys now. */
+  readonly #isRoutable = (replica: Replica): boolean =>
+    knowsItsRange(replica) && !replica.isRetired && !this.#index.isAbsorbed(replica.descriptor)
 
   /** Answers a client's request for a page of routes. With a limit of 0, the reply lists only the nodes. */
   reply(request: RoutesRequest): Reply {
@@ -80,7 +84,7 @@ export class Routes {
     for (const descriptor of indexed) routes.set(descriptor.range, this.#route(descriptor))
     // Add local replicas, because the index may not show a recent split yet. Ranges after a full page are not needed.
     const page = { start: request.from, end: indexed[limit - 1]?.span.end ?? null }
-    for (const replica of this.#replicas.overlapping(page, limit, knowsItsRange))
+    for (const replica of this.#replicas.overlapping(page, limit, this.#isRoutable))
       routes.set(replica.range, ownRoute(replica))
     // The last range is unbounded, so an empty result means that this node lacks the information. The client then asks
     // another node.

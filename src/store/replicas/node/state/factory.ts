@@ -71,7 +71,7 @@ export class ReplicaFactory {
    * entry is applied.
    */
   fromCheckpoint(range: RangeId, raftState: Omit<RecoveredRange, 'checkpoint'>, checkpoint: Checkpoint): Replica {
-    return this.#create({
+    const replica = this.#create({
       range,
       id: checkpoint.replica,
       raftState,
@@ -87,6 +87,9 @@ export class ReplicaFactory {
       start: { kind: 'follow' },
       votesKnown: true,
     })
+    const { placedAt, bookkeeping } = checkpoint
+    if (placedAt !== undefined) replica.placedBy = { range, span: bookkeeping.descriptor.span, generation: placedAt }
+    return replica
   }
 
   /** Creates a replica that has no state, span or configuration until it installs a snapshot. */

@@ -152,12 +152,14 @@ export class ReplicaLifecycle {
    * Creates an uninitialized replica. A tombstone for older ids is made durable first, so that their terms and votes in
    * the WAL are not mistaken for the new replica's.
    */
-  create(range: RangeId, id: ReplicaId): void {
+  create(placedBy: Descriptor, id: ReplicaId): void {
+    const { range } = placedBy
     assert(id >= this.minReplicaId(range), 'cannot recreate a removed replica id', range, id)
     this.#minReplicaIds.set(range, id)
     this.#deps.writer.writeTombstone({ range, minReplicaId: id }, () => {
       if (this.#deps.replicas.has(range) || this.minReplicaId(range) !== id) return
       const replica = this.#deps.factory.uninitialized(range, id)
+      replica.placedBy = placedBy
       this.add(replica)
       this.#deps.logger.log('info', 'replica placed', { range, replica: id })
       this.#deps.markActive(replica)
@@ -170,7 +172,7 @@ export class ReplicaLifecycle {
    * votes. Otherwise a restart would find the votes of an unknown replica, and the range would have to replace it as
    * after a disk loss (test: 'still has its vote after a crash before its snapshot arrived').
    */
-  createSplitVoter({ range, span }: Descriptor, id: ReplicaId): void {
+  createSplitVoter({ range, span, generation }: Descriptor, id: ReplicaId): void {
     const { replicas, factory, writer, logger, markActive } = this.#deps
     assert(
       !replicas.has(range) && this.minReplicaId(range) === 0,
@@ -179,7 +181,12 @@ export class ReplicaLifecycle {
       id,
     )
     this.#minReplicaIds.set(range, id)
-    const checkpoint = { ...STATELESS, replica: id, bookkeeping: placeholderBookkeeping(range, span) }
+    const checkpoint = {
+      ...STATELESS,
+      replica: id,
+      bookkeeping: placeholderBookkeeping(range, span),
+      placedAt: generation,
+    }
     writer.writeCheckpoints([{ range, checkpoint }], () => {
       if (replicas.has(range) || this.minReplicaId(range) !== id) return
       const replica = factory.fromCheckpoint(range, EMPTY_RAFT_STATE, checkpoint)
@@ -236,7 +243,8 @@ export class ReplicaLifecycle {
       this.#deps.writer.writeTombstone({ range, minReplicaId, ...(vacated && { vacated }) }, () => {
         this.#removing.delete(range)
         successors?.open()
-        this.#orphanedData.deleteUnreferenced()
+        // This visits all replicas, and merges can remove hundreds at once.
+        if (this.#removing.size === 0) this.#orphanedData.deleteUnreferenced()
       })
       if (successors !== undefined) this.#deps.writer.append(successors.items)
     })

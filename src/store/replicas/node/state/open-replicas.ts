@@ -161,7 +161,7 @@ function bootstrapCheckpoints(deps: OpenReplicasDeps): { range: RangeId; checkpo
     // Bootstrap a range only once. If the WAL knows it, the replica already exists or was removed.
     if (own === undefined || wal.recovered.has(descriptor.range) || wal.tombstones.has(descriptor.range)) continue
     const storage = (wal.node.nextStorage + initial.length) as StorageId
-    const bookkeeping = initialBookkeeping(descriptor)
+    const bookkeeping = { ...initialBookkeeping(descriptor), rangeVersion: bootstrap.rangeVersion ?? 1 }
     const storages = [{ span: descriptor.span, storage }]
     initial.push({
       range: descriptor.range,

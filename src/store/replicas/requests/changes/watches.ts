@@ -3,6 +3,7 @@ import { NO_VERSION, type Version } from '../../../../common/base/ids.js'
 import { LAST_VERSION, maxVersion, minVersion, nextVersion, versionMs } from '../../../../common/base/version.js'
 import { type HistoryDigest, OLD_LOCK, type StoredChange } from '../../../../common/protocol/changes.js'
 import { type ChangesRequest, clientOf, type ReplyError, type ReplySink } from '../../../../common/protocol/requests.js'
+import { mergeStateOf } from '../../../kv/merge.js'
 import type { AppliedEntry } from '../../../kv/state-machine.js'
 import { isSoleVoter } from '../../base/configuration.js'
 import type { StoreOutbox } from '../../base/outbox.js'
@@ -193,6 +194,12 @@ export class Watches {
   #verify(poll: Poll): void {
     const { replica, unverified } = poll
     if (unverified === null) return this.#serve(poll)
+    const { mergedAt, digests } = mergeStateOf(replica.machine.bookkeeping)
+    if (unverified.version < mergedAt) {
+      // The history may be that of an absorbed range. Unless the cursor is too old, it has that range's final digest.
+      poll.unverified = null
+      return digests.includes(unverified.digest) ? this.#serve(poll) : this.#rejectCompacted(poll)
+    }
     const { lastLogged, digest } = replica.machine.bookkeeping
     const known = lastLogged <= unverified.version ? digest : this.#revalidate(replica)?.digests.at(unverified.version)
     if (known === undefined) this.#queueDiskRead(poll)
@@ -237,7 +244,7 @@ export class Watches {
     if (!isAwaited(poll)) return false
     if (replica.hasState && matchesDescriptor(replica, request)) return true
     const error = replica.hasState
-      ? failure('RANGE_MOVED', 'the range was split', { routes: routes.forKeys([request.start]) })
+      ? failure('RANGE_MOVED', 'the range was split or merged', { routes: routes.forKeys([request.start]) })
       : noStateError(replica, routes)
     this.#reject(poll, error)
     return false
@@ -285,7 +292,7 @@ export class Watches {
     const watched = this.#watched.get(replica)
     if (watched === undefined) return undefined
     const isSame = watched.stateEpoch === replica.stateEpoch && watched.generation === replica.descriptor.generation
-    if (isSame && watched.isComplete) return watched
+    if (isSame && watched.isComplete && !replica.isRetired) return watched
     for (const poll of this.#unwatch(replica)) this.#serve(poll)
     return this.#watched.get(replica)
   }
@@ -385,6 +392,7 @@ export class Watches {
     const splitVersion =
       request.start === replica.descriptor.span.start ? (replica.lineage?.to ?? NO_VERSION) : LAST_VERSION
     const history = { version: replica.clock, digest: replica.machine.bookkeeping.digest }
+    const { mergedAt } = mergeStateOf(replica.machine.bookkeeping)
     this.#watched.get(replica)?.digests.add(history)
     this.#deps.outbox.reply(sink, {
       kind: 'changed',
@@ -393,6 +401,7 @@ export class Watches {
       ...fitIntoMessage(changes, this.#deps.limits),
       splitVersion,
       history,
+      merged: mergedAt === NO_VERSION ? undefined : { version: mergedAt, rangeStart: replica.descriptor.span.start },
     })
   }
 

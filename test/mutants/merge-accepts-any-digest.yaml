@@ -1,0 +1,8 @@
+breaks: a cursor from before a merge must have the digest of one of the merged ranges
+standsFor: a rollback that a watch does not notice
+edits:
+  - file: src/store/replicas/requests/changes/watches.ts
+    text: |-
+      digests.includes(unverified.digest) ?
+    replacement: |-
+      digests.length > 0 ?

@@ -1,0 +1,8 @@
+breaks: a sealed range acts only on the answer to its current seal
+standsFor: a delayed reply that is taken for that of a later attempt
+edits:
+  - file: src/store/replicas/background/merges/sealed-ranges.ts
+    text: |-
+      if (progress?.seal !== seal || progress.isEnding) return
+    replacement: |-
+      if (progress === undefined || seal > progress.seal || progress.isEnding) return

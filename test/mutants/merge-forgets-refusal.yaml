@@ -1,0 +1,8 @@
+breaks: a range that has refused a seal never retires for it
+standsFor: a delayed duplicate that succeeds after the attempt was given up
+edits:
+  - file: src/store/kv/merge.ts
+    text: |-
+      if (decisionOn(command.seal, range) !== 'undecided') return null
+    replacement: |-
+      if (isRetired(range)) return null

@@ -1,0 +1,8 @@
+breaks: a watch stops trusting a boundary once its left neighbour has merged
+standsFor: a batch that is delivered in two parts
+edits:
+  - file: src/client/changes/merger.ts
+    text: |-
+      reportedAt < mergedAt ? LAST_VERSION : splitVersion
+    replacement: |-
+      reportedAt + mergedAt < 0 ? LAST_VERSION : splitVersion

@@ -1,0 +1,8 @@
+breaks: a merged range is not taken for the child of a skipped split
+standsFor: a voter that is recreated without its votes after a disk loss
+edits:
+  - file: src/store/replicas/background/membership/skipped-splits.ts
+    text: |-
+      lastMerge.generation > vacated.generation) return lastMerge.range === parent
+    replacement: |-
+      lastMerge.generation < 0) return lastMerge.range === parent

@@ -1,0 +1,8 @@
+breaks: only the replicas of absorbed ranges are removed after a merge
+standsFor: a lagging replica that destroys the replica of a range that was split off later
+edits:
+  - file: src/common/range/absorbed.ts
+    text: |-
+      return lastMerge.generation > generation && contains
+    replacement: |-
+      return generation > 0 && contains

@@ -1,0 +1,8 @@
+breaks: a sealed range waits for the decision of its neighbour, however long it takes
+standsFor: a merge that is given up after the right range has retired
+edits:
+  - file: src/store/replicas/background/merges/sealed-ranges.ts
+    text: |-
+      else if (this.#isRightRangeGone(replica, seal))
+    replacement: |-
+      else if (this.#isRightRangeGone(replica, seal) || this.#deps.monotonicMs() - progress.sinceMs > 1_000)
