@@ -264,7 +264,8 @@ export class ClientCore {
     if (rejection !== null) return Promise.reject(rejection)
     const written = this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
     const isLarge = write.writes.length + write.conditions.length > this.limits.batchOperationsMax
-    return isLarge ? written.catch(rethrowWithUpgradeAdvice) : written
+    const isNew = isLarge || write.writes[0]?.kind === 'expire'
+    return isNew ? written.catch(rethrowWithUpgradeAdvice) : written
   }
 
   /** Sends a request in the background, and ignores its outcome. */

@@ -1,6 +1,6 @@
 import { expectArgument, expectOptions } from '../common/base/arguments.js'
 import { brandInternalClass } from '../common/base/brand.js'
-import { durationMs } from '../common/base/duration.js'
+import { type Duration, durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import type { NodeId, RangeId } from '../common/base/ids.js'
 import { DEAD_AFTER_MS, type NodeMembership } from '../common/base/placement.js'
@@ -22,15 +22,16 @@ import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
 import { isCodec, unknownCodec } from './data/values.js'
-import { checkOf, deleteWrite, incrementWrite, putWrite } from './data/writes.js'
+import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from './data/writes.js'
 import { RawConditionError } from './errors.js'
 import { tryLock, waitForLock } from './locks/acquire.js'
 import { ElectionClient } from './locks/election.js'
 import type { Election, Lock, LockOptions } from './locks/types.js'
 import { checkOptions } from './options.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
+import { countRows } from './scans/count.js'
 import { deleteRange } from './scans/delete-range.js'
-import { type FetchRows, scanEntries, scanEntryPage, scanRows } from './scans/scan.js'
+import { type FetchRows, rowScanOf, scanEntries, scanEntryPage, scanRows } from './scans/scan.js'
 import { type SpanOptions, storedSpan } from './scans/spans.js'
 import type { EntryPage } from './scans/types.js'
 import { type ClusterStatus, type RangeInfo, rangeInfo } from './status.js'
@@ -45,8 +46,10 @@ import type {
   ChangeBatch,
   ClusterApi,
   ClusterSettings,
+  CountOptions,
   DeleteOptions,
   Entry,
+  ExpireOptions,
   Holdfast,
   IncrementOptions,
   PlacementOptions,
@@ -230,6 +233,26 @@ export class HoldfastClient implements Holdfast {
     const conditions = conditionsOf(write.key, options, options.codec ?? this.#codec)
     const result = await this.#write(conditions, [write], options).catch(rethrow)
     return { deleted: result.results[0] === true, version: result.version }
+  }
+
+  async expire(
+    key: KeyInput,
+    ttl: Duration | null,
+    options: ExpireOptions = {},
+  ): Promise<{ updated: boolean; version: number }> {
+    expectOutsideTransaction('db.expire')
+    checkOptions('expire', options)
+    const write = expireWrite(key, ttl)
+    const conditions = conditionsOf(write.key, options, options.codec ?? this.#codec)
+    const result = await this.#write(conditions, [write], options).catch(rethrow)
+    return { updated: result.results[0] === true, version: result.version }
+  }
+
+  async count(options: CountOptions = {}): Promise<number> {
+    expectOutsideTransaction('db.count')
+    checkOptions('count', options)
+    const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
+    return countRows(this.#core, rowScanOf(options), call)
   }
 
   scan<T = unknown>(options: ScanOptions = {}): AsyncIterable<Entry<T>> {

@@ -19,7 +19,9 @@ import type {
   BatchOptions,
   CallOptions,
   ConnectOptions,
+  CountOptions,
   DeleteOptions,
+  ExpireOptions,
   IncrementOptions,
   PlacementOptions,
   PutOptions,
@@ -90,11 +92,13 @@ const known = {
   } satisfies Names<WatchOptions>,
   put: { ...writes, ...conditions, raw: 'any', ttl: 'strict' } satisfies Names<PutOptions>,
   delete: { ...writes, ifVersion: 'strict', ifValue: 'strict' } satisfies Names<DeleteOptions>,
+  expire: { ...writes, ifVersion: 'strict', ifValue: 'strict' } satisfies Names<ExpireOptions>,
+  count: { ...calls, ...spans, consistency: 'strict', maxStaleness: 'strict' } satisfies Names<CountOptions>,
   increment: { ...calls, codec: 'any', ttl: 'strict' } satisfies Names<IncrementOptions>,
   'bucket.put': { ...bucketWrites, codec: 'any' } satisfies Names<BucketPutOptions>,
   'bucket.putStream': bucketWrites,
   'bucket.delete': bucketChanges,
-  'bucket.setTtl': bucketChanges,
+  'bucket.expire': bucketChanges,
   'bucket.sweep': { ...calls, dryRun: 'any' } satisfies Names<BucketSweepOptions>,
   'bucket.scan': {
     ...calls,
@@ -126,6 +130,7 @@ const known = {
 /** Arguments that are checked like options, but in whose place callers tend to pass a key. */
 const SHAPES: Partial<Record<keyof typeof known, string>> = {
   'a span': 'a span, such as { prefix } or { start, end }',
+  count: 'a span, such as { prefix } or { start, end }',
   deleteRange: 'a span, such as { prefix } or { start, end }',
   'check in a batch': "a condition, such as { check: key, ifVersion } or a lock's guard",
 }

@@ -96,6 +96,12 @@ export interface PutOptions extends BatchOptions, ConditionOptions, RawOptions, 
 /** Options of {@link Holdfast.delete}. */
 export interface DeleteOptions extends BatchOptions, Omit<ConditionOptions, 'ifAbsent'> {}
 
+/** Options of {@link Holdfast.expire}. */
+export interface ExpireOptions extends BatchOptions, Omit<ConditionOptions, 'ifAbsent'> {}
+
+/** Options of {@link Holdfast.count}. The timeout applies to each request, not to the whole count. */
+export interface CountOptions extends SpanOptions, CallOptions, ConsistencyOptions {}
+
 /** Options of {@link Holdfast.increment}. */
 export interface IncrementOptions extends CallOptions, TtlOptions {
   /**
@@ -483,6 +489,36 @@ export interface Holdfast {
    * ```
    */
   increment(key: KeyInput, by?: number, options?: IncrementOptions): Promise<number>
+  /**
+   * Makes `key` expire after `ttl` from now, or never if that is null, without sending its value. This is a write like
+   * any other: the key gets a new version, and watchers receive its value with the new `expiresAt`. A key that is missing
+   * or has expired stays so.
+   *
+   * @returns Whether the key existed, and the version of the write.
+   * @throws ConditionFailedError if a condition does not hold.
+   * @throws HoldfastError `FAILED_PRECONDITION` until an upgrade from 0.2.0 is finalized.
+   * @example
+   * ```ts
+   * const { updated } = await db.expire(['login', 'f3a9'], '30m')
+   * ```
+   */
+  expire<Options extends ExpireOptions & StrictOptions<Options, ExpireOptions>>(
+    key: KeyInput,
+    ttl: Duration | null,
+    options?: Options,
+  ): Promise<{ updated: boolean; version: number }>
+  /**
+   * Returns the number of keys that `scan` would return for a span. The nodes count them and send no keys, but must still
+   * read them all. Ranges are counted at different times; use a snapshot to count at one.
+   *
+   * @example
+   * ```ts
+   * const logins = await db.count({ prefix: ['login'] })
+   * ```
+   */
+  count<Options extends CountOptions & StrictOptions<Options, CountOptions> = CountOptions>(
+    options?: Options,
+  ): Promise<number>
   /**
    * Iterates over a span of keys in order, fetching pages as needed. Without bounds it covers all keys: strings and
    * bytes first, then tuples.

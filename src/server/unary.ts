@@ -87,6 +87,16 @@ export class UnaryService implements UnaryHandler {
     return { version, value: Number(results[0]) }
   }
 
+  async expire(
+    { keyType, key: bytes, ttlMs, condition }: proto.ExpireRequest,
+    call: CallContext,
+  ): Promise<proto.ExpireResponse> {
+    const key = toStoredKey(keyType, bytes)
+    const writes: Write[] = [{ kind: 'expire', key, ttlMs: ttlMs ?? undefined }]
+    const { version, results } = await this.#write(conditionsOf(key, condition), writes, call)
+    return { version, updated: results[0] === true }
+  }
+
   async batch({ keyType, operations }: proto.BatchRequest, call: CallContext): Promise<proto.BatchResponse> {
     const conditions: Condition[] = []
     const writes: Write[] = []
@@ -101,21 +111,23 @@ export class UnaryService implements UnaryHandler {
   }
 
   async scan(request: proto.ScanRequest, call: CallContext): Promise<proto.ScanResponse> {
-    const { keyType, reverse, keysOnly } = request
-    const limit = request.limit || limits.scanRowsMax
+    const { keyType, reverse, countOnly } = request
+    const keysOnly = request.keysOnly || countOnly
+    const limit = (countOnly ? 0 : request.limit) || limits.scanRowsMax
     const weak = fromProtoWeakRead(request.weak)
     const keyspace = keyspaceSpan(KEYSPACES[keyType])
     const start = toStoredKey(keyType, request.start)
     const end = request.end === null ? keyspace.end : toStoredKey(keyType, request.end)
-    if (start >= end!) return { entries: [], next: null }
+    if (start >= end!) return { entries: [], next: null, count: countOnly ? 0 : null }
     call.principal.requireSpan({ start, end })
     const pages = readAheadOf(this.client, { ...call, weak })
-    const query = { start, end, reverse, limit, keysOnly, at: null }
+    const query = { start, end, reverse, limit, keysOnly, countOnly, at: null }
     let page = await pages.read(query)
     // Otherwise the caller would need a request for each empty range.
     while (page.resume !== null && isEmptyRange(page))
       page = await pages.read(reverse ? { ...query, end: page.resume } : { ...query, start: page.resume })
-    return { entries: page.rows.map(toEntry), next: page.resume === null ? null : userBytes(page.resume) }
+    const next = page.resume === null ? null : userBytes(page.resume)
+    return countOnly ? { entries: [], next, count: page.count } : { entries: page.rows.map(toEntry), next, count: null }
   }
 
   async *watch(

@@ -80,3 +80,13 @@ it('put and increment take a TTL, which export and import keep', async () => {
   expect((await holdfast('scan --prefix ttl/ --json')).json).toMatchObject([inAnHour, inAnHour])
   expect((await holdfast('put ttl/a x --ttl 0')).exit).toBe(2)
 })
+
+it('expire sets and removes a TTL, and count counts keys', async () => {
+  await holdfast('put login/a x')
+  expect(await holdfast('expire login/a 1h')).toMatchObject({ exit: 0, out: 'updated\n' })
+  expect((await holdfast('scan --prefix login/ --json')).json).toMatchObject([{ expiresAt: expect.any(Number) }])
+  await holdfast('expire login/a --never')
+  expect((await holdfast('scan --prefix login/ --json')).out).not.toContain('expiresAt')
+  expect([(await holdfast('expire login/b 1h')).exit, (await holdfast('expire login/a')).exit]).toEqual([1, 2])
+  expect(await holdfast('count --prefix login/')).toMatchObject({ exit: 0, out: '1\n' })
+})

@@ -25,7 +25,7 @@ const STATE_PER_COPY = {
   "only the host's copy trims output": ['lastTrims'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': ['lastRepair', 'openGuards', 'recorded', 'records'],
-  "only the client's copy takes its locks": ['queuesByClient'],
+  "only the client's copy takes its locks": ['deniedQueues', 'queuesByClient'],
   "only the listener's copy serves its calls": ['principals'],
   "a deployed bundle imports the runner's copy": ['onTaskDefined'],
 }

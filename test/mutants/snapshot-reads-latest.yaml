@@ -3,6 +3,6 @@ standsFor: a report whose total never existed
 edits:
   - file: src/client/transactions/snapshot.ts
     text: |-
-      return this.#core.get(keys, { ...this.#call, at: this.version })
+      const rows = await this.#core.get(keys, { ...this.#call, at: this.version })
     replacement: |-
-      return this.#core.get(keys, this.#call)
+      const rows = await this.#core.get(keys, this.#call)

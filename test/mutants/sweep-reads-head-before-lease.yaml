@@ -3,12 +3,12 @@ standsFor: the parts of a value that was published between the two reads are del
 edits:
   - file: src/client/buckets/sweep.ts
     text: |-
-      const { layout } = context
+      if (await db.getEntry(layout.lease(id), call))
     replacement: |-
-      const { layout } = context
-      const earlier = await readEvenIfOverdue<Partial<PartsHead> | null>(context, layout.head(key), call)
+      const earlier = await db.getEntry<Partial<PartsHead> | null>(layout.head(key), call)
+      if (await db.getEntry(layout.lease(id), call))
   - file: src/client/buckets/sweep.ts
     text: |-
-      const head = await readEvenIfOverdue<Partial<PartsHead> | null>(context, layout.head(key), call)
+      const head = await db.getEntry<Partial<PartsHead> | null>(layout.head(key), call)
     replacement: |-
       const head = earlier

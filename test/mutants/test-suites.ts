@@ -87,6 +87,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/client/ttl.test.ts' },
     { file: 'test/sim/client/locks.test.ts' },
     { file: 'test/sim/client/fair-locks.test.ts' },
+    { file: 'test/sim/client/overdue-reads.test.ts' },
   ],
   buckets: [{ file: 'test/sim/client/buckets.test.ts' }],
   tables: [{ file: 'test/sim/client/tables.test.ts' }, { file: 'test/sim/client/unique-indexes.test.ts' }],

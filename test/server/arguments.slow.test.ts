@@ -150,6 +150,8 @@ const methods: Record<string, () => CallCase> = {
   getEntry: () => clientCase('getEntry', ['a', read]),
   getMany: () => clientCase('getMany', [['a', ['b', 1]], read]),
   increment: () => clientCase('increment', ['n', 2, { ...callOptions, codec: 'json' }]),
+  expire: () => clientCase('expire', ['a', '1m', { ...callOptions, ifVersion: 0 }]),
+  count: () => clientCase('count', [{ ...callOptions, prefix: 'a', consistency: 'linearizable' }]),
   delete: () => clientCase('delete', ['a', { ...callOptions, ifVersion: 0 }]),
   watch: () =>
     clientCase('watch', [{ ...callOptions, prefix: 'a', from: 'not a cursor', batch: { maxSize: 1 }, coalesce: true }]),

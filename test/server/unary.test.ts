@@ -77,6 +77,30 @@ describe('a client that knows one node and the .proto', () => {
     expect(await db.get('deleted')).toBeUndefined()
   })
 
+  test('writes 10,000 keys in one batch, and counts them', async () => {
+    const call = protoClient(nodes[2]!.client, fixture)
+    const operations = Array.from({ length: 10_000 }, (_, n) => ({
+      put: { key: bytes(`~many/${n}`), value: bytes('v') },
+    }))
+    expect((await call('KeyValue', 'Batch', { operations })).reply).toHaveProperty('version')
+    expect(await db.count({ prefix: '~many/' })).toBe(10_000)
+    const span = { start: bytes('~many/1'), end: bytes('~many/2'), countOnly: true }
+    expect((await call('KeyValue', 'Scan', span)).reply).toMatchObject({ count: '1111' })
+    await db.deleteRange({ prefix: '~many/' })
+  })
+
+  test('sets and removes the TTL of a key', async () => {
+    const call = protoClient(nodes[2]!.client, fixture)
+    const key = bytes('login')
+    await db.put('login', 1)
+    expect((await call('KeyValue', 'Expire', { key, ttlMs: 60_000 })).reply).toMatchObject({ updated: true })
+    expect(await db.getEntry('login')).toHaveProperty('expiresAt')
+    expect(codeOf(await call('KeyValue', 'Expire', { key, condition: { version: 1 } }))).toBe('CONDITION_FAILED')
+    await call('KeyValue', 'Expire', { key })
+    expect(await db.getEntry('login')).not.toHaveProperty('expiresAt')
+    await db.delete('login')
+  })
+
   test('increments alone and in a batch, but not beyond the safe integers', async () => {
     const call = protoClient(nodes[2]!.client, fixture)
     const [seven, less] = [

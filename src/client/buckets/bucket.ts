@@ -93,20 +93,14 @@ export class BucketClient implements Bucket {
     return this.#write(key, () => db.delete(layout.head(key), options))
   }
 
-  async setTtl(key: BucketKey, ttl: Duration | null, options: BucketChangeOptions = {}): Promise<boolean> {
-    checkOptions('bucket.setTtl', options)
-    if (ttl !== null) expectArgument('ttl', ttl, 'a duration')
+  async expire(
+    key: BucketKey,
+    ttl: Duration | null,
+    options: BucketChangeOptions = {},
+  ): Promise<{ updated: boolean; version: number }> {
+    checkOptions('bucket.expire', options)
     const { db, layout } = this.#context
-    const { ifVersion } = options
-    const row = layout.head(key)
-    return this.#write(key, () =>
-      db.transaction(async (tx) => {
-        if (ifVersion !== undefined) tx.check({ check: row, ifVersion })
-        const head = await tx.get<Head>(row)
-        if (head !== undefined) tx.put(row, head, { codec: 'msgpack', ...(ttl !== null && { ttl }) })
-        return head !== undefined
-      }, callOf(options)),
-    )
+    return this.#write(key, () => db.expire(layout.head(key), ttl, options))
   }
 
   async *scan<T>(options: BucketScanOptions = {}): AsyncGenerator<BucketEntry<T>, void> {

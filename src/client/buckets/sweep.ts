@@ -1,13 +1,12 @@
 /** Deletes the parts that no head refers to, and decides when a client does that in the background. */
 import { HoldfastError } from '../../common/base/errors.js'
-import type { TupleElement } from '../../common/base/tuple.js'
 import type { ClientCore } from '../core.js'
 import { ConditionFailedError } from '../data/conditions.js'
 import type { Entry } from '../data/entries.js'
 import { outsideTransaction } from '../transactions/callback-scope.js'
 import type { CallOptions } from '../types.js'
 import type { BucketContext } from './context.js'
-import { type PartsHead, spanOfRow } from './layout.js'
+import type { PartsHead } from './layout.js'
 import type { BucketKey } from './types.js'
 
 const PAGE_UPLOADS = 32
@@ -47,17 +46,11 @@ export async function sweep(context: BucketContext, call: CallOptions, isDryRun 
  * afterwards, it never will.
  */
 async function stateOf(context: BucketContext, id: string, key: BucketKey, call: CallOptions): Promise<UploadState> {
-  const { layout } = context
-  if (await readEvenIfOverdue(context, layout.lease(id), call)) return 'temporary'
-  const head = await readEvenIfOverdue<Partial<PartsHead> | null>(context, layout.head(key), call)
+  const { db, layout } = context
+  if (await db.getEntry(layout.lease(id), call)) return 'temporary'
+  const head = await db.getEntry<Partial<PartsHead> | null>(layout.head(key), call)
   if (head?.value?.id !== id) return 'garbage'
   return head.expiresAt === undefined ? 'permanent' : 'temporary'
-}
-
-/** Unlike a get, a scan sees an expired row until it is deleted. So does the snapshot of a reader. */
-async function readEvenIfOverdue<T>({ db }: BucketContext, row: readonly TupleElement[], call: CallOptions) {
-  const { entries } = await db.scanPage<T>({ ...spanOfRow(row), ...call })
-  return entries[0]
 }
 
 /** The buckets that each client is sweeping in the background, and whether each needs another sweep. */

@@ -35,7 +35,7 @@ export interface BucketPutOptions extends BucketWriteOptions {
   readonly codec?: Codec | undefined
 }
 
-/** Options of {@link Bucket.delete} and {@link Bucket.setTtl}. */
+/** Options of {@link Bucket.delete} and {@link Bucket.expire}. */
 export interface BucketChangeOptions extends BucketCallOptions, Pick<ConditionOptions, 'ifVersion'> {}
 
 /** Options of {@link Bucket.scan}. Without bounds, it covers the whole bucket. */
@@ -169,10 +169,14 @@ export interface Bucket {
   /**
    * Makes `key` expire after `ttl` from now, or never if that is null. It rewrites no parts, but changes the version.
    *
-   * @returns Whether the key exists.
+   * @returns Whether the key existed, and the version of the write.
    * @throws ConditionFailedError if `ifVersion` does not hold.
    */
-  setTtl(key: BucketKey, ttl: Duration | null, options?: BucketChangeOptions): Promise<boolean>
+  expire(
+    key: BucketKey,
+    ttl: Duration | null,
+    options?: BucketChangeOptions,
+  ): Promise<{ updated: boolean; version: number }>
   /** Iterates over entries in key order, loading one large value at a time. Each is whole, but they are no snapshot. */
   scan<T = unknown>(options?: BucketScanOptions): AsyncIterable<BucketEntry<T>>
   /**

@@ -1,8 +1,9 @@
 import { invalidArgument } from '../../common/base/arguments.js'
+import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
 import type { Condition } from '../../common/protocol/conditions.js'
-import type { Increment, Put, Write } from '../../common/protocol/writes.js'
+import type { Delete, Expire, Increment, Put } from '../../common/protocol/writes.js'
 import { type ConditionOptions, conditionsOf } from './conditions.js'
 import type { RawOptions } from './entries.js'
 import { encodeKey, type KeyInput } from './keys.js'
@@ -28,8 +29,14 @@ export function incrementWrite(key: KeyInput, by: unknown, options: WriteOptions
   return { kind: 'increment', key: expectNoTableRow(encodeKey(key)), by: by as number, codec, ttlMs: ttlMsOf(options) }
 }
 
-export function deleteWrite(key: KeyInput): Write {
+export function deleteWrite(key: KeyInput): Delete {
   return { kind: 'delete', key: expectNoTableRow(encodeKey(key)) }
+}
+
+export function expireWrite(key: KeyInput, ttl: Duration | null): Expire {
+  // A missing argument must not make the key permanent.
+  if (ttl === undefined) throw invalidArgument('ttl', ttl, 'a duration, or null to remove the TTL')
+  return { kind: 'expire', key: expectNoTableRow(encodeKey(key)), ttlMs: ttl === null ? undefined : ttlMsOf({ ttl }) }
 }
 
 export function checkOf(guard: ConditionOptions & { readonly check: KeyInput }, codec: Codec): readonly Condition[] {

@@ -64,8 +64,8 @@ export function readAheadOf(source: RangeSource, call: CoreCallOptions): ReadAhe
 }
 
 /** Whether a page has no rows, and reaches the end of its range or of the scan. */
-export function isEmptyRange({ rows, resume, range }: Page): boolean {
-  return rows.length === 0 && (resume === null || resume === range.start || resume === range.end)
+export function isEmptyRange({ count, resume, range }: Page): boolean {
+  return count === 0 && (resume === null || resume === range.start || resume === range.end)
 }
 
 /**
@@ -110,7 +110,7 @@ export async function findEmptyRanges(
 
 /** Reads the first range of a request as one empty page. Returns null if it has a row, or has split meanwhile. */
 async function probeRange(source: RangeSource, request: PageRequest, call: CoreCallOptions): Promise<Page | null> {
-  const probe = { ...request, keysOnly: true, limit: 1 }
+  const probe = { ...request, keysOnly: true, countOnly: false, limit: 1 }
   const first = await source.scanPage(probe, call)
   let page = first
   // A page ends early if it has read too many deleted records.

@@ -26,11 +26,17 @@ export interface SpanScanRequest extends Span {
   readonly hidden?: Span | undefined
   /** Reads all ranges at this version, which their clocks must have reached. */
   readonly at?: Version
+  /** With `at`, leaves out the rows that had expired by this time. */
+  readonly expiredByMs?: number | undefined
+  /** Lets the nodes count the rows instead of sending them. It cannot be combined with `hidden`. */
+  readonly countOnly?: boolean
 }
 
 /** A page of a scan: the entries of `span` as of version `at`. */
 export interface ScannedPage {
   readonly rows: readonly Row[]
+  /** The number of rows, even if they were only counted. */
+  readonly count: number
   readonly span: Span
   readonly at: Version
   /** Whether it was read at the same version as the previous page, because both belong to what was one range. */
@@ -54,7 +60,7 @@ export class SpanScanner extends WheelTimer {
    * The unread rest of the present range, and the version at which it is read. Null: the next page starts another
    * range.
    */
-  #pinned: { readonly span: Span; readonly at: Version } | null = null
+  #pinned: { readonly span: Span; readonly at: Version; readonly expiredByMs: number | undefined } | null = null
   #lastRequestAtMs: number
 
   constructor(deps: SpanScannerDeps, request: SpanScanRequest, call: CoreCallOptions) {
@@ -71,25 +77,35 @@ export class SpanScanner extends WheelTimer {
   async next(limit: number): Promise<ScannedPage | null> {
     const unread = this.#unread
     if (unread === null || !isValid(unread)) return null
-    const { reverse, keysOnly } = this.#request
+    const { reverse, keysOnly, countOnly } = this.#request
     this.#lastRequestAtMs = this.#deps.clock.monotonicMs()
-    const request = { ...unread, reverse, keysOnly, limit, at: this.#pinned?.at ?? this.#request.at ?? null }
+    const view = this.#pinned ?? this.#request
+    const request = {
+      ...unread,
+      reverse,
+      keysOnly,
+      countOnly,
+      limit,
+      at: view.at ?? null,
+      expiredByMs: view.expiredByMs,
+    }
     // A pinned version is valid only for its own range, so it cannot be used to read ahead.
     const page = this.#pinned === null ? this.#readAhead.read(request) : this.#deps.scanPage(request, this.#call)
-    const { rows, resume, version: at, range } = this.#skipHidden(await page)
+    const { rows, count, timeMs, resume, version: at, range } = this.#skipHidden(await page)
     this.#unread = resume === null ? null : this.#remainderFrom(unread, resume)
     const isContinuation = this.#pinned !== null
     // Keep the bounds that the range had at its first page, so that both halves of a later split use the same version.
     const pinnedSpan = this.#pinned?.span ?? range
     const remaining = resume === null ? null : this.#remainderFrom(pinnedSpan, resume)
-    this.#pinned = remaining === null || !isValid(remaining) ? null : { span: remaining, at }
+    const expiredByMs = request.at === null ? timeMs : request.expiredByMs
+    this.#pinned = remaining === null || !isValid(remaining) ? null : { span: remaining, at, expiredByMs }
     // Renew the pin only while a range is partly read. Slot 0 means that the renewal timer is not armed.
     if (this.#pinned === null) this.end()
     else if (this.slot === 0) this.#scheduleRenewal()
     const span = reverse
       ? { start: resume ?? unread.start, end: unread.end }
       : { start: unread.start, end: resume ?? unread.end }
-    return { rows, span, at, isContinuation }
+    return { rows, count, span, at, isContinuation }
   }
 
   /** Removes the hidden rows from a page. If the page ends among them, the next one begins on their far side. */
@@ -97,8 +113,8 @@ export class SpanScanner extends WheelTimer {
     const { hidden, reverse } = this.#request
     if (hidden === undefined) return page
     const rows = page.rows.filter(({ key }) => !contains(hidden, key))
-    if (page.resume === null || !contains(hidden, page.resume)) return { ...page, rows }
-    return { ...page, rows, resume: reverse ? hidden.start : hidden.end }
+    if (page.resume === null || !contains(hidden, page.resume)) return { ...page, rows, count: rows.length }
+    return { ...page, rows, count: rows.length, resume: reverse ? hidden.start : hidden.end }
   }
 
   #remainderFrom({ start, end }: Span, resume: Key): Span {

@@ -1,5 +1,5 @@
 import type { Key } from '../../common/base/ids.js'
-import type { Write } from '../../common/protocol/writes.js'
+import type { ValueWrite } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { putWrite } from '../data/writes.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
@@ -16,7 +16,7 @@ export interface RowChange {
 
 /** What adding or removing one index entry does to a transaction. */
 export interface EntryChange {
-  readonly write?: Write
+  readonly write?: ValueWrite
   /** The entry's key, and the rows that share it from now on. */
   readonly duplicate?: readonly [Key, Duplicate]
 }

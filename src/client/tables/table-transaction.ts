@@ -2,7 +2,7 @@ import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { processWide } from '../../common/base/process-wide.js'
-import type { Write } from '../../common/protocol/writes.js'
+import type { ValueWrite } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { decodeValue, encodeValue } from '../data/values.js'
 import type { TransactionAttempt, TransactionHooks } from '../transactions/attempt.js'
@@ -131,7 +131,7 @@ export class TableTransaction implements TableState {
     await Promise.allSettled(checks)
     const entries = await Promise.all(checks)
     const key = encodeKey(this.#layout.rowKey(change.key))
-    const row: Write =
+    const row: ValueWrite =
       change.after === undefined
         ? { kind: 'delete', key }
         : { kind: 'put', key, codec: CODEC, value: encodeValue(change.after, CODEC) }

@@ -1,5 +1,6 @@
 import { brandInternalClass } from '../../common/base/brand.js'
 import type { Span } from '../../common/base/descriptor.js'
+import type { Duration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
@@ -9,12 +10,12 @@ import type { Condition } from '../../common/protocol/conditions.js'
 import type { Row } from '../../common/protocol/rows.js'
 import type { Priority } from '../../common/protocol/transactions.js'
 import { SCANNED_ROWS_MAX } from '../../common/protocol/write.js'
-import type { Write } from '../../common/protocol/writes.js'
+import type { ValueWrite } from '../../common/protocol/writes.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
 import { decodeConditionError } from '../data/conditions.js'
 import type { RawOptions } from '../data/entries.js'
 import type { KeyInput } from '../data/keys.js'
-import { checkOf, deleteWrite, incrementWrite, putWrite } from '../data/writes.js'
+import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from '../data/writes.js'
 import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
 import { checkNoOptions, checkOptions } from '../options.js'
 import { deletionScanOf } from '../scans/delete-range.js'
@@ -42,7 +43,7 @@ export interface TransactionAttemptDeps {
 
 export interface TransactionHooks extends Pick<TransactionAttemptDeps, 'core' | 'callOptions'> {
   /** Buffers writes of distinct keys: all of them, or none if it throws. */
-  buffer(writes: readonly Write[]): void
+  buffer(writes: readonly ValueWrite[]): void
   /** Runs a write that must end before the transaction's callback returns. If it fails unnoticed, so does the commit. */
   track<T>(call: () => Promise<T>): Promise<T>
   /** Calls `check` once the callback has returned. If it throws, nothing is written. */
@@ -91,6 +92,22 @@ export class TransactionAttempt extends RowReader implements Transaction {
     const [by, options = {}] = more
     checkOptions('increment in a transaction', options)
     this.#buffer([incrementWrite(key, more.length === 0 ? 1 : by, options, this.#deps.codec)])
+  }
+
+  expire(key: KeyInput, ttl: Duration | null, options?: never): Promise<boolean> {
+    return this.#trackWrite(async () => {
+      checkNoOptions('expire in a transaction', options, 'pass a condition to tx.check')
+      const { key: stored, ttlMs } = expireWrite(key, ttl)
+      const earlier = this.#writes.get(stored)
+      const [row] = await this.getRows([stored])
+      if (this.#writes.get(stored) !== earlier) {
+        const message = `${formatKey(stored)} was written while its TTL was being changed; await expire first`
+        throw new HoldfastError('INVALID_ARGUMENT', message)
+      }
+      if (!row) return false
+      this.#buffer([{ kind: 'put', key: stored, codec: row.codec, value: row.value, ttlMs }])
+      return true
+    })
   }
 
   deleteRange(span: SpanOptions): Promise<number> {
@@ -202,6 +219,15 @@ export class TransactionAttempt extends RowReader implements Transaction {
     }
   }
 
+  /** The nodes cannot count for a transaction, because it needs the keys to apply its own writes and to validate. */
+  protected override countRows(scan: RowScan): Promise<number> {
+    return this.#track(async () => {
+      let count = 0
+      for await (const rows of this.scanRows(scan)) count += rows.length
+      return count
+    })
+  }
+
   /**
    * Tells a stale read from a guard that does not hold. A key can have both kinds of condition, and a guard can be
    * computed from a stale read, so a guard is blamed only if all reads are still current.
@@ -217,7 +243,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
     return Math.min(...(await Promise.all(this.#versionBounds.map((bound) => bound())))) as Version
   }
 
-  #buffer(writes: readonly Write[]): void {
+  #buffer(writes: readonly ValueWrite[]): void {
     this.#checkOpen()
     if (this.#deleting.size > 0) for (const { key } of writes) this.#checkNotDeleting(keySpan(key))
     this.#writes.add(writes)
@@ -257,7 +283,7 @@ export class TransactionAttempt extends RowReader implements Transaction {
 }
 brandInternalClass(TransactionAttempt, 'TransactionAttempt')
 
-function withOwnWrites({ rows, covered }: CoveredPage, own: readonly Write[], reverse: boolean): readonly Row[] {
+function withOwnWrites({ rows, covered }: CoveredPage, own: readonly ValueWrite[], reverse: boolean): readonly Row[] {
   const writes = own.filter(({ key }) => contains(covered, key))
   if (writes.length === 0) return rows
   const byKey = new Map<Key, Row | null>(rows.map((row) => [row.key, row]))

@@ -4,7 +4,8 @@ import type { Row } from '../../common/protocol/rows.js'
 import { type Entry, entryOf, type RawOptions, valueOfRow } from '../data/entries.js'
 import { encodeKey, type KeyInput } from '../data/keys.js'
 import { checkOptions } from '../options.js'
-import { type FetchRows, type RowScan, scanEntries, scanEntryPage } from '../scans/scan.js'
+import { type FetchRows, type RowScan, rowScanOf, scanEntries, scanEntryPage } from '../scans/scan.js'
+import type { SpanOptions } from '../scans/spans.js'
 import type { EntryPage, ScanQuery } from '../scans/types.js'
 import type { Reader } from './types.js'
 
@@ -12,6 +13,7 @@ import type { Reader } from './types.js'
 export abstract class RowReader implements Reader {
   protected abstract getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]>
   protected abstract scanRows(scan: RowScan): AsyncIterable<readonly Row[]>
+  protected abstract countRows(scan: RowScan): Promise<number>
 
   get<T>(key: KeyInput, options: RawOptions = {}): Promise<T | undefined> {
     return awaitedLater(this.#rows([key], options).then(([row]) => valueOfRow(row!, options) as T | undefined))
@@ -32,6 +34,14 @@ export abstract class RowReader implements Reader {
 
   scanPage<T>(query: ScanQuery = {}): Promise<EntryPage<T>> {
     const read = async () => scanEntryPage<T>(query, this.#openScan(query))
+    return awaitedLater(read())
+  }
+
+  count(span: SpanOptions = {}): Promise<number> {
+    const read = async () => {
+      checkOptions('a span', span)
+      return this.countRows(rowScanOf({ ...span, keysOnly: true }))
+    }
     return awaitedLater(read())
   }
 

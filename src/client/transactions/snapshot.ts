@@ -3,9 +3,10 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { formatKey } from '../../common/base/format-key.js'
 import type { Key, Version } from '../../common/base/ids.js'
 import { contains, difference, isValid, mergeSpans } from '../../common/base/span.js'
-import type { Row } from '../../common/protocol/rows.js'
+import { isOverdue, type Row } from '../../common/protocol/rows.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
-import { concurrencyOf, probeRanges } from '../scans/ranges.js'
+import { countRows } from '../scans/count.js'
+import { concurrencyOf, probeRanges, startTimeOf } from '../scans/ranges.js'
 import { type RowScan, scanRows } from '../scans/scan.js'
 import { PIN_RENEWALS } from '../scans/span-scanner.js'
 import { RowReader } from './row-reader.js'
@@ -29,22 +30,28 @@ export async function openSnapshot(
   const version = core.seen
   const behind = ranges.filter((range) => range.version < version)
   await probeRanges(core, { spans: behind, at: version }, { ...call, weak: { kind: 'follower' } })
-  return new SnapshotReader(core, { spans: merged, version, call })
+  return new SnapshotReader(core, { spans: merged, version, expiredByMs: startTimeOf(ranges), call })
 }
 
 class SnapshotReader extends RowReader implements SnapshotHandle {
   readonly version: Version
   readonly #core: ClientCore
   readonly #spans: readonly Span[]
+  /** The snapshot leaves out the rows that had expired when it was opened, and keeps all others. */
+  readonly #expiredByMs: number | undefined
   readonly #call: CoreCallOptions
   readonly #ended = new AbortController()
   #lastReadAtMs: number
 
-  constructor(core: ClientCore, options: { spans: readonly Span[]; version: Version; call: CoreCallOptions }) {
+  constructor(
+    core: ClientCore,
+    options: { spans: readonly Span[]; version: Version; expiredByMs: number | undefined; call: CoreCallOptions },
+  ) {
     super()
     this.#core = core
     this.version = options.version
     this.#spans = options.spans
+    this.#expiredByMs = options.expiredByMs
     this.#call = options.call
     this.#lastReadAtMs = core.clock.monotonicMs()
     // This rejects when the snapshot ends or the client closes.
@@ -59,17 +66,26 @@ class SnapshotReader extends RowReader implements SnapshotHandle {
     return this.close()
   }
 
-  protected override getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
+  protected override async getRows(keys: readonly Key[]): Promise<readonly (Row | null)[]> {
     this.#beforeRead(keys.find((key) => !this.#spans.some((span) => contains(span, key))))
-    return this.#core.get(keys, { ...this.#call, at: this.version })
+    const rows = await this.#core.get(keys, { ...this.#call, at: this.version })
+    return rows.map((row) => (row !== null && isOverdue(row, this.#expiredByMs) ? null : row))
   }
 
   protected override async *scanRows(scan: RowScan): AsyncIterable<readonly Row[]> {
-    this.#beforeRead(isValid(scan) ? difference(scan, this.#spans)[0]?.start : undefined)
-    for await (const rows of scanRows(this.#core, { ...scan, at: this.version }, this.#call)) {
+    for await (const rows of scanRows(this.#core, this.#begin(scan), this.#call)) {
       yield rows
       this.#beforeRead()
     }
+  }
+
+  protected override countRows(scan: RowScan): Promise<number> {
+    return countRows(this.#core, this.#begin(scan), this.#call)
+  }
+
+  #begin(scan: RowScan): RowScan {
+    this.#beforeRead(isValid(scan) ? difference(scan, this.#spans)[0]?.start : undefined)
+    return { ...scan, at: this.version, expiredByMs: this.#expiredByMs }
   }
 
   /** `outside` is a key of the read that the snapshot does not cover. */

@@ -22,6 +22,8 @@ export interface Reader {
   scan<T = unknown>(query?: ScanQuery): AsyncIterable<Entry<T>>
   /** Returns one page of a scan, and a cursor for the next. */
   scanPage<T = unknown>(query?: ScanQuery): Promise<EntryPage<T>>
+  /** Returns the number of keys in a span. In a transaction, they count as scanned rows. */
+  count(span?: SpanOptions): Promise<number>
 }
 
 /** A read-only view of some spans at one version. See {@link Holdfast.snapshot}. */
@@ -69,6 +71,11 @@ export interface Transaction extends Reader {
   delete(key: KeyInput): void
   /** Adds `by` (1 if omitted) to the integer under `key`. It reads nothing, so concurrent increments do not conflict. */
   increment(key: KeyInput, by?: number, options?: TransactionWriteOptions): void
+  /**
+   * Makes `key` expire after `ttl` from the commit, or never if that is null, and returns whether it exists. Unlike
+   * {@link Holdfast.expire}, this reads the value and writes it again. Await it before other writes to the key.
+   */
+  expire(key: KeyInput, ttl: Duration | null): Promise<boolean>
   /** Deletes all keys of a span, and returns their number. Each counts as a write. Await it before other writes. */
   deleteRange(span: SpanOptions): Promise<number>
   /**

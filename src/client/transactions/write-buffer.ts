@@ -6,14 +6,14 @@ import type { Limits } from '../../common/base/limits.js'
 import { chargedBytes, describeExcess } from '../../common/protocol/batch-size.js'
 import { encodeInteger, sumOf } from '../../common/protocol/integers.js'
 import type { Row } from '../../common/protocol/rows.js'
-import { type Increment, type Write, writeKind } from '../../common/protocol/writes.js'
+import { type Increment, type ValueWrite, writeKind } from '../../common/protocol/writes.js'
 
 type Value = Pick<Row, 'codec' | 'value'>
 
 /** The writes of one attempt of a transaction, combined into at most one per key. */
 export class WriteBuffer {
   readonly #limits: Limits
-  readonly #writes = new Map<Key, Write>()
+  readonly #writes = new Map<Key, ValueWrite>()
   #bytes = 0
 
   constructor(limits: Limits) {
@@ -21,16 +21,16 @@ export class WriteBuffer {
   }
 
   /** The writes, in the order in which their keys were first written. */
-  get all(): Write[] {
+  get all(): ValueWrite[] {
     return [...this.#writes.values()]
   }
 
-  get(key: Key): Write | undefined {
+  get(key: Key): ValueWrite | undefined {
     return this.#writes.get(key)
   }
 
   /** Adds writes of distinct keys: all of them, or none if it throws. */
-  add(writes: readonly Write[]): void {
+  add(writes: readonly ValueWrite[]): void {
     const limits = this.#limits
     const combined = writes.map((write) => combine(this.get(write.key), write))
     const count = this.#writes.size + writes.filter(({ key }) => !this.#writes.has(key)).length
@@ -45,7 +45,7 @@ export class WriteBuffer {
 }
 
 /** Returns the row that a transaction sees for a key: the stored one, changed by its own write if there is one. */
-export function rowAfter(write: Write | undefined, stored: Row | null): Row | null {
+export function rowAfter(write: ValueWrite | undefined, stored: Row | null): Row | null {
   if (write === undefined) return stored && { ...stored, value: unshared(stored.value) }
   if (write.kind === 'delete') return null
   const { codec, value } = write.kind === 'put' ? write : incremented(write, stored)
@@ -60,7 +60,7 @@ function unshared(bytes: Uint8Array): Uint8Array {
 }
 
 /** Returns one write with the effect of both. */
-function combine(earlier: Write | undefined, later: Write): Write {
+function combine(earlier: ValueWrite | undefined, later: ValueWrite): ValueWrite {
   if (earlier === undefined || later.kind !== 'increment') return later
   if (earlier.kind === 'put') return { ...earlier, ...incremented(later, earlier) }
   if (earlier.kind === 'delete') return { ...later, kind: 'put', ...incremented(later, null) }
@@ -75,6 +75,6 @@ function incremented(increment: Increment, current: Value | null): Value {
   return { codec: sum.codec, value: encodeInteger(sum) }
 }
 
-function bytesOf(write: Write | undefined): number {
+function bytesOf(write: ValueWrite | undefined): number {
   return write === undefined ? 0 : write.key.length + writeKind(write).bytesOf(write)
 }

@@ -16,6 +16,11 @@ export interface Row {
   readonly expiresAt?: number | undefined
 }
 
+/** Whether a row's deadline has passed. It exists until the leader has deleted it, but reads must not return it. */
+export function isOverdue({ expiresAt }: Pick<Row, 'expiresAt'>, timeMs: number | undefined): boolean {
+  return expiresAt !== undefined && timeMs !== undefined && expiresAt <= timeMs
+}
+
 const ROW = proto.RowTags
 
 /** Encodes the protobuf message Row. A missing key (null) is encoded as a row with version 0. */

@@ -22,6 +22,13 @@ export interface ScanBody {
   readonly at: Version | null
   /** Return rows without values. */
   readonly keysOnly: boolean
+  /** Return only the number of rows. The page may then be longer than `limit`. Nodes of 0.2.0 return the rows. */
+  readonly countOnly?: boolean | undefined
+  /**
+   * With `at`, leaves out the rows that had expired by this time, in milliseconds since the epoch. The present time would
+   * not do, because a key may have been renewed after `at`.
+   */
+  readonly expiredByMs?: number | undefined
   /**
    * Selects a consistency level weaker than linearizable: a lease, follower or stale read. Undefined means
    * linearizable.
@@ -38,6 +45,10 @@ export interface ScanReplyBody {
    * be the last.
    */
   readonly next: Key | null
+  /** Set if the request has `countOnly`. */
+  readonly count?: number | undefined
+  /** The log time at which the page was read, if the range has keys with a TTL. */
+  readonly timeMs?: number | undefined
   /** Set if the request has `transaction`. */
   readonly versions?: ReadVersions | undefined
 }
@@ -64,6 +75,8 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
     writer.uint(SCAN.bytesMax, body.bytesMax)
     if (body.at !== null) writer.optionalFixed(SCAN.at, body.at)
     writer.flag(SCAN.keysOnly, body.keysOnly)
+    writer.flag(SCAN.countOnly, body.countOnly === true)
+    if (body.expiredByMs !== undefined) writer.optionalUint(SCAN.expiredByMs, body.expiredByMs)
     writeWeak(writer, SCAN.weak, body.weak)
     if (body.transaction !== undefined) writer.message(SCAN.transaction, proto.TransactionRead, body.transaction)
   },
@@ -77,6 +90,8 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
       bytesMax: 0,
       at: null as Version | null,
       keysOnly: false,
+      countOnly: undefined as boolean | undefined,
+      expiredByMs: undefined as number | undefined,
       weak: undefined as WeakRead | undefined,
       transaction: undefined as TransactionRead | undefined,
     }
@@ -88,6 +103,8 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
       else if (tag === SCAN.bytesMax) body.bytesMax = reader.uint()
       else if (tag === SCAN.at) body.at = reader.fixed() as Version
       else if (tag === SCAN.keysOnly) body.keysOnly = reader.flag()
+      else if (tag === SCAN.countOnly) body.countOnly = reader.flag()
+      else if (tag === SCAN.expiredByMs) body.expiredByMs = reader.uint()
       else if (tag === SCAN.weak) body.weak = readWeak(reader)
       else if (tag === SCAN.transaction) body.transaction = reader.message(proto.TransactionRead)
       else reader.skip()
@@ -95,14 +112,18 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
     return body
   },
   bytesOfReply: ({ rows }) => bytesOfRows(rows),
-  writeReply(writer, { rows, next, versions }) {
+  writeReply(writer, { rows, next, count, timeMs, versions }) {
     for (const row of rows) writeRow(writer, PAGE.rows, row)
     if (next !== null) writer.latin1(PAGE.next, next)
+    if (count !== undefined) writer.optionalUint(PAGE.count, count)
+    if (timeMs !== undefined) writer.optionalUint(PAGE.timeMs, timeMs)
     if (versions !== undefined) writer.message(PAGE.versions, proto.ReadVersions, versions)
   },
   readReply(reader) {
     const rows: Row[] = []
     let next: Key | null = null
+    let count: number | undefined
+    let timeMs: number | undefined
     let versions: ReadVersions | undefined
     for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
       if (tag === PAGE.rows) {
@@ -110,9 +131,11 @@ export const scan: Operation<ScanBody, ScanReplyBody> = {
         if (row === null) throw new WireError('a row of a page has no version')
         rows.push(row)
       } else if (tag === PAGE.next) next = reader.latin1() as Key
+      else if (tag === PAGE.count) count = reader.uint()
+      else if (tag === PAGE.timeMs) timeMs = reader.uint()
       else if (tag === PAGE.versions) versions = reader.message(proto.ReadVersions)
       else reader.skip()
     }
-    return { kind: 'page', rows, next, versions }
+    return { kind: 'page', rows, next, count, timeMs, versions }
   },
 }

@@ -287,7 +287,8 @@ export function checkOperations(
   checkSize(body, context)
   if (writes.length < 2) return
   const seen = new Set<Key>()
-  for (const { key } of writes) {
+  for (const { kind, key } of writes) {
+    if (kind === 'expire') invalid(`a batch changes the expiry of ${formatKey(key)}, expected that as its only write`)
     if (seen.has(key)) invalid(`a batch writes the key ${formatKey(key)} twice, expected each key at most once`)
     seen.add(key)
   }

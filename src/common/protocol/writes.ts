@@ -10,7 +10,9 @@ import { type Reader, WireError } from './wire/reader.js'
 import type { Writer } from './wire/writer.js'
 
 /** A change of one key. */
-export type Write = Put | Delete | Increment
+export type Write = ValueWrite | Expire
+/** The writes that a batch may combine. */
+export type ValueWrite = Put | Delete | Increment
 
 export interface Put {
   readonly kind: 'put'
@@ -38,10 +40,23 @@ export interface Increment {
   readonly ttlMs?: number | undefined
 }
 
+/**
+ * Replaces the expiry of a key, if it exists, by storing its value again. That value is not part of the batch's size, so
+ * this must be the only write of its batch.
+ */
+export interface Expire {
+  readonly kind: 'expire'
+  readonly key: Key
+  /** The key is deleted after this time. Without it the key never expires. */
+  readonly ttlMs?: number | undefined
+}
+
 /** Describes how a kind of write is validated and encoded. store/kv/writes.ts executes it. */
 interface WriteKind<Kind extends Write> {
   /** The number of this kind in the Raft log. It must never change. */
   readonly logTag: number
+  /** The lowest range version at which every replica can execute the write. */
+  readonly rangeVersion: number
   /** Whether executing the write reads the stored value. */
   readonly readsCurrentValue: boolean
   /** Whether the write is accepted even if the disk is full. */
@@ -61,6 +76,7 @@ const MUTATION = proto.MutationTags
 const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, { kind: Kind }>> } = {
   put: {
     logTag: 0,
+    rangeVersion: 1,
     readsCurrentValue: false,
     freesSpace: false,
     bytesOf: ({ value }) => value.length,
@@ -80,6 +96,7 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
   },
   delete: {
     logTag: 1,
+    rangeVersion: 1,
     readsCurrentValue: true,
     freesSpace: true,
     bytesOf: () => 0,
@@ -90,6 +107,7 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
   },
   increment: {
     logTag: 2,
+    rangeVersion: 1,
     readsCurrentValue: true,
     freesSpace: false,
     bytesOf: () => 8,
@@ -109,9 +127,20 @@ const writeKinds: { readonly [Kind in Write['kind']]: WriteKind<Extract<Write, {
       by: decodeLogSigned(reader),
     }),
   },
+  expire: {
+    logTag: 3,
+    rangeVersion: 2,
+    readsCurrentValue: true,
+    freesSpace: false,
+    bytesOf: () => 0,
+    check: checkTtl,
+    encodeWire: (writer) => writer.flag(MUTATION.expire, true),
+    encodeLog() {},
+    decodeLog: (_, key) => ({ kind: 'expire', key }),
+  },
 }
 
-function checkTtl({ ttlMs }: Put | Increment): void {
+function checkTtl({ ttlMs }: Put | Increment | Expire): void {
   if (ttlMs !== undefined) checkCount('the TTL in milliseconds', ttlMs, DURATION_MS_MAX)
 }
 
@@ -147,6 +176,7 @@ export function readMutation(reader: Reader): Write {
   const outer = reader.enter()
   let key = '' as Key
   let isDelete = false
+  let isExpire = false
   let codec = 0
   let value: Uint8Array | null = null
   let by: number | null = null
@@ -154,6 +184,7 @@ export function readMutation(reader: Reader): Write {
   for (let tag = reader.next(); tag !== 0; tag = reader.next()) {
     if (tag === MUTATION.key) key = reader.latin1() as Key
     else if (tag === MUTATION.delete) isDelete = reader.flag()
+    else if (tag === MUTATION.expire) isExpire = reader.flag()
     else if (tag === MUTATION.codec) codec = reader.uint()
     else if (tag === MUTATION.value) value = reader.copy()
     else if (tag === MUTATION.increment) by = reader.signed()
@@ -162,6 +193,7 @@ export function readMutation(reader: Reader): Write {
   }
   reader.leave(outer)
   if (isDelete) return { kind: 'delete', key }
+  if (isExpire) return withTtl({ kind: 'expire', key }, ttlMs)
   if (by !== null) return withTtl({ kind: 'increment', key, codec: codecOf(codec), by }, ttlMs)
   // This may be a kind of write that only newer clients know. Treating it as a put would store an empty value.
   if (value === null) throw new WireError('the kind of a write is missing or not known')
@@ -185,7 +217,7 @@ export function decodeLogWrite(reader: ByteReader): Write {
   return (tag & HAS_TTL) === 0 ? write : withTtl(write, reader.varint())
 }
 
-/** For a delete, whether the key existed. For an increment, the new value. */
+/** For a delete or expire, whether the key existed. For an increment, the new value. */
 export type WriteResult = boolean | number
 
 /** The tag that precedes the result of an increment in the stored encoding. Tags 0 and 1 are the results of deletes. */
@@ -193,7 +225,7 @@ const SUM = 2
 
 /** The results of a write request. */
 export interface WriteResults {
-  /** One result per delete or increment, in order. Puts have none. */
+  /** One result per delete, increment or expire, in order. Puts have none. */
   readonly results: readonly WriteResult[]
 }
 

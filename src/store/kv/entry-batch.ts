@@ -13,6 +13,9 @@ import type { ApplyReader, ChangeLogRecord, Command, OpenTransaction, StateRecor
  */
 const VALUES_RETURNED_MAX = 4
 
+/** An `expire` is a small command that writes a whole value. An entry may rewrite this many times `valueBytesMax`. */
+const VALUES_REWRITTEN_MAX = 4
+
 /** A key's latest record, when that is not a tombstone. */
 export type LiveRecord = StoredValue & { readonly value: Uint8Array }
 
@@ -27,6 +30,8 @@ export class EntryBatch {
   readonly returnableBytesMax: number
   /** How many such bytes the rest of the entry may still return. */
   returnableBytes: number
+  /** How many bytes of values the rest of the entry may still rewrite with a new expiry. */
+  rewritableBytes: number
   readonly #reader: ApplyReader
   /** An index of the first `#indexed` records. It is built lazily, because most entries read nothing. */
   #byKey: Map<Key, StateRecord> | null = null
@@ -35,6 +40,7 @@ export class EntryBatch {
   constructor(reader: ApplyReader, { valueBytesMax }: Pick<Limits, 'valueBytesMax'>) {
     this.returnableBytesMax = valueBytesMax
     this.returnableBytes = VALUES_RETURNED_MAX * valueBytesMax
+    this.rewritableBytes = VALUES_REWRITTEN_MAX * valueBytesMax
     this.#reader = reader
   }
 

@@ -2,7 +2,8 @@ import { assert } from '../../common/base/assert.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Key } from '../../common/base/ids.js'
 import { contains, intersection, isBefore } from '../../common/base/span.js'
-import { type Increment, type Put, ttlOf, writeKind } from '../../common/protocol/writes.js'
+import { isOverdue } from '../../common/protocol/rows.js'
+import { type Expire, type Increment, type Put, ttlOf, writeKind } from '../../common/protocol/writes.js'
 import { keysRead } from './command-keys.js'
 import type { EntryBatch } from './entry-batch.js'
 import type { KeyVersion, RangeMetadata, StateRecord, WriteCommand } from './types.js'
@@ -18,14 +19,10 @@ export function needsLogTime({ conditions, writes }: Pick<WriteCommand, 'conditi
 }
 
 /** The deadline that a write's TTL asks for. */
-export function deadlineOf({ ttlMs }: Put | Increment, { logTimeMs }: WriteCommand): number | undefined {
+export function deadlineOf({ ttlMs }: Put | Increment | Expire, { logTimeMs }: WriteCommand): number | undefined {
   if (ttlMs === undefined) return undefined
   assert(logTimeMs !== undefined, 'a write with a TTL must carry the log time')
   return logTimeMs + ttlMs
-}
-
-export function isOverdue({ expiresAt }: Pick<StateRecord, 'expiresAt'>, logTimeMs: number): boolean {
-  return expiresAt !== undefined && expiresAt <= logTimeMs
 }
 
 /** The overdue records among those that the command reads. */

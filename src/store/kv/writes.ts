@@ -40,6 +40,8 @@ export function applyWrite(command: WriteCommand, descriptor: Descriptor, batch:
   if (overdue.length > 0) return { kind: 'overdue', records: overdue }
   const failed = failedConditions(command, batch)
   if (failed.length > 0) return { kind: 'conditionFailed', version: command.version, failed }
+  if (rewrittenBytes(command, batch) > batch.rewritableBytes)
+    return { kind: 'retryLater', reason: 'the TTLs of too many large values are being changed at once' }
   // Compute increments before writing anything, because one invalid increment rejects the whole command.
   const sums = new Map<Write, Sum>()
   for (const write of command.writes) {
@@ -104,6 +106,12 @@ function holds(condition: Exclude<Condition, SpanCondition>, current: LiveRecord
   }
 }
 
+function rewrittenBytes({ writes }: WriteCommand, batch: EntryBatch): number {
+  let bytes = 0
+  for (const { kind, key } of writes) if (kind === 'expire') bytes += batch.get(key)?.value.length ?? 0
+  return bytes
+}
+
 function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, batch: EntryBatch): WriteResults {
   const results: WriteResult[] = []
   for (const write of command.writes) {
@@ -120,6 +128,14 @@ function write(command: WriteCommand, sums: ReadonlyMap<Write, Sum>, batch: Entr
         const expiresAt = current === null ? deadlineOf(write, command) : current.expiresAt
         batch.put(write.key, command.version, sum.codec, encodeInteger(sum), expiresAt)
         results.push(sum.sum)
+        break
+      }
+      case 'expire': {
+        const current = batch.get(write.key)
+        results.push(current !== null)
+        if (current === null) break
+        batch.rewritableBytes -= current.value.length
+        batch.put(write.key, command.version, current.codec, current.value, deadlineOf(write, command))
         break
       }
       default:

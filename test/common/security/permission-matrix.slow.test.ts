@@ -120,6 +120,7 @@ function protoRows(): Row[] {
   const span = { start: sk, end: sEnd, limit: 1, bytesMax: 1_000 }
   const messages: Record<string, object> = {
     ...{ Get: { key: l }, GetMany: { keys: [k, l] }, Put: { key: l }, Delete: { key: l }, Increment: { key: l } },
+    Expire: { key: l },
     Batch: { operations: [{ put: { key: k } }, { check: { key: l, condition: { absent: true } } }] },
     ...{ Scan: { start: k, end }, Watch: { start: k, end }, Identify: { app: 'app', user: 'user' } },
     ...{ get: { keys: [sk, sl] }, scan: span, changes: span, split: { at: sEnd }, transfer: { to: 1 } },

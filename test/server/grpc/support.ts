@@ -70,6 +70,7 @@ const noUnary: UnaryHandler = {
   put: unexpectedCall,
   delete: unexpectedCall,
   increment: unexpectedCall,
+  expire: unexpectedCall,
   batch: unexpectedCall,
   scan: unexpectedCall,
   watch: unexpectedCall,

@@ -139,6 +139,7 @@ describe('a client generated from the .proto', () => {
         start: k,
         end: Buffer.from('m'),
         reverse: true,
+        countOnly: false,
         limit: 0,
         keysOnly: true,
         weak: { kind: 'stale', maxStaleMs: 250 },

@@ -76,8 +76,8 @@ export class BucketUsers implements Workload {
     const change = random.pick<(db: Holdfast, options: CallOptions) => Promise<unknown>>([
       (db, options) => bucketOf(db).delete(key, options),
       (db, options) => db.delete(layout.head(key), options),
-      (db, options) => bucketOf(db).setTtl(key, 300, options),
-      (db, options) => bucketOf(db).setTtl(key, null, options),
+      (db, options) => bucketOf(db).expire(key, 300, options),
+      (db, options) => bucketOf(db).expire(key, null, options),
     ])
     await caller.call('change', change)
   }

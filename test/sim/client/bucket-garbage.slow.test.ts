@@ -12,7 +12,7 @@ describe('the parts of a value are deleted in the background after', () => {
     ['a delete', (db) => db.bucket(['b']).delete('k'), []],
     ['a plain delete', (db) => db.delete(['b', 'heads', 'string', 'k']), []],
     ['a small put', (db) => db.bucket(['b']).put('k', 1), ['heads']],
-    ['its expiry', (db) => db.bucket(['b']).setTtl('k', '3m'), []],
+    ['its expiry', (db) => db.bucket(['b']).expire('k', '3m'), []],
   ])('%s', (_, remove, left) =>
     simulated(async ({ db, clock }) => {
       await db.bucket(['b']).put('k', bytesOf(MiB))

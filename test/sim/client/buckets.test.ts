@@ -48,7 +48,7 @@ describe('a bucket', () => {
       const failure = { code: 'CONDITION_FAILED', failed: [{ key: 'k', version }] }
       await expect(bucket.put('k', bytesOf(size), { ifAbsent: true })).rejects.toMatchObject(failure)
       await expect(bucket.delete('k', { ifVersion: version - 1 })).rejects.toMatchObject(failure)
-      await expect(bucket.setTtl('k', '1s', { ifVersion: version - 1 })).rejects.toMatchObject(failure)
+      await expect(bucket.expire('k', '1s', { ifVersion: version - 1 })).rejects.toMatchObject(failure)
       await bucket.putStream('k', [bytesOf(size)], { ifVersion: version })
       expect(await bucket.stat('k')).toMatchObject({ size })
     })(),
@@ -61,13 +61,13 @@ describe('a bucket', () => {
       await bucket.put('k', bytesOf(MiB), { ttl: '2s' })
       const partVersions = async () => (await collect(db.scan({ prefix: ['b', 'parts'] }))).map((row) => row.version)
       const before = await partVersions()
-      expect(await bucket.setTtl('k', '1h')).toBe(true)
+      expect(await bucket.expire('k', '1h')).toMatchObject({ updated: true })
       await clock.sleep(3_000)
       expect(await bucket.stat('k')).toHaveProperty('expiresAt')
-      await bucket.setTtl('k', null)
+      await bucket.expire('k', null)
       expect(await bucket.stat('k')).not.toHaveProperty('expiresAt')
       expect(await partVersions()).toEqual(before)
-      expect(await bucket.setTtl('missing', '1h')).toBe(false)
+      expect(await bucket.expire('missing', '1h')).toMatchObject({ updated: false })
     }),
   )
 
@@ -127,7 +127,7 @@ describe('a bucket', () => {
     ['bytes as the source', (db) => db.bucket(['b']).putStream('k', bytesOf(1) as never), 'use put'],
     ['text chunks', (db) => db.bucket(['b']).putStream('k', ['text'] as never), 'a Uint8Array'],
     ['an unknown option', (db) => db.bucket(['b']).put('k', 1, { ifValue: 1 } as never), 'no option "ifValue"'],
-    ['a missing TTL', (db) => db.bucket(['b']).setTtl('k', undefined as never), 'ttl'],
+    ['a missing TTL', (db) => db.bucket(['b']).expire('k', undefined as never), 'ttl'],
     ['a call in a transaction', (db) => db.transaction(() => db.bucket(['b']).get('k')), 'before or after'],
   ])('rejects %s', (_, call, advice) =>
     simulated(async ({ db }) => {

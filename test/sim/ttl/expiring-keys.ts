@@ -26,7 +26,7 @@ export class ExpiringKeys implements Workload {
   }
 
   run(): Promise<unknown> {
-    const steps = { put: this.#put, abandon: this.#abandon, renew: this.#renew }
+    const steps = { put: this.#put, abandon: this.#abandon, renew: this.#renew, scan: this.#scan }
     const calls = this.#world.repeat(3, (caller) => {
       const [name, step] = this.#world.random.pick(Object.entries(steps))
       return caller.call(name, step.bind(this))
@@ -63,12 +63,29 @@ export class ExpiringKeys implements Workload {
     await world.jitter()
     const checkCondition = this.#beginCall('a condition')
     try {
-      await db.put(key, 100, { ...options, ttl: 100, ifVersion: entry.version })
+      const conditional = { ...options, ifVersion: entry.version }
+      if (world.random.chance(0.5)) await db.put(key, 100, { ...conditional, ttl: 100 })
+      else await db.expire(key, entry.value as number, conditional).then(() => world.count('expire calls'))
       checkCondition(entry)
     } catch (error) {
       if (!(error instanceof ConditionFailedError)) throw error
       world.count('late renewals')
     }
+  }
+
+  /** Reads the hot keys in one of the ways that return several rows. Nodes' counts are checked with all their replies. */
+  async #scan(db: Holdfast, options: CallOptions): Promise<void> {
+    const { random } = this.#world
+    const query = { prefix: random.pick(HOT_KEYS), limit: 1 }
+    const checkScan = this.#beginCall('a scan')
+    const { entries } = await random.pick([
+      () => db.scanPage({ ...query, ...options }),
+      () => db.scanPage({ ...query, ...options, consistency: 'follower' }),
+      () => db.snapshot({ prefix: query.prefix }, (view) => view.scanPage(query), options),
+      () => db.transaction((tx) => tx.scanPage(query), options),
+    ])()
+    for (const entry of entries) if (entry.expiresAt !== undefined) checkScan(entry)
+    await db.count({ ...options, prefix: random.pick(['a', 'b', 'c']) })
   }
 
   /** Returns a check that the call did not see a key that was overdue for every node. A restart resets a node's time. */

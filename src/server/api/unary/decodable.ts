@@ -23,6 +23,7 @@ export function checkDecodable(writes: readonly Write[]): void {
         checkKey(write.key)
         break
       case 'delete':
+      case 'expire':
         break
       default:
         assertNever(write)

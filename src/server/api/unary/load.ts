@@ -12,7 +12,9 @@ import { ResultSizes, UnaryAdmission } from './admission.js'
 type Call = grpc.ServerUnaryCall<Buffer, Buffer>
 
 const READS = new Set((['get', 'getMany', 'scan'] as const).map((name) => keyValueMethods[name].path))
-const WRITES = new Set((['put', 'delete', 'increment', 'batch'] as const).map((name) => keyValueMethods[name].path))
+const WRITES = new Set(
+  (['put', 'delete', 'increment', 'expire', 'batch'] as const).map((name) => keyValueMethods[name].path),
+)
 /** The expected size of the results of all reads in progress, above which reads wait. */
 const READ_BYTES_TARGET = 16 * 1024 * 1024
 /** A read counts at least this much, which limits the waste when small results are followed by large ones. */

@@ -34,6 +34,10 @@ export const requestChecks = {
     checkCondition(request)
   },
   increment: checkKey,
+  expire(request) {
+    checkKey(request)
+    checkCondition(request)
+  },
   batch({ operations }) {
     // Each key may have a check and a write. The exact limit depends on their sizes, and is checked when they are sent.
     checkCount('operations', operations.length, 2 * operationsMax(limits))

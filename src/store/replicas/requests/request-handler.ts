@@ -330,6 +330,9 @@ export class RequestHandler {
     const replica = this.#admitWrite(request, sink)
     if (replica === null) return
     if (this.#rejectIfDiskFull(replica, request, sink)) return
+    const { rangeVersion } = replica.machine.bookkeeping
+    const tooNew = request.writes.find((write) => writeKind(write).rangeVersion > rangeVersion)
+    if (tooNew !== undefined) return this.reject(request, sink, notFinalized(tooNew.kind))
     if (this.#deps.clusterMs() === null && request.writes.some((write) => ttlOf(write) !== undefined)) {
       const message = 'this node cannot start a TTL until it has observed the clocks of a majority; retry shortly'
       return this.reject(request, sink, failure('UNAVAILABLE', message))
@@ -550,4 +553,12 @@ export class RequestHandler {
     })
     for (const { request, sink } of reads) this.reject(request, sink, error)
   }
+}
+
+function notFinalized(feature: string): ReplyError {
+  const advice = 'upgrade all nodes, run `holdfast node finalize-upgrade`, and try again a few seconds later'
+  return failure(
+    'FAILED_PRECONDITION',
+    `${feature} is not available until the cluster's upgrade is finalized: ${advice}`,
+  )
 }

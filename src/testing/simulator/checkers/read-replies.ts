@@ -1,14 +1,16 @@
 import type { Span } from '../../../common/base/descriptor.js'
 import type { Key, Version } from '../../../common/base/ids.js'
 import type { GetRequest, Reply, ScanRequest } from '../../../common/protocol/requests.js'
-import type { Row } from '../../../common/protocol/rows.js'
+import { isOverdue, type Row } from '../../../common/protocol/rows.js'
+import { isForAnyReplica } from '../../../common/protocol/weak-read.js'
 import type { StateRecord } from '../../../store/kv/types.js'
 import { isSameRecord, type RecordsModel } from './records.js'
 import type { Violations } from './violations.js'
 
 /**
  * Checks every read reply at the moment that a node sends it. At any consistency level, the reply must show exactly
- * what was written up to the version that it reports. `CallChecker` checks that this version is recent enough.
+ * what was written up to the version that it reports, except for overdue rows.
+ * `CallChecker` checks that this version is recent enough.
  */
 export class ReadReplyChecker {
   readonly #violations: Violations
@@ -28,13 +30,24 @@ export class ReadReplyChecker {
         const written = this.#records.newest(key, version)
         const expected = written === undefined || written.value === null ? undefined : written
         const row = reply.rows[index] ?? undefined
+        // A follower hides overdue rows by its own time, which the reply does not show.
+        if (row === undefined && expected?.expiresAt !== undefined && isForAnyReplica(request.weak)) return
         const actual = request.transaction?.omitValues ? withValueOf(expected, row) : row
         this.#compare(context, { key, version, row: actual, expected })
       })
     }
     if (request.kind === 'scan' && reply.kind === 'page') {
       const covered = coveredBy(request, reply)
-      const expected = this.#records.visible(covered, version)
+      const expiredByMs = request.at === null ? reply.timeMs : request.expiredByMs
+      const expected = new Map(
+        [...this.#records.visible(covered, version)].filter(([, each]) => !isOverdue(each, expiredByMs)),
+      )
+      if (request.countOnly) {
+        const describe = () =>
+          `${context} at version ${version}: it counted ${reply.count} rows; expected ${expected.size}`
+        this.#violations.require(reply.count === expected.size, describe)
+        return
+      }
       const rows = new Map(reply.rows.map((row) => [row.key, row]))
       for (const key of new Set([...expected.keys(), ...rows.keys()])) {
         const row = rows.get(key)

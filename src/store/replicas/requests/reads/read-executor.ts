@@ -2,6 +2,7 @@ import { formatKey } from '../../../../common/base/format-key.js'
 import { type Key, NO_VERSION, type Version } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
 import type { Buggify } from '../../../../common/base/ports.js'
+import { keySpan } from '../../../../common/base/span.js'
 import { maxVersion } from '../../../../common/base/version.js'
 import { requestKeys } from '../../../../common/protocol/operations.js'
 import type {
@@ -11,9 +12,8 @@ import type {
   ReplySink,
   ScanRequest,
 } from '../../../../common/protocol/requests.js'
-import type { Row } from '../../../../common/protocol/rows.js'
+import { isOverdue, type Row } from '../../../../common/protocol/rows.js'
 import { isForAnyReplica } from '../../../../common/protocol/weak-read.js'
-import { isOverdue } from '../../../kv/ttl.js'
 import type { StoredValue } from '../../../kv/types.js'
 import type { StateStore } from '../../../storage/types.js'
 import { isSoleVoter } from '../../base/configuration.js'
@@ -30,6 +30,10 @@ import { type ColdReadResult, ColdReads } from './cold-reads.js'
 
 /** Estimated bytes of a row in a reply besides its key and value. */
 const ROW_OVERHEAD_BYTES = 32
+/** The rows of a page that is only counted. Usually `scanReadBytesMax` ends it earlier. */
+const COUNTED_ROWS_MAX = 10_000
+/** A page that overdue rows have left short is read again with this many times the limit. */
+const LIMIT_GROWTH = 8
 const NO_BYTES = new Uint8Array(0)
 const COLD_FULL = 'too many reads are waiting for the disk'
 
@@ -53,9 +57,7 @@ interface ReadContext<T> {
   readonly sink: ReplySink
   /** Returns true if the replica still has the state that was read. Otherwise restarts the read and returns false. */
   validateOrRetry(): boolean
-}
-
-interface GetContext extends ReadContext<GetRequest> {
+  readonly logTimeMs: number
   /** Returns true if some rows are overdue. The read is then restarted or rejected. */
   maybeExpire(rows: readonly (Row | null)[]): boolean
 }
@@ -125,14 +127,16 @@ export class ReadExecutor {
       return false
     }
     const maybeExpire = (rows: readonly (Row | null)[]) => this.#maybeExpire(replica, read, { rows, logTimeMs })
-    if (request.kind === 'get') this.#get(replica, { request, at, sink, validateOrRetry, maybeExpire })
-    else this.#scan(replica, { request, at, sink, validateOrRetry })
+    if (request.kind === 'get') this.#get(replica, { request, at, sink, validateOrRetry, logTimeMs, maybeExpire })
+    else this.#scan(replica, { request, at, sink, validateOrRetry, logTimeMs, maybeExpire })
   }
 
   /**
-   * Keeps a get of the latest values from returning overdue rows: deletes them, and then reads again. Merely hiding them
+   * Keeps a read of the latest values from returning overdue rows: deletes them, and then reads again. Merely hiding them
    * would let the keys come back under a leader whose clock is behind. The second read judges by the same time, so that
    * keys that expire one after another cannot starve it.
+   *
+   * A scan outside a transaction tries this only once, and hides what is left, because there may be millions of such rows.
    */
   #maybeExpire(
     replica: Replica,
@@ -141,17 +145,20 @@ export class ReadExecutor {
   ): boolean {
     const { request, sink } = read
     if (replica.machine.bookkeeping.expiring === null || !readsLatest(request)) return false
+    const mayHide = request.kind === 'scan' && request.transaction === undefined
+    if (mayHide && read.followsExpiry) return false
     const overdue = rows.filter((row): row is Row => row !== null && isOverdue(row, logTimeMs))
     if (overdue.length === 0) return false
     proposeExpiry(replica, overdue, (remaining) => {
-      if (remaining.length > 0) this.#reject(request, sink, EXPIRY_PENDING)
-      else this.serve(replica, read, logTimeMs)
+      if (remaining.length > 0 && !mayHide) this.#reject(request, sink, EXPIRY_PENDING)
+      else this.serve(replica, { ...read, followsExpiry: true }, logTimeMs)
     })
     this.#deps.markActive(replica)
     return true
   }
 
-  #get(replica: Replica, { request, at: version, sink, validateOrRetry, maybeExpire }: GetContext): void {
+  #get(replica: Replica, context: ReadContext<GetRequest>): void {
+    const { request, at: version, sink, validateOrRetry, logTimeMs, maybeExpire } = context
     const isHistorical = version < replica.clock
     const resolved = request.transaction && replica.machine.resolvedVersion()
     const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
@@ -160,8 +167,11 @@ export class ReadExecutor {
       .filter((_, index) => cached[index] === undefined)
       .map(({ storage, key }) => ({ storage, key, upTo: version, isHistorical }))
     const answer = (found: readonly (StoredValue | null)[]): void => {
-      const rows = this.#rows(request, cached, found)
-      if (maybeExpire(rows)) return
+      const stored = this.#rows(request, cached, found)
+      if (maybeExpire(stored)) return
+      // A follower cannot delete overdue rows, so it hides them.
+      const mustHide = request.at === undefined && isForAnyReplica(request.weak)
+      const rows = mustHide ? stored.map((row) => (row !== null && isOverdue(row, logTimeMs) ? null : row)) : stored
       const versions =
         resolved === undefined ? undefined : { resolved, newest: newestOf([...cached, ...found], replica) }
       this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows, versions })
@@ -230,17 +240,18 @@ export class ReadExecutor {
    * Reads one page. Later pages carry the first page's version, and see the same data because MVCC records never
    * change.
    */
-  #scan(replica: Replica, { request, at, sink, validateOrRetry }: ReadContext<ScanRequest>): void {
+  #scan(replica: Replica, context: ReadContext<ScanRequest>, limit = this.#limitOf(context.request)): void {
+    const { request, at, sink, validateOrRetry, logTimeMs, maybeExpire } = context
     const resolved = request.transaction && replica.machine.resolvedVersion()
     const { start, end, reverse, keysOnly } = request
-    const { limits, buggify } = this.#deps
+    const { limits } = this.#deps
     const page = {
       storage: replica.storageOf(start),
       span: { start, end },
       at,
       reverse,
-      keysOnly,
-      limit: buggify('short page') ? 1 : Math.min(request.limit, limits.scanRowsMax),
+      keysOnly: keysOnly || request.countOnly === true,
+      limit,
       bytesMax: Math.min(request.bytesMax, limits.scanBytesMax),
     }
     const accepted = this.#cold.scan(page, (rows, next, newest = at) => {
@@ -252,12 +263,32 @@ export class ReadExecutor {
       if (rows === null) return this.#rejectCorrupt(replica, request, sink)
       if (this.#rejectIfCompacted(replica, { request, at, sink })) return
       if (next !== null && rows.length === limits.scanRowsMax) limits.hit('scanRowsMax')
-      const { gcThreshold } = replica.machine.bookkeeping
+      const expiredByMs = request.at === null ? logTimeMs : request.expiredByMs
+      const live = rows.filter((row) => !isOverdue(row, expiredByMs))
+      // Otherwise a small page would pass, or delete, only a few of many overdue rows.
+      const isShort = live.length < rows.length && live.length < request.limit && next !== null && rows.length === limit
+      if (isShort && limit < limits.scanRowsMax)
+        return this.#scan(replica, context, Math.min(limit * LIMIT_GROWTH, limits.scanRowsMax))
+      if (maybeExpire(rows)) return
+      const { gcThreshold, expiring } = replica.machine.bookkeeping
+      const timeMs = expiring === null ? undefined : logTimeMs
       const versions = resolved === undefined ? undefined : { resolved, newest: maxVersion(newest, gcThreshold) }
-      this.#deps.outbox.reply(sink, { kind: 'page', id: request.id, version: at, rows, next, versions })
+      this.#deps.outbox.reply(sink, {
+        kind: 'page',
+        id: request.id,
+        version: at,
+        ...contentOf(request, live, next),
+        timeMs,
+        versions,
+      })
       this.#deps.markActive(replica)
     })
     if (!accepted) this.#reject(request, sink, overloaded(COLD_FULL))
+  }
+
+  #limitOf({ countOnly, limit }: ScanRequest): number {
+    if (this.#deps.buggify('short page')) return 1
+    return countOnly ? COUNTED_ROWS_MAX : Math.min(limit, this.#deps.limits.scanRowsMax)
   }
 
   /**
@@ -287,6 +318,14 @@ export class ReadExecutor {
   #reject(request: { readonly id: number }, sink: ReplySink, error: ReplyError): void {
     this.#deps.outbox.reply(sink, errorReply(request.id, error))
   }
+}
+
+/** Counts the rows of a page, or cuts them to the limit of the request. */
+function contentOf({ countOnly, limit, reverse }: ScanRequest, rows: readonly Row[], next: Key | null) {
+  if (countOnly) return { rows: [], next, count: rows.length }
+  if (rows.length <= limit) return { rows, next }
+  const firstCut = keySpan(rows[limit]!.key)
+  return { rows: rows.slice(0, limit), next: reverse ? firstCut.end : firstCut.start }
 }
 
 function readsLatest({ weak, at }: GetRequest | ScanRequest): boolean {

@@ -1,0 +1,135 @@
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
+import type { Entry, Holdfast, Reader } from '../../../src/client/index.js'
+import { Expirer } from '../../../src/store/replicas/requests/ttl/expirer.js'
+import { type Fixture, onThreeRanges } from './three-ranges.js'
+
+const KEYS = ['a1', 'a2', 'a3', 'a4', 'a5', 'a6', 'a7', 'q1', 'q2']
+const LIVE = ['a2', 'a6', 'q2']
+const SPAN = { start: 'a', end: 'z' }
+/** Scans take several pages, of which only the first reads the latest version. */
+const SMALL_PAGES = { limits: { scanRowsMax: 2 } }
+
+afterEach(() => vi.restoreAllMocks())
+
+/** Writes keys that are overdue when this returns. The sweep is stopped, as if it lagged behind. */
+async function writeOverdue({ db, sleep }: Fixture, keys = KEYS): Promise<void> {
+  vi.spyOn(Expirer.prototype, 'poll').mockImplementation(() => {})
+  await db.batch(keys.map((put) => ({ put, value: 1, ttl: LIVE.includes(put) ? '1h' : 50 })))
+  await sleep(300)
+}
+
+async function keysOf(entries: AsyncIterable<Entry>): Promise<unknown[]> {
+  const keys: unknown[] = []
+  for await (const { key } of entries) keys.push(key)
+  return keys
+}
+
+async function byPages(reader: Reader): Promise<unknown[]> {
+  const keys: unknown[] = []
+  let cursor: string | null = null
+  do {
+    const page: Awaited<ReturnType<Reader['scanPage']>> = await reader.scanPage({ ...SPAN, limit: 1, cursor })
+    keys.push(...page.entries.map(({ key }) => key))
+    cursor = page.cursor
+  } while (cursor !== null)
+  return keys
+}
+
+const present = (values: readonly unknown[]) => KEYS.filter((_, at) => values[at] !== undefined)
+
+function weakReader(db: Holdfast, options: { readonly consistency: 'follower' }): Reader {
+  return {
+    get: (key) => db.get(key, options),
+    getEntry: (key) => db.getEntry(key, options),
+    getMany: (keys) => db.getMany(keys, options),
+    scan: (query) => db.scan({ ...query, ...options }),
+    scanPage: (query) => db.scanPage({ ...query, ...options }),
+    count: (span) => db.count({ ...span, ...options }),
+  }
+}
+
+type Read = (reader: Reader) => Promise<unknown>
+
+describe.each<[string, (db: Holdfast, read: Read) => Promise<unknown>]>([
+  ['a client', (db, read) => read(db)],
+  ['a follower read', (db, read) => read(weakReader(db, { consistency: 'follower' }))],
+  ['a stale read', (db, read) => read(weakReader(db, { consistency: 'stale', maxStaleness: '1s' } as never))],
+  ['a snapshot', (db, read) => db.snapshot(SPAN, read)],
+  ['a transaction', (db, read) => db.transaction(read)],
+])('%s sees no overdue key', (_, through) => {
+  it.each<[string, Read, unknown]>([
+    ['get', (reader) => Promise.all(KEYS.map((key) => reader.get(key))).then(present), LIVE],
+    ['getMany', (reader) => reader.getMany(KEYS).then(present), LIVE],
+    ['scan', (reader) => keysOf(reader.scan(SPAN)), LIVE],
+    [
+      'a reverse scan with a limit',
+      (reader) => keysOf(reader.scan({ ...SPAN, reverse: true, limit: 2 })),
+      ['q2', 'a6'],
+    ],
+    ['scanPage', byPages, LIVE],
+    ['count', (reader) => reader.count(SPAN), LIVE.length],
+  ])('in %s', (_, read, expected) =>
+    onThreeRanges(async (fixture) => {
+      await writeOverdue(fixture)
+      expect(await through(fixture.db, read)).toEqual(expected)
+    }, SMALL_PAGES)(),
+  )
+})
+
+describe('an overdue key', () => {
+  it.each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
+    ['a condition', (db) => db.batch([{ check: 'a7', ifAbsent: true }]).then(() => 'absent'), 'absent'],
+    ['deleteRange', (db) => db.deleteRange(SPAN), { deleted: LIVE.length }],
+    ['tx.deleteRange', (db) => db.transaction((tx) => tx.deleteRange(SPAN)), LIVE.length],
+    ['the initial rows of a watch', initialKeys, LIVE],
+  ])('does not exist for %s', (_, call, expected) =>
+    onThreeRanges(async (fixture) => {
+      await writeOverdue(fixture)
+      expect(await call(fixture.db)).toEqual(expected)
+    }, SMALL_PAGES)(),
+  )
+
+  it.each([false, true])('is passed in few requests, even behind 3,000 others (reverse: %s)', (reverse) =>
+    onThreeRanges(
+      async (fixture) => {
+        const overdue = Array.from({ length: 3_000 }, (_, n) => `${reverse ? 'b' : 'a1'}/${n}`)
+        await writeOverdue(fixture, [...overdue, 'a2', 'a6'])
+        const { core } = fixture.cluster.clientCore()
+        const scanPage = vi.spyOn(core, 'scanPage')
+        const scan = new HoldfastClient(core, 'msgpack').scan({ start: 'a', end: 'c', limit: 1, reverse })
+        expect(await keysOf(scan)).toEqual([reverse ? 'a6' : 'a2'])
+        expect(scanPage.mock.calls.length).toBeLessThan(6)
+      },
+      { nodes: 1, limits: { scanReadBytesMax: 2 ** 22 } },
+    )(),
+  )
+})
+
+async function initialKeys(db: Holdfast): Promise<unknown[]> {
+  const keys: unknown[] = []
+  for await (const { changes, snapshot } of db.watch({ ...SPAN, from: { snapshot: true } })) {
+    if (!snapshot) break
+    keys.push(...changes.map(({ key }) => key))
+  }
+  return keys
+}
+
+describe('a key that is renewed while a read is paused beyond its old deadline', () => {
+  it.each<[string, (db: Holdfast, read: Read) => Promise<unknown>]>([
+    ['a scan', (db, read) => read(db)],
+    ['a snapshot', (db, read) => db.snapshot(SPAN, read)],
+  ])('stays in %s', (_, through) =>
+    onThreeRanges(async ({ db, other, sleep }) => {
+      await db.batch(KEYS.map((put) => ({ put, value: 1, ...(put === 'a7' && { ttl: 500 }) })))
+      const keys: unknown[] = []
+      await through(db, async (reader) => {
+        for await (const { key } of reader.scan(SPAN)) {
+          keys.push(key)
+          if (key === 'a1') await other.expire('a7', '1h').then(() => sleep(1_000))
+        }
+      })
+      expect(keys).toEqual(KEYS)
+    }, SMALL_PAGES)(),
+  )
+})
