@@ -42,8 +42,11 @@ export interface UntypedConfig {
     readonly api?:
       | {
           entity: string
+          /** Any command. */
           commands: Record<string, (ctx: never, ...args: unknown[]) => unknown>
+          /** Any view. */
           views: Record<string, (state: never, caller: never, ...args: unknown[]) => unknown>
+          /** Any live view. */
           liveViews: Record<string, (state: never) => unknown>
           liveInput: { value: unknown }
         }

@@ -45,10 +45,11 @@ type Middleware = (native: object, header: (name: string) => unknown) => Promise
 
 const FRAMEWORKS: Record<string, (api: HttpHandler, middleware: Middleware) => Promise<Server>> = {
   'node:http': async (api, middleware) =>
-    createServer(async (request, response) => {
-      const status = await middleware(request, (name) => request.headers[name])
-      if (status === undefined) api.node(request, response)
-      else response.writeHead(status).end()
+    createServer((request, response) => {
+      void middleware(request, (name) => request.headers[name]).then((status) => {
+        if (status === undefined) api.node(request, response)
+        else response.writeHead(status).end()
+      })
     }),
   async Express(api, middleware) {
     const server = express().use(express.json(), async (request, response, next) => {
