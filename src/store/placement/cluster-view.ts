@@ -12,6 +12,8 @@ export interface NodeView {
   readonly membership: NodeMembership
   /** The size of the node's disk, or null if unknown. */
   readonly capacityBytes: number | null
+  /** The free space on that disk beyond its reserve, or null if unknown. */
+  readonly availableBytes: number | null
   /** Whether the node rejects writes for lack of disk space. */
   readonly isFull: boolean
   /** The percentage of recent time that the node spent working. */
@@ -37,6 +39,12 @@ export interface RangeView {
   readonly isLeaderPinned: boolean
   /** Nodes that recently failed to take this range's replica or leadership. */
   readonly excludedNodes: readonly NodeId[]
+  /** Nodes to which a move of this range was abandoned not long ago. Every other target is tried before them. */
+  readonly failedNodes: readonly NodeId[]
+  /** Nodes that have just refused the range's snapshot for lack of disk space. */
+  readonly fullNodes: readonly NodeId[]
+  /** Nodes whose learner has received nothing for minutes. */
+  readonly stalledNodes: readonly NodeId[]
 }
 
 /** A replica move, leadership transfer or load-based split. Clients see it as a `PlacementOperation`. */
@@ -77,11 +85,13 @@ export function isBeingRemoved({ membership }: NodeView): boolean {
   return membership === 'decommissioning' || membership === 'decommissioned'
 }
 
+export const FULL_DISK = 'has a full disk'
+
 /** Explains why the node cannot receive replicas or leaderships, or returns null if it can. */
 export function whyIneligible(node: NodeView): string | null {
   if (node.membership !== 'active') return `is ${node.membership}`
   if (!isLive(node)) return `is ${node.health}`
-  return node.isFull ? 'has a full disk' : null
+  return node.isFull ? FULL_DISK : null
 }
 
 /**

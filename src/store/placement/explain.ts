@@ -1,9 +1,9 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
 import { describeOperation, formatMebibytes } from '../../common/base/placement.js'
-import { type ClusterView, isBeingRemoved, type RangeView } from './cluster-view.js'
+import { type ClusterView, FULL_DISK, isBeingRemoved, type RangeView } from './cluster-view.js'
 import { drain, transferTargets } from './leader-rules.js'
 import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan.js'
-import { ProjectedCluster, type ProjectedNode } from './projection.js'
+import { ProjectedCluster, type ProjectedNode, TOO_LITTLE_SPACE } from './projection.js'
 import { describeVoterCount, rebalanceThreshold, repair } from './replica-rules.js'
 
 // Explains the allocator's decisions to operators: which ranges have a placement problem, why a node cannot be emptied,
@@ -24,9 +24,11 @@ function findProblem(range: RangeView, projection: ProjectedCluster): string | n
   const { voters, leader } = range
   const live = projection.countLive(voters)
   if (2 * live <= voters.length) return `only ${live} of ${voters.length} voters are live, so the range has no quorum`
-  if (live >= projection.replicas && voters.every((node) => projection.node(node).membership === 'active')) return null
+  const starved = range.fullNodes.find((node) => voters.includes(node))
+  const areAllActive = voters.every((node) => projection.node(node).membership === 'active')
+  if (live >= projection.replicas && areAllActive && starved === undefined) return null
   const hasTarget = projection.targets(range).length > 0
-  const noTarget = ', and no other node can take a replica'
+  const noTarget = `, and ${describeLackOfTargets(range, projection)}`
   if (live < projection.replicas) {
     if (live < voters.length) return `${live} of ${voters.length} voters are live${hasTarget ? '' : noTarget}`
     const hasDecommissioned = projection.nodes.some(({ membership }) => membership === 'decommissioned')
@@ -35,6 +37,7 @@ function findProblem(range: RangeView, projection: ProjectedCluster): string | n
       : ''
     return `${describeVoterCount(range, projection)}${hasTarget ? '' : noTarget + hint}`
   }
+  if (starved !== undefined) return `node ${starved} has no room for the range's snapshot${hasTarget ? '' : noTarget}`
   const leaving = voters.find((node) => isBeingRemoved(projection.node(node)))
   if (leaving !== undefined && !hasTarget) return `a voter must move off node ${leaving}${noTarget}`
   const isStuck =
@@ -42,6 +45,17 @@ function findProblem(range: RangeView, projection: ProjectedCluster): string | n
     projection.node(leader).membership === 'draining' &&
     transferTargets(range, projection).length === 0
   return isStuck ? `node ${leader} is draining, and no other voter can lead` : null
+}
+
+function describeLackOfTargets(range: RangeView, projection: ProjectedCluster): string {
+  const lacksRoom = (node: ProjectedNode): boolean => {
+    const obstacle = range.voters.includes(node.node) ? null : projection.whyNotTarget(range, node)
+    return obstacle === FULL_DISK || obstacle === TOO_LITTLE_SPACE
+  }
+  const nodes = projection.nodes.filter(lacksRoom).map(({ node }) => node)
+  if (nodes.length === 0) return 'no other node can take a replica'
+  const where = `${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.join(', ')}`
+  return `no other node has room for a replica: free disk space on ${where}, or add a node`
 }
 
 /** Explains why the node cannot shed all its leaderships (draining) or replicas (decommissioning); null if it can. */

@@ -1,7 +1,7 @@
-import { type AllocatorOperation, type ClusterView, rangeAfter } from './cluster-view.js'
+import { type AllocatorOperation, type ClusterView, type NodeView, rangeAfter } from './cluster-view.js'
 import { balanceLeaderCount, balanceLoad, drain, splitHotRange } from './leader-rules.js'
 import { type ConcurrencyLimits, ProjectedCluster } from './projection.js'
-import { balanceBytes, relieveFullDisks, repair, resolveLearners, spread } from './replica-rules.js'
+import { balanceBytes, relieveFullDisks, repair, replaceStarvedVoter, resolveLearners, spread } from './replica-rules.js'
 
 /** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
 export const CONCURRENCY_LIMITS: ConcurrencyLimits = { movesIn: 2, movesOut: 4, leaderOperations: 16 }
@@ -11,6 +11,7 @@ const PLANNED_MAX = 1_000
 /** The placement rules, highest priority first. Each looks at one range and may propose an operation. */
 const RULES = [
   repair,
+  replaceStarvedVoter,
   spread,
   resolveLearners,
   relieveFullDisks,
@@ -26,7 +27,7 @@ const RULES = [
  * one per range (decision 0034). It is pure: everything it knows is in `view`.
  *
  * Rebalancing terminates because each operation lowers one of these quantities without raising an earlier one:
- * 1. missing, surplus or lost voters
+ * 1. missing, surplus or lost voters, and those without room for their snapshot
  * 2. failure domains shared between voters
  * 3. leftover learners
  * 4. bytes above the disks' limits
@@ -62,7 +63,16 @@ export function withOperationsCompleted(view: ClusterView): ClusterView {
     if (operation !== undefined) return rangeAfter(range, operation)
     return range.isJoint ? { ...range, isJoint: false } : range
   })
-  return { ...view, ranges, running: [] }
+  const nodes = view.nodes.map((node) => withMovesReceived(node, view.running))
+  return { ...view, nodes, ranges, running: [] }
+}
+
+/** A move out of the node adds no free space here, because the data is deleted only later. */
+function withMovesReceived(node: NodeView, operations: readonly AllocatorOperation[]): NodeView {
+  if (node.availableBytes === null) return node
+  const incoming = operations.filter(({ kind, to }) => kind === 'move' && to === node.node)
+  const availableBytes = incoming.reduce((left, { bytes }) => left - bytes, node.availableBytes)
+  return { ...node, availableBytes: Math.max(0, availableBytes) }
 }
 
 /**
@@ -93,7 +103,7 @@ export function previewOperations(view: ClusterView): readonly AllocatorOperatio
 /** The running replica moves, and all that would follow if nothing else changed. */
 export function remainingMoves(view: ClusterView): readonly AllocatorOperation[] {
   const { operations } = planUntilBalanced(view, {
-    rules: [repair, spread, resolveLearners, relieveFullDisks, balanceBytes],
+    rules: [repair, replaceStarvedVoter, spread, resolveLearners, relieveFullDisks, balanceBytes],
   })
   return [...view.running, ...operations].filter(({ kind }) => kind === 'move')
 }

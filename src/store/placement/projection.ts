@@ -20,6 +20,8 @@ const TARGET_DISK_FRACTION_MAX = 0.75
 /** An upper bound on the number of pairs among a range's voters. */
 const PAIRS_MAX = 64
 
+export const TOO_LITTLE_SPACE = 'has too little free disk space'
+
 /** Limits on running operations: moves into and out of each node, and transfers plus splits in the whole cluster. */
 export interface ConcurrencyLimits {
   readonly movesIn: number
@@ -39,6 +41,8 @@ export interface ProjectedNode extends NodeView {
    * keeps a node from attracting replicas just because their sizes are not known yet.
    */
   unmeasuredWeight: number
+  /** The size of the ranges that are moving to the node. */
+  incomingBytes: number
   /** The total load of the ranges that the node leads. */
   load: number
   leaderships: number
@@ -96,6 +100,16 @@ function localityOverlapOf(a: readonly string[], b: readonly string[], levels: n
   return localityOverlap
 }
 
+/** Other files may share the disk, so both its size and its free space count. */
+function hasRoomFor(range: RangeView, node: ProjectedNode): boolean {
+  const { capacityBytes, availableBytes, weight, incomingBytes } = node
+  if (range.fullNodes.includes(node.node)) return false
+  if (capacityBytes !== null && weight + weightOf(range) > TARGET_DISK_FRACTION_MAX * capacityBytes) return false
+  // A learner may have all the data already. If it needs more than there is, its node refuses the snapshot.
+  if (availableBytes === null || range.learners.includes(node.node)) return true
+  return incomingBytes + (range.bytes ?? 0) <= availableBytes
+}
+
 /**
  * The working state of one planning pass: the weight, load and leaderships of each node, as they will be once
  * all running and newly planned operations have completed. Counting those keeps the rules from overshooting.
@@ -123,7 +137,7 @@ export class ProjectedCluster {
     const levels = Math.max(...nodes.map(({ locality }) => locality.length))
     // The fields are listed explicitly. Objects built by spreading are slower to read, and every rule reads these for
     // every range.
-    for (const { node, locality, health, membership, capacityBytes, isFull, busyPercent } of nodes) {
+    for (const { node, locality, health, membership, capacityBytes, availableBytes, isFull, busyPercent } of nodes) {
       const host = locality.join()
       const localityOverlap: number[] = []
       for (const other of nodes)
@@ -134,12 +148,14 @@ export class ProjectedCluster {
         health,
         membership,
         capacityBytes,
+        availableBytes,
         isFull,
         busyPercent,
         host,
         localityOverlap,
         weight: 0,
         unmeasuredWeight: 0,
+        incomingBytes: 0,
         load: 0,
         leaderships: 0,
         movesIn: 0,
@@ -196,11 +212,8 @@ export class ProjectedCluster {
     const ineligible = whyIneligible(node)
     if (ineligible !== null) return ineligible
     if (range.voters.includes(node.node)) return 'already has a replica'
-    if (range.excludedNodes.includes(node.node)) return 'recently failed to take the replica or its leadership'
-    const { capacityBytes, weight } = node
-    return capacityBytes !== null && weight + weightOf(range) > TARGET_DISK_FRACTION_MAX * capacityBytes
-      ? 'has too little free disk space'
-      : null
+    if (!hasRoomFor(range, node)) return TOO_LITTLE_SPACE
+    return range.excludedNodes.includes(node.node) ? 'recently failed to take the replica or its leadership' : null
   }
 
   targets(range: RangeView): ProjectedNode[] {
@@ -239,6 +252,7 @@ export class ProjectedCluster {
     this.#busyRanges.add(range.range)
     this.#addToTotals(range, -1)
     this.#addToTotals(rangeAfter(range, operation), 1)
+    if (kind === 'move' && to !== null) this.node(to).incomingBytes += operation.bytes
     if (operation.isLate) return
     if (kind !== 'move') this.#leaderOperations++
     if (kind === 'move' && from !== null) this.node(from).movesOut++

@@ -1,3 +1,4 @@
+import type { NodeId } from '../../common/base/ids.js'
 import { formatMebibytes, pluralize } from '../../common/base/placement.js'
 import { isBeingRemoved, isLive, type RangeView } from './cluster-view.js'
 import {
@@ -40,16 +41,22 @@ export function repair(range: RangeView, projection: ProjectedCluster): Proposed
   const lost = voters.find(({ health }) => health === 'dead') ?? voters.find(isBeingRemoved)
   if (lost === undefined && voters.length === projection.replicas) return null
   const from = lost?.node ?? null
-  // Choose the target. In order of priority: least overlap, already has a learner, least weight.
-  const to = minByScores(projection.targets(range), (target) => [
-    projection.overlapWithVoters(target, range.voters, from),
-    Number(!range.learners.includes(target.node)),
-    target.weight,
-  ])?.node
+  const to = bestReplacement(range, projection, from)
   if (to === undefined) return null
   if (lost === undefined) return { kind: 'move', from, to, rule: 'replication', reason: count }
   const rule = isBeingRemoved(lost) ? 'decommissioning' : 'dead'
   return { kind: 'move', from, to, rule, reason: () => `node ${from} is ${rule}` }
+}
+
+/** The best node for a new voter that takes the place of the one on `from`, if any. */
+function bestReplacement(range: RangeView, projection: ProjectedCluster, from: NodeId | null): NodeId | undefined {
+  // In order of priority: has not failed, least overlap, already has a learner, least weight.
+  return minByScores(projection.targets(range), (target) => [
+    Number(range.failedNodes.includes(target.node)),
+    projection.overlapWithVoters(target, range.voters, from),
+    Number(!range.learners.includes(target.node)),
+    target.weight,
+  ])?.node
 }
 
 /**
@@ -80,6 +87,17 @@ export function spread(range: RangeView, projection: ProjectedCluster): Proposed
     (from, to) => from.host !== to.host && projection.overlapChange(voters, from, to) < 0,
   )
   return swap && move(swap, 'spread', () => `node ${swap.to.node} shares fewer failure domains with the other voters`)
+}
+
+/**
+ * Moves a voter whose node has no room for the snapshot that it needs, such as one that came back with a new disk. Until
+ * then the range has a copy too few, so this move may reduce diversity, like any repair.
+ */
+export function replaceStarvedVoter(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
+  const from = range.fullNodes.find((node) => range.voters.includes(node))
+  const to = from === undefined ? undefined : bestReplacement(range, projection, from)
+  if (from === undefined || to === undefined || projection.countLive(range.voters) < range.voters.length) return null
+  return { kind: 'move', from, to, rule: 'capacity', reason: () => `node ${from} has no room for the range's snapshot` }
 }
 
 /** Moves replicas off nearly full nodes. It uses replica sizes, because actual disk usage lags behind deletions. */
@@ -148,8 +166,10 @@ function bestSwap(
     }
   }
   if (swaps.length === 0 || projection.countLive(voters) < voters.length) return null
-  // In order of priority: least overlap, a target that has a learner, the widest gap in weight, not moving the leader.
+  // In order of priority: a target that has not failed, least overlap, a target that has a learner, the widest gap in
+  // weight, not moving the leader.
   return minByScores(swaps, ({ from, to }) => [
+    Number(range.failedNodes.includes(to.node)),
     projection.overlapChange(voters, from, to),
     Number(!learners.includes(to.node)),
     to.weight - from.weight,

@@ -62,11 +62,11 @@ export class PlacementFixture {
 
 /** Runs `body` against a new cluster with `ranges` data ranges, and asserts that the checkers found no violation. */
 export async function withPlacementFixture(
-  { ranges, ...options }: Partial<SimClusterOptions> & { ranges: number },
+  { ranges, timeoutMs = 150_000, ...options }: Partial<SimClusterOptions> & { ranges: number; timeoutMs?: number },
   body: (fixture: PlacementFixture) => Promise<void>,
 ) {
   const cluster = new SimCluster({ seed: 1, splitAt: rangeKeys(ranges).slice(1).map(rawKey), ...options })
   await cluster.start()
-  await cluster.run(() => body(new PlacementFixture(cluster)), 150_000)
+  await cluster.run(() => body(new PlacementFixture(cluster)), timeoutMs)
   expect(cluster.violations).toEqual([])
 }

@@ -26,7 +26,7 @@ const ids = (...nodes: number[]) => nodes as NodeId[]
 const many = <T>(length: number, item: T): T[] => Array(length).fill(item)
 
 function viewOf(nodes: readonly Partial<NodeView>[], ranges: readonly Partial<RangeView>[], replicas = 3): ClusterView {
-  const node = { health: 'up', membership: 'active', capacityBytes: null, isFull: false, busyPercent: 0 } as const
+  const node = { health: 'up', membership: 'active', capacityBytes: null, availableBytes: null, isFull: false, busyPercent: 0 } as const
   const range = {
     voters: ids(1, 2, 3),
     learners: [],
@@ -36,6 +36,9 @@ function viewOf(nodes: readonly Partial<NodeView>[], ranges: readonly Partial<Ra
     pinnedNodes: [],
     isLeaderPinned: false,
     excludedNodes: [],
+    failedNodes: [],
+    fullNodes: [],
+    stalledNodes: [],
   }
   return {
     replicas,
@@ -246,6 +249,17 @@ describe('planPlacement', () => {
     expect(whyCannotVacate(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain(
       'node 4 has too little free disk space',
     )
+  })
+
+  it('counts running moves against the free space of their target', () => {
+    const view = viewOf([{}, {}, { membership: 'decommissioning' }, { availableBytes: 100 * MiB }], [{}, {}])
+    expect(planned(view)).toEqual(['decommissioning: move the replica from node 3 to node 4'])
+  })
+
+  it('tries a target to which a move has failed only if there is no other', () => {
+    const targetWith = (fifth: Partial<NodeView>) =>
+      planPlacement(viewOf([{}, {}, { health: 'dead' }, {}, fifth], [{ failedNodes: ids(4) }]))[0]!.to
+    expect([targetWith({}), targetWith({ isFull: true })]).toEqual([5, 4])
   })
 
   it('transfers leaderships for load only from a busy node to another host, and splits a range too hot to move', () => {

@@ -282,6 +282,10 @@ export interface RangeStats {
   readonly bytes: number | null
   readonly load: number
   readonly isPinned: boolean
+  /** The nodes that have just refused the range's snapshot for lack of disk space. */
+  readonly fullNodes: readonly NodeId[]
+  /** The nodes whose learner has received nothing for minutes. */
+  readonly stalledNodes: readonly NodeId[]
 }
 
 /** A node's locality and capacity, which the allocator uses to place replicas. */
@@ -297,6 +301,8 @@ export interface StatsResponseMessage extends NodeSite {
   readonly poll: number
   readonly busyPercent: number
   readonly isFull: boolean
+  /** The free disk space beyond the reserve, or null if it is unknown. */
+  readonly availableBytes: number | null
   /** Whether the node has a replica of any range other than the meta range. */
   readonly hasData: boolean
   /** The range stats that changed since the last response that the allocator received. */

@@ -120,10 +120,12 @@ export class PeerDispatcher {
       case 'snapshotOffer':
         return receiver.onOffer(from, message)
       case 'snapshotPull':
+        this.#deps.placement.onSnapshotReply(from, message)
         return sender.onPull(from, message)
       case 'snapshotChunk':
         return receiver.chunk(from, message)
       case 'snapshotRejected':
+        this.#deps.placement.onSnapshotReply(from, message)
         receiver.onRejected(from, message)
         return sender.onRejected(from, message)
       case 'fetchEntry':

@@ -307,6 +307,8 @@ export class StoreComponents {
       bytesOf: (replica) => splitter.bytesOf(replica),
       busyShare: () => this.busy.share,
       isFull: () => this.diskSpace.isLocalDiskFull,
+      availableBytes: () => this.diskSpace.availableBytes,
+      monotonicMs: () => this.#options.clock.monotonicMs(),
       splitByLoad: (replica) => splitter.splitByLoad(replica),
       finalizeUpgrade: (meta, done) => this.background.versions.finalizeUpgrade(meta, done),
       transferLeadership: (replica, to) => {

@@ -90,6 +90,12 @@ export class DiskSpace {
     return this.#areWritesFailing || this.#freeBytes < EXHAUSTED_FRACTION * this.#deps.disk.reserveBytes
   }
 
+  /** The free space beyond the reserve, or null if it is unknown. */
+  get availableBytes(): number | null {
+    const { freeBytes, reserveBytes } = this.#deps.disk
+    return freeBytes === null ? null : Math.max(0, Math.floor(freeBytes - reserveBytes))
+  }
+
   get #areWritesFailing(): boolean {
     return this.#deps.wal.isFull || this.#deps.state.isFull
   }

@@ -322,7 +322,7 @@ export class Allocator {
     const reported = this.poller.range(range)
     const leader = reported !== undefined && voters.includes(reported.leader) ? reported.leader : null
     const isPinned = leader !== null && reported!.isPinned
-    const { pinnedNodes, isLeaderPinned, excludedNodes } = this.operations.cooldownsOf(range)
+    const { pinnedNodes, isLeaderPinned, excludedNodes, failedNodes } = this.operations.cooldownsOf(range)
     return {
       range,
       voters,
@@ -334,6 +334,9 @@ export class Allocator {
       pinnedNodes: isPinned ? [...pinnedNodes, leader] : pinnedNodes,
       isLeaderPinned: isPinned || isLeaderPinned,
       excludedNodes,
+      failedNodes,
+      fullNodes: reported?.fullNodes ?? [],
+      stalledNodes: reported?.stalledNodes ?? [],
     }
   }
 }

@@ -21,6 +21,7 @@ const LATE_RATE_FRACTION = 1 / 16
 const STARTED_MOVE = { timeoutMs: 600_000, bytesPerMs: 4 }
 const PINNED_MS = 600_000
 const EXCLUDED_MS = 30_000
+const FAILED_MS = 3_600_000
 const HISTORY_MAX = 50
 
 /** The current state of a range and of the nodes, against which an operation's progress is checked. */
@@ -37,13 +38,14 @@ interface RunningOperation {
 }
 
 interface Cooldown {
-  readonly kind: 'replicaPinned' | 'leaderPinned' | 'excluded'
+  readonly kind: 'replicaPinned' | 'leaderPinned' | 'excluded' | 'failed'
   readonly node: NodeId
   readonly untilMs: number
 }
 
-type Cooldowns = Pick<RangeView, 'pinnedNodes' | 'isLeaderPinned' | 'excludedNodes'>
-const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, excludedNodes: [] }
+type Cooldowns = Pick<RangeView, 'pinnedNodes' | 'isLeaderPinned' | 'excludedNodes' | 'failedNodes'>
+const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, excludedNodes: [], failedNodes: [] }
+const COOLDOWN_MS = { replicaPinned: PINNED_MS, leaderPinned: PINNED_MS, excluded: EXCLUDED_MS, failed: FAILED_MS }
 
 /**
  * Tracks the allocator's operations (replica moves, leadership transfers and splits), at most one per range. Each ends
@@ -51,7 +53,7 @@ const NO_COOLDOWNS: Cooldowns = { pinnedNodes: [], isLeaderPinned: false, exclud
  *
  * An operation can leave a cooldown on its range. A rebalanced replica or leader is "pinned" to its new node, so that
  * it does not move back and forth. The target node of an operation that timed out is "excluded", so that another is
- * tried.
+ * tried. A move can take longer to fail than that lasts, so its target also counts as "failed", and is tried last.
  */
 export class OperationTracker {
   readonly #logger: Logger
@@ -82,6 +84,7 @@ export class OperationTracker {
       pinnedNodes: nodes('replicaPinned'),
       isLeaderPinned: nodes('leaderPinned').length > 0,
       excludedNodes: nodes('excluded'),
+      failedNodes: nodes('failed'),
     }
   }
 
@@ -117,6 +120,7 @@ export class OperationTracker {
     const { kind, to, bytes, reason, isLate } = running.operation
     const ageMs = this.#nowMs() - running.startedAtMs
     const hasBegun = kind === 'move' && (range.isJoint || (to !== null && range.learners.includes(to)))
+    if (isStuck(running.operation, range, ageMs)) return this.#abort(running.operation)
     const startedTimeoutMs = STARTED_MOVE.timeoutMs + Math.max(bytes, range.bytes ?? 0) / STARTED_MOVE.bytesPerMs
     if (ageMs > (hasBegun ? startedTimeoutMs : TIMEOUT_MS[kind])) return this.#abort(running.operation)
     const lateMs = TIMEOUT_MS[kind] + (1_000 * bytes) / (LATE_RATE_FRACTION * this.#snapshotBytesPerSecond())
@@ -142,12 +146,14 @@ export class OperationTracker {
   #abort(operation: AllocatorOperation): void {
     if (operation.kind === 'split') this.#addCooldown(operation.range, 'leaderPinned', operation.from!)
     else if (operation.to !== null) this.#addCooldown(operation.range, 'excluded', operation.to)
+    if (operation.kind === 'move' && operation.to !== null) this.#addCooldown(operation.range, 'failed', operation.to)
     this.#end('placement operation aborted', operation)
   }
 
   #addCooldown(range: RangeId, kind: Cooldown['kind'], node: NodeId): void {
-    const untilMs = this.#nowMs() + (kind === 'excluded' ? EXCLUDED_MS : PINNED_MS)
-    this.#cooldowns.set(range, [...(this.#cooldowns.get(range) ?? []), { kind, node, untilMs }])
+    const untilMs = this.#nowMs() + COOLDOWN_MS[kind]
+    const others = (this.#cooldowns.get(range) ?? []).filter((each) => each.kind !== kind || each.node !== node)
+    this.#cooldowns.set(range, [...others, { kind, node, untilMs }])
   }
 
   #end(message: string, operation: AllocatorOperation): void {
@@ -163,6 +169,15 @@ export class OperationTracker {
       reason: operation.reason,
     })
   }
+}
+
+/**
+ * Whether the range's leader reports that the move's target makes no progress. A report of a stall may stem from an
+ * earlier move to the same node, so a new move gets some time.
+ */
+function isStuck({ kind, to }: AllocatorOperation, range: RangeView, ageMs: number): boolean {
+  if (kind !== 'move' || to === null || !range.learners.includes(to)) return false
+  return range.fullNodes.includes(to) || (range.stalledNodes.includes(to) && ageMs > TIMEOUT_MS.move)
 }
 
 function isDone({ operation, before }: RunningOperation, { range, generation }: RangeObservation): boolean {

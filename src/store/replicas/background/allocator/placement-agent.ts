@@ -1,6 +1,6 @@
 import { META_RANGE, type NodeId, type Term } from '../../../../common/base/ids.js'
 import type { ConfigureRequest, PlacementRequest, Reply } from '../../../../common/protocol/requests.js'
-import type { AllocatorMessage, PeerMessage, PlacementOperationMessage } from '../../base/ports.js'
+import type { AllocatorMessage, PeerMessage, PlacementOperationMessage, SnapshotPullMessage, SnapshotRejectedMessage } from '../../base/ports.js'
 import { errorReply, failure, type ProposalResult } from '../../base/replies.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MembershipChanger } from '../membership/membership-changer.js'
@@ -95,6 +95,13 @@ export class PlacementAgent {
     if (replica === undefined) return
     if (message.type === 'pin') this.stats.pin(replica, message.term)
     else this.#execute(replica, message)
+  }
+
+  onSnapshotReply(from: NodeId, message: SnapshotPullMessage | SnapshotRejectedMessage): void {
+    const replica = this.#deps.replicas.get(message.range)
+    if (!replica?.isLeader) return
+    this.stats.snapshots.onReply(replica, from, message)
+    this.stats.markDirty(replica)
   }
 
   /**

@@ -59,7 +59,7 @@ export class StatsPoller {
     if (polled.missed > SUSPECT_AFTER_POLLS) polled.joiningUntil = this.#polls + JOINING_POLLS
     polled.missed = 0
     polled.silentBeforeMs = 0
-    polled.stats = stats
+    polled.stats = { ...stats, availableBytes: steadied(polled.stats?.availableBytes ?? null, stats.availableBytes) }
     for (const reported of ranges) {
       const { term = 0, bytes = null, load = reported.load } = this.#ranges.get(reported.range) ?? {}
       if (reported.term < term) continue
@@ -97,9 +97,9 @@ export class StatsPoller {
 
   node(node: NodeId, deadAfterMs: number): Omit<NodeView, 'membership'> {
     const polled = this.#nodes.get(node)
-    const { locality = [], capacityBytes = null, isFull = false, busyPercent = 0 } = polled?.stats ?? {}
+    const { locality = [], capacityBytes = null, availableBytes = null, isFull = false, busyPercent = 0 } = polled?.stats ?? {}
     const health = polled === undefined ? 'suspect' : this.#healthOf(polled, deadAfterMs)
-    return { node, locality, capacityBytes, isFull, busyPercent, health }
+    return { node, locality, capacityBytes, availableBytes, isFull, busyPercent, health }
   }
 
   #healthOf({ stats, missed, silentBeforeMs, joiningUntil }: PolledNode, deadAfterMs: number): NodeHealth {
@@ -108,4 +108,9 @@ export class StatsPoller {
     if (stats === null) return 'suspect'
     return this.#polls < joiningUntil ? 'joining' : 'up'
   }
+}
+
+/** Ignores small changes, each of which would make the allocator plan again. */
+function steadied(known: number | null, reported: number | null): number | null {
+  return known === null || reported === null || differsSignificantly(known, reported) ? reported : known
 }

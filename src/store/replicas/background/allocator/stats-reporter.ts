@@ -2,6 +2,7 @@ import { META_RANGE, type NodeId, type RangeId, type Term } from '../../../../co
 import type { NodeSite, RangeStats, StatsRequestMessage, StatsResponseMessage } from '../../base/ports.js'
 import { scanIntervalFactor } from '../../base/time/scheduler.js'
 import type { Replica } from '../../replica/replica.js'
+import { SnapshotMonitor, type SnapshotMonitorDeps } from './snapshot-monitor.js'
 
 const RANGES_PER_MESSAGE = 2_000
 /** Every this many polls, all locally led ranges are checked for changes, even those not marked dirty. */
@@ -12,12 +13,13 @@ const FULL_SCAN_POLLS = 5
  */
 const SIGNIFICANT_FRACTION = 1 / 5
 
-export interface StatsReporterDeps {
+export interface StatsReporterDeps extends SnapshotMonitorDeps {
   readonly site: NodeSite
   readonly replicas: ReadonlyMap<RangeId, Replica>
   bytesOf(replica: Replica): number | null
   busyShare(): number
   isFull(): boolean
+  availableBytes(): number | null
 }
 
 export function differsSignificantly(a: number, b: number): boolean {
@@ -31,6 +33,7 @@ export function differsSignificantly(a: number, b: number): boolean {
  * the allocator missed the previous response, or now runs on another node, all ranges are reported again.
  */
 export class StatsReporter {
+  readonly snapshots: SnapshotMonitor
   readonly #deps: StatsReporterDeps
   #reported = new WeakMap<Replica, RangeStats>()
   #last: { readonly to: NodeId; readonly poll: number } | null = null
@@ -41,6 +44,7 @@ export class StatsReporter {
 
   constructor(deps: StatsReporterDeps) {
     this.#deps = deps
+    this.snapshots = new SnapshotMonitor(deps)
   }
 
   markDirty({ range }: Replica): void {
@@ -57,14 +61,14 @@ export class StatsReporter {
   }
 
   report(to: NodeId, { poll, lastReceived }: StatsRequestMessage): StatsResponseMessage {
-    const { replicas, site, busyShare, isFull } = this.#deps
+    const { replicas, site, busyShare, isFull, availableBytes } = this.#deps
     const hasMissed = this.#last?.to !== to || this.#last.poll !== lastReceived
     this.#last = { to, poll }
     if (hasMissed) this.#reported = new WeakMap()
     if (hasMissed || poll % (FULL_SCAN_POLLS * scanIntervalFactor(replicas)) === 0) {
       for (const replica of replicas.values()) if (replica.isLeader) this.markDirty(replica)
     }
-    const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull() }
+    const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull(), availableBytes: availableBytes() }
     const hasData = replicas.size > Number(replicas.has(META_RANGE))
     return { type: 'statsResponse', poll, ...node, hasData, ranges: this.#takeChanges() }
   }
@@ -78,7 +82,8 @@ export class StatsReporter {
       if (!replica?.isLeader) continue
       const bytes = this.#deps.bytesOf(replica)
       const load = Math.round(replica.load.perSecond)
-      const stats = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica) }
+      const obstacles = this.snapshots.obstaclesOf(replica)
+      const stats = { range, term: replica.raft.term, bytes, load, isPinned: this.isPinned(replica), ...obstacles }
       const reported = this.#reported.get(replica)
       if (!hasChanged(stats, reported)) continue
       // The allocator ignores the load in a leader's first report of a term. Remember it as -1, so that the next
@@ -94,6 +99,8 @@ function hasChanged(now: RangeStats, reported: RangeStats | undefined): boolean 
   if (
     reported?.term !== now.term ||
     reported.isPinned !== now.isPinned ||
+    reported.fullNodes.join() !== now.fullNodes.join() ||
+    reported.stalledNodes.join() !== now.stalledNodes.join() ||
     differsSignificantly(reported.load, now.load)
   )
     return true

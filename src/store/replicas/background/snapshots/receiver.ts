@@ -21,6 +21,7 @@ import type { SnapshotTarget } from '../../node/state/lifecycle.js'
 import type { Replica } from '../../replica/replica.js'
 import { localAncestorLogEnd } from './ancestor-logs.js'
 import { type PartialSnapshot, PartialSnapshots, withChunk } from './partial-snapshots.js'
+import { SNAPSHOT_REJECTION } from './rejections.js'
 import type { SnapshotThrottle } from './throttle.js'
 import { hasSlot } from './urgency.js'
 
@@ -31,8 +32,6 @@ const PULL_AGAIN_MS = 1_000
  * its disk or link is merely slow, and a new snapshot would be no faster.
  */
 const LIVE_SENDER_TIMEOUT_FACTOR = 6
-
-const DISK_FULL = "the receiver's disk is full"
 
 export interface SnapshotReceiverDeps {
   readonly limits: Limits
@@ -204,13 +203,13 @@ export class SnapshotReceiver {
     // After the repair, an incremental snapshot will be enough.
     if (replica.isBeingRepaired) return 'the replica is being repaired'
     // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
-    if (!this.#deps.hasSpaceFor(replica, offer, this.#demandOf(replica, offer, existing))) return DISK_FULL
+    if (!this.#deps.hasSpaceFor(replica, offer, this.#demandOf(replica, offer, existing))) return SNAPSHOT_REJECTION.diskFull
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const slots = { limits: this.#deps.limits, limit: 'snapshotsInMax', nowMs: this.#deps.monotonicMs() } as const
     // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately
     // offer a new snapshot.
     if (existing === undefined && !hasSlot(offer.urgency, this.#incoming.values(), slots))
-      return 'the node is busy with other snapshots'
+      return SNAPSHOT_REJECTION.busy
     if (this.#overlappingTransfers(offer).some((each) => !isEarlier(each, offer)))
       return 'an overlapping snapshot of another range is being received'
     const partial = existing?.partial ?? this.#partials.of(offer.range)
@@ -338,7 +337,7 @@ export class SnapshotReceiver {
     const { node, replica, offer } = incoming
     if (!this.#deps.hasSpaceFor(replica, offer, { kind: 'running', otherBytes: this.#bytesBesides(incoming) })) {
       this.#abort(incoming)
-      return this.#reject(node, offer, DISK_FULL)
+      return this.#reject(node, offer, SNAPSHOT_REJECTION.diskFull)
     }
     incoming.isThrottled = true
     this.resumeThrottled()
