@@ -87,11 +87,11 @@ export function fill(client: KeyValueClient): Promise<void> {
   return forEachConcurrently(KEY_COUNT, (n) => client.put(keyAt(n), VALUE))
 }
 
-/** Calls `call` for each number from 0 to `count` - 1, with 256 calls in flight. */
-export async function forEachConcurrently(count: number, call: Load['call']): Promise<void> {
+/** Calls `call` for each number from 0 to `count` - 1. */
+export async function forEachConcurrently(count: number, call: Load['call'], concurrency = 256): Promise<void> {
   let next = 0
   const worker = async (): Promise<void> => {
     while (next < count) await call(next++)
   }
-  await Promise.all(Array.from({ length: 256 }, worker))
+  await Promise.all(Array.from({ length: concurrency }, worker))
 }

@@ -6,8 +6,6 @@ import { MiB, rowKey } from './dataset.js'
 import { forEachConcurrently } from './load.js'
 
 const VALUE_BYTES = 1024
-const ROWS_PER_MIB = MiB / VALUE_BYTES
-const ROWS_PER_BATCH = 32
 export const SCAN_ROWS_MAX = 100
 /** A prime above every row count, so multiplying by it permutes the rows. */
 const SCRAMBLE = 179_424_673
@@ -19,8 +17,8 @@ export class Ycsb {
   readonly #nextRank: () => number
   #inserted = 0
 
-  constructor(mib: number) {
-    this.count = mib * ROWS_PER_MIB
+  constructor(count: number) {
+    this.count = count
     this.#nextRank = zipfian(this.count)
   }
 
@@ -29,21 +27,16 @@ export class Ycsb {
     return this.count * (rowKey(0).length + VALUE_BYTES)
   }
 
-  /**
-   * Writes all rows in scattered order. A batch is cheapest within one range, so it takes its rows from one MiB of the
-   * data. Every memtable still overlaps the whole key space, which is the worst case for compaction.
-   */
-  load(db: Holdfast): Promise<void> {
-    const batches = this.count / ROWS_PER_BATCH
-    const stride = ROWS_PER_MIB / ROWS_PER_BATCH
-    const order = Array.from({ length: batches }, (_, batch) => ({ batch, position: Math.random() }))
-    order.sort((a, b) => a.position - b.position)
-    return forEachConcurrently(batches, async (n) => {
-      const { batch } = order[n]!
-      const first = Math.floor(batch / stride) * ROWS_PER_MIB + (batch % stride)
-      const rows = Array.from({ length: ROWS_PER_BATCH }, (_, index) => first + index * stride)
-      await db.batch(rows.map((row) => ({ put: rowKey(row), value: this.#value(row) })))
-    })
+  /** Puts all rows one by one in random order, which is the worst case for compaction. */
+  load(db: Holdfast, concurrency: number): Promise<void> {
+    const rows = Uint32Array.from({ length: this.count }, (_, row) => row)
+    const putNext = (n: number): Promise<unknown> => {
+      const picked = n + Math.floor(Math.random() * (this.count - n))
+      const row = rows[picked]!
+      rows[picked] = rows[n]!
+      return db.put(rowKey(row), this.#value(row))
+    }
+    return forEachConcurrently(this.count, putNext, concurrency)
   }
 
   /** Returns a function that performs one operation, for each workload. */

@@ -1,4 +1,4 @@
-// Measures one node whose data is ten times its caches. The operating system's page cache is not limited, so on a
+// Measures a cluster whose data is larger than its caches. The operating system's page cache is not limited, so on a
 // machine with enough memory this measures the CPU cost of a cache miss, and not the disk.
 import { join } from 'node:path'
 import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
@@ -7,19 +7,18 @@ import type { Holdfast } from '../../src/client/index.js'
 import { storageSizes } from '../../src/store/storage/sizing.js'
 import { BareLevel } from '../lib/bare-level.js'
 import { MiB } from '../lib/dataset.js'
-import { type Measurement, measureLoad } from '../lib/load.js'
+import { type Measurement, measureWarmLoad } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { cpuSeconds, MemorySampler, writtenBytes } from '../lib/process-stats.js'
 import { printTable } from '../lib/report.js'
 import { SCAN_ROWS_MAX, Ycsb } from '../lib/ycsb.js'
 
-const DATA_PER_CACHE = 10
 const TIMEOUT_MS = 30 * 60_000
 const GET_MANY_KEYS = 32
 const SAMPLED_KEYS_MAX = 100_000
 
 interface Settings {
-  readonly mib: number
+  readonly rows: number
   readonly seconds: number
   readonly concurrency: number
   readonly cacheBytes: number
@@ -27,53 +26,70 @@ interface Settings {
 
 interface Result extends Measurement {
   readonly name: string
-  /** CPU time per operation of the process that has the database open. */
+  /** CPU time per operation of all nodes, or of bare LevelDB. */
   readonly cpuUs: number
+}
+
+interface MeasureOptions {
+  /** Returns the CPU time in seconds so far. Default: that of all nodes. */
+  readonly cpu?: () => number
+  readonly per?: number
+  readonly seconds?: number
+  readonly skipsWarmUp?: boolean
 }
 
 class LargeBenchmark {
   readonly results: Result[] = []
-  readonly #node: NodeProcess
+  readonly #nodes: readonly NodeProcess[]
   readonly #db: Holdfast
   readonly #settings: Settings
   readonly #data: Ycsb
 
-  constructor(node: NodeProcess, db: Holdfast, settings: Settings) {
-    this.#node = node
+  constructor(nodes: readonly NodeProcess[], db: Holdfast, settings: Settings) {
+    this.#nodes = nodes
     this.#db = db
     this.#settings = settings
-    this.#data = new Ycsb(settings.mib)
+    this.#data = new Ycsb(settings.rows)
   }
 
-  /** Write amplification counts all that the node writes, WAL included, until compaction has caught up. */
-  async load(): Promise<void> {
-    const { pid } = this.#node
-    const [startMs, writtenBefore] = [performance.now(), writtenBytes(pid)]
-    await this.#data.load(this.#db)
-    console.log(`loaded ${this.#data.count} rows in ${secondsSince(startMs)} s`)
-    const metrics = await this.#waitForCompaction()
+  /** Loads the data, and measures gets while the nodes are still compacting it, as in a cluster that is in use. */
+  async loadAndGet(): Promise<Result> {
+    const { concurrency, seconds } = this.#settings
+    const startMs = performance.now()
+    await this.#data.load(this.#db, concurrency)
+    console.log(`loaded ${this.#data.count} rows in ${secondsSince(startMs)} s, with ${this.#cpuSeconds()} s of CPU`)
+    const gets = await this.#measure('cold gets right after the load', this.#get, { seconds: 2 * seconds, skipsWarmUp: true })
+    for (const node of this.#nodes) this.#printWrites(node, await waitForCompaction(node))
+    return gets
+  }
+
+  /** Write amplification counts all that the node has written, until compaction has caught up. */
+  #printWrites({ pid }: NodeProcess, metrics: NodeMetrics): void {
+    const factor = (bytes: number): string => (bytes / this.#data.bytes).toFixed(1)
+    const { written, dirtied } = writtenBytes(pid)
+    const wal = factor(metrics.value('holdfast_wal_batch_bytes_sum'))
     const stalled = metrics.value('holdfast_write_stall_seconds_total').toFixed(1)
-    console.log(`compacted after ${secondsSince(startMs)} s, with ${cpuSeconds(pid)} s of CPU, ${stalled} s of stalls`)
-    const mib = metrics.value('holdfast_state_size_bytes') / MiB
-    console.log(`state: ${mib} MiB in ${metrics.value('holdfast_state_tables')} tables`)
-    const factor = (kind: 'written' | 'dirtied'): string =>
-      ((writtenBytes(pid)[kind] - writtenBefore[kind]) / this.#data.bytes).toFixed(1)
-    console.log(`write amplification: ${factor('written')} by bytes written, ${factor('dirtied')} by pages dirtied`)
+    const mib = Math.round(metrics.value('holdfast_state_size_bytes') / MiB)
+    console.log(
+      `write amplification: ${factor(written)} by bytes written to files and sockets (${wal} in WAL batches), ` +
+        `${factor(dirtied)} by pages dirtied; ${mib} MiB of state, ${stalled} s of stalls`,
+    )
   }
 
-  /** Compares uniformly random reads with bare LevelDB on the same files. */
-  async compareColdReads(): Promise<void> {
-    const [data, db] = [this.#data, this.#db]
-    const gets = await this.#measure('cold gets', () => data.get(db, data.uniformRow()))
-    const scan = () => data.scan(db, data.uniformRow(), SCAN_ROWS_MAX)
+  /** Compares uniformly random reads with bare LevelDB on the files of the first node. */
+  async compareColdReads(earlyGets: Result): Promise<void> {
+    const data = this.#data
+    const gets = await this.#measure('cold gets after compaction', this.#get)
+    const scan = () => data.scan(this.#db, data.uniformRow(), SCAN_ROWS_MAX)
     const scans = await this.#measure(`cold scans of ${SCAN_ROWS_MAX} rows`, scan)
     await this.restart('SIGTERM')
-    await this.#waitForCompaction()
-    await this.#node.kill('SIGTERM')
+    await waitForCompaction(this.#nodes[0]!)
+    await Promise.all(this.#nodes.map((node) => node.kill('SIGTERM')))
     const bare = await this.#measureBare()
-    await this.#start()
-    printRatio('cold gets to bare seeks', gets, bare.seeks)
-    printRatio('cold gets to bare getMany', gets, bare.lookups)
+    await this.#start(this.#nodes)
+    printRatio('cold gets right after the load to bare seeks', earlyGets, bare.seeks)
+    printRatio('cold gets after compaction to bare seeks', gets, bare.seeks)
+    printRatio('cold gets after compaction to bare getMany', gets, bare.lookups)
     printRatio('cold scans to bare scans', scans, bare.scans)
   }
 
@@ -81,22 +97,27 @@ class LargeBenchmark {
     for (const [name, call] of Object.entries(this.#data.workloads(this.#db))) await this.#measure(name, call)
   }
 
+  /** Restarts the first node. */
   async restart(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
-    await this.#node.kill(signal)
+    const node = this.#nodes[0]!
+    await node.kill(signal)
     const startMs = performance.now()
-    await this.#start()
-    console.log(`restart after ${signal}: ${secondsSince(startMs)} s, with ${cpuSeconds(this.#node.pid)} s of CPU`)
+    await this.#start([node])
+    console.log(`restart after ${signal}: ${secondsSince(startMs)} s, with ${cpuSeconds(node.pid)} s of CPU`)
   }
 
-  async #start(): Promise<void> {
-    this.#node.start()
-    await eventually('the node is ready', TIMEOUT_MS, async () => (await this.#node.isReady()) || null)
-    await this.#data.get(this.#db, this.#data.uniformRow())
+  readonly #get = (): Promise<void> => this.#data.get(this.#db, this.#data.uniformRow())
+  readonly #cpuSeconds = (): number => Math.round(100 * sum(this.#nodes.map(({ pid }) => cpuSeconds(pid)))) / 100
+
+  async #start(nodes: readonly NodeProcess[]): Promise<void> {
+    for (const node of nodes) node.start()
+    for (const node of nodes) await eventually('the node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
+    await this.#get()
   }
 
   async #measureBare(): Promise<Record<'seeks' | 'scans' | 'lookups', Result>> {
     const data = this.#data
-    const bare = await BareLevel.open(join(this.#node.directory, 'state'), storageSizes(this.#settings))
+    const bare = await BareLevel.open(join(this.#nodes[0]!.directory, 'state'), storageSizes(this.#settings))
     const keys: Uint8Array[] = []
     const seek = async (): Promise<void> => {
       const key = await bare.read(data.uniformRow(), 1)
@@ -105,13 +126,13 @@ class LargeBenchmark {
     const scan = () => bare.read(data.uniformRow(), SCAN_ROWS_MAX)
     const getMany = () =>
       bare.level.getMany(Array.from({ length: GET_MANY_KEYS }, () => keys[data.uniformRow() % keys.length]!))
-    const { pid } = process
+    const cpu = (): number => cpuSeconds(process.pid)
     try {
       return {
-        seeks: await this.#measure('bare seeks', seek, { pid }),
-        scans: await this.#measure(`bare scans of ${SCAN_ROWS_MAX} rows`, scan, { pid }),
+        seeks: await this.#measure('bare seeks', seek, { cpu }),
+        scans: await this.#measure(`bare scans of ${SCAN_ROWS_MAX} rows`, scan, { cpu }),
         // This comes last, because point lookups make LevelDB compact the tables that they miss.
-        lookups: await this.#measure('bare getMany of known versions, per key', getMany, { pid, per: GET_MANY_KEYS }),
+        lookups: await this.#measure('bare getMany of known versions, per key', getMany, { cpu, per: GET_MANY_KEYS }),
       }
     } finally {
       await bare.level.close()
@@ -119,65 +140,56 @@ class LargeBenchmark {
   }
 
   /** Measures a closed loop in which each call of `run` counts as `per` operations. */
-  async #measure(name: string, run: () => Promise<unknown>, { pid = this.#node.pid, per = 1 } = {}): Promise<Result> {
-    const { concurrency, seconds } = this.#settings
-    const workers = Math.ceil(concurrency / per)
+  async #measure(name: string, run: () => Promise<unknown>, options: MeasureOptions = {}): Promise<Result> {
+    const { cpu = this.#cpuSeconds, per = 1, seconds = this.#settings.seconds, skipsWarmUp = false } = options
+    const workers = Math.ceil(this.#settings.concurrency / per)
     // V8 takes tens of thousands of operations to optimize a path, and the caches are empty after a restart.
-    await measureLoad({ concurrency: workers, call: run }, seconds)
-    const cpuBefore = cpuSeconds(pid)
+    if (!skipsWarmUp) await measureWarmLoad({ concurrency: workers, call: run }, seconds)
+    const cpuBefore = cpu()
     let operations = 0
     const call = (): Promise<unknown> => {
       operations += per
       return run()
     }
-    const measured = await measureLoad({ concurrency: workers, call }, seconds)
-    const cpuUs = Math.round((1e6 * (cpuSeconds(pid) - cpuBefore)) / operations)
+    const measured = await measureWarmLoad({ concurrency: workers, call }, seconds)
+    const cpuUs = Math.round((1e6 * (cpu() - cpuBefore)) / operations)
     const result = { ...measured, perSecond: measured.perSecond * per, name, cpuUs }
     this.results.push(result)
     return result
-  }
-
-  #waitForCompaction(): Promise<NodeMetrics> {
-    return eventually('compaction has caught up', TIMEOUT_MS, async () => {
-      const metrics = await NodeMetrics.scrape(this.#node.httpAddress)
-      const pending = metrics.value('holdfast_compaction_backlog_bytes') + metrics.value('holdfast_write_buffer_bytes')
-      return pending === 0 ? metrics : null
-    })
   }
 }
 
 await runCommand(
   {
     name: 'bench -- large',
-    about: 'Runs YCSB A, B, C and E on a node whose data is ten times its caches, and compares it with bare LevelDB.',
+    about: 'Loads a cluster with more data than its caches hold, compares reads with bare LevelDB, and runs YCSB.',
     settings: {
-      mib: { value: 1_280, min: 160, max: 40_960, about: 'size of the data in MiB' },
-      cache: { value: 0, min: 0, max: 4_096, about: 'cache size in MiB, or 0 for a tenth of the data' },
+      rows: { value: 630_000, min: 10_000, max: 40_000_000, about: 'number of rows of 1 KiB' },
+      nodes: { value: 3, min: 1, max: 5, about: 'number of nodes, each with a replica of every range' },
+      cache: { value: 128, min: 16, max: 4_096, about: 'cache size of each node in MiB' },
       seconds: { value: 5, min: 1, max: 120, about: 'duration of each measurement, and of its warm-up' },
       concurrency: { value: 128, min: 1, max: 1_024, about: 'number of concurrent requests' },
     },
-    secondsMax: ({ mib, seconds }) => 600 + mib + 20 * seconds,
+    secondsMax: ({ rows, seconds }) => 600 + rows / 200 + 30 * seconds,
   },
   async (settings, scope) => {
     if (process.platform !== 'linux') throw new SkipError('this benchmark reads /proc, which this system does not have')
-    const cacheMib = settings.cache || Math.floor(settings.mib / DATA_PER_CACHE)
     const cluster = await ProcessCluster.start({
-      nodes: 1,
-      flags: ['--cache-size', `${cacheMib}MiB`],
+      nodes: settings.nodes,
+      flags: ['--cache-size', `${settings.cache}MiB`],
       onCreated: (created) => scope.defer('processes', () => created.stop()),
     })
-    const node = cluster.nodes[0]!
     const db = await cluster.connect({ timeout: 240_000 })
     scope.defer('client', () => db.close())
-    const memory = new MemorySampler(() => [node.pid])
+    const memory = new MemorySampler(() => cluster.nodes.map(({ pid }) => pid))
     scope.defer('the memory sampler', () => memory.stop())
     const printMemory = (phase: string): void =>
-      console.log(`peak anonymous memory ${phase}: ${Math.round(memory.takePeak() / MiB)} MiB (caches: ${cacheMib})`)
+      console.log(`peak anonymous memory of a node ${phase}: ${Math.round(memory.takePeak() / MiB)} MiB`)
 
-    const benchmark = new LargeBenchmark(node, db, { ...settings, cacheBytes: cacheMib * MiB })
-    await benchmark.load()
+    const benchmark = new LargeBenchmark(cluster.nodes, db, { ...settings, cacheBytes: settings.cache * MiB })
+    const earlyGets = await benchmark.loadAndGet()
     printMemory('while loading')
-    await benchmark.compareColdReads()
+    await benchmark.compareColdReads(earlyGets)
     await benchmark.runWorkloads()
     printMemory('while serving')
     printTable(
@@ -189,7 +201,19 @@ await runCommand(
   },
 )
 
-/** The client competes with the node for cores, which lowers the ratio of throughputs but not that of CPU times. */
+function waitForCompaction(node: NodeProcess): Promise<NodeMetrics> {
+  return eventually('compaction has caught up', TIMEOUT_MS, async () => {
+    const metrics = await NodeMetrics.scrape(node.httpAddress)
+    const pending = metrics.value('holdfast_compaction_backlog_bytes') + metrics.value('holdfast_write_buffer_bytes')
+    return pending === 0 ? metrics : null
+  })
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0)
+}
+
+/** The client competes with the nodes for cores, which lowers the ratio of throughputs but not that of CPU times. */
 function printRatio(name: string, ours: Result, bare: Result): void {
   const [byRate, byCpu] = [ours.perSecond / bare.perSecond, bare.cpuUs / ours.cpuUs]
   console.log(`${name}: ${byRate.toFixed(2)} by throughput, ${byCpu.toFixed(2)} by CPU time`)
