@@ -5,6 +5,7 @@ import { errorCatalogue, HoldfastError } from '../../src/common/base/errors.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import type { LogLevel } from '../../src/common/base/ports.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
+import { keepHeapHeadroom } from '../../src/common/process/heap-headroom.js'
 import { killProcess } from '../../src/common/process/kill-process.js'
 import type { RunningNode } from '../../src/server/index.js'
 import { localCommand } from '../command.js'
@@ -215,6 +216,7 @@ async function runNode(settings: NodeSettings): Promise<number> {
   try {
     const node = await openNode(settings, logger)
     compileEarly()
+    keepHeapHeadroom()
     const { clientAddress, peerAddress, httpAddress } = node
     logger.log('info', 'ready', { clientAddress, peerAddress, httpAddress, node: node.node, data: settings.dataDir })
     if (node.node === null) logger.log('info', 'waiting to join a cluster; to create a new one, run `holdfast init`')

@@ -65,7 +65,7 @@ export function authInterceptor(admit: Admit): grpc.ServerInterceptor {
  * Fails the call, and closes its HTTP/2 stream through a private property of grpc-js. Otherwise the stream would stay
  * open until the caller ends it, so a rejected caller could keep 1,024 streams open on each connection.
  */
-function rejectCall(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
+export function rejectCall(call: grpc.ServerInterceptingCallInterface, error: unknown): void {
   call.sendStatus(statusOf(holdfastErrorOf(error)))
   setImmediate(() => (call as { stream?: Http2Stream }).stream?.close())
 }

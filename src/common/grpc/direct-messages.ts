@@ -8,7 +8,7 @@ import { limits } from '../base/limits.js'
 import { streamOf } from './frame-progress.js'
 
 /** A message starts with a byte that says whether it is compressed, followed by its length in four bytes. */
-const PREFIX_BYTES = 5
+export const PREFIX_BYTES = 5
 const UNCOMPRESSED = 0
 
 type ChunkListener = (chunk: Buffer) => void

@@ -36,6 +36,8 @@ export async function listen(options: {
   tls?: ListenerTls | null | undefined
   /** Authenticates each call. Without this, every call is served. */
   admit?: Admit
+  /** Interceptors that see a call once it is authenticated. */
+  interceptors?: readonly grpc.ServerInterceptor[]
   /** Limit for open connections. Default 4,096. */
   connectionsMax?: number
 }): Promise<Listener> {
@@ -53,7 +55,7 @@ export async function listen(options: {
   }
   const server = new grpc.Server({
     ...serverOptions,
-    interceptors: admit === undefined ? [] : [authInterceptor(admitted)],
+    interceptors: admit === undefined ? [] : [authInterceptor(admitted), ...(options.interceptors ?? [])],
   })
   options.addServices(server)
   // `TlsAcceptor` terminates TLS before a connection is injected, so grpc-js itself needs no credentials.

@@ -11,6 +11,7 @@ import type { InitRequest, InitResponse } from '../../common/protocol/generated/
 import type { ReplySink, Request, ServerHello } from '../../common/protocol/requests.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import type { Authenticate } from '../../common/security/credentials.js'
+import { realClock } from '../node/real-ports.js'
 import { ClientLoad } from './client-load.js'
 import { ClientSession, type SessionHandler } from './client-session.js'
 import { StreamForwarder } from './forwarding.js'
@@ -18,6 +19,7 @@ import { HealthService } from './health.js'
 import { LazyReflectionService } from './reflection.js'
 import { UnaryDispatcher } from './unary/dispatcher.js'
 import type { AuthHandler, UnaryHandler } from './unary/handlers.js'
+import { uploadInterceptor } from './unary/uploads.js'
 
 export type { InitRequest, InitResponse }
 
@@ -109,6 +111,7 @@ export async function startClientServer(options: {
       if (principal.identity.kind === 'user') principal.requireAny(requiredVerbs(path))
       return principal
     },
+    interceptors: [uploadInterceptor(realClock)],
     addServices(server) {
       server.addService(streamMethods, { connect })
       unary.addTo(server, handler, (request) => handler.init(request))

@@ -109,10 +109,10 @@ export class UnaryLoad {
   }
 }
 
-/** Returns the time until the caller's deadline, or the default timeout if it has set none. */
-export function remainingMs(call: Call): number {
+/** Returns the time until the caller's deadline, or `defaultMs` if it has set none. */
+export function remainingMs(call: Pick<Call, 'getDeadline'>, defaultMs = limits.defaultTimeoutMs): number {
   const ms = Number(call.getDeadline()) - Date.now()
-  return Number.isFinite(ms) ? Math.min(Math.max(ms, 0), limits.timeoutMsMax) : limits.defaultTimeoutMs
+  return Number.isFinite(ms) ? Math.min(Math.max(ms, 0), limits.timeoutMsMax) : defaultMs
 }
 
 /** @throws HoldfastError TOO_LARGE if a result of this size exceeds the message size limit. */
