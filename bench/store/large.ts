@@ -58,7 +58,10 @@ class LargeBenchmark {
     const startMs = performance.now()
     await this.#data.load(this.#db, concurrency)
     console.log(`loaded ${this.#data.count} rows in ${secondsSince(startMs)} s, with ${this.#cpuSeconds()} s of CPU`)
-    const gets = await this.#measure('cold gets right after the load', this.#get, { seconds: 2 * seconds, skipsWarmUp: true })
+    const gets = await this.#measure('cold gets right after the load', this.#get, {
+      seconds: 2 * seconds,
+      skipsWarmUp: true,
+    })
     for (const node of this.#nodes) this.#printWrites(node, await waitForCompaction(node))
     return gets
   }
@@ -111,7 +114,8 @@ class LargeBenchmark {
 
   async #start(nodes: readonly NodeProcess[]): Promise<void> {
     for (const node of nodes) node.start()
-    for (const node of nodes) await eventually('the node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
+    for (const node of nodes)
+      await eventually('the node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
     await this.#get()
   }
 

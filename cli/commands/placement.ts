@@ -75,6 +75,7 @@ interface ConfigureFlags {
   readonly replicas?: number
   readonly deadAfter?: number
   readonly snapshotRate?: number
+  readonly leaderPreference?: readonly string[]
   readonly mergeRanges?: 'on' | 'off'
 }
 
@@ -85,6 +86,7 @@ function configureCommand(context: Context): Command {
       'holdfast placement configure --replicas 5',
       'holdfast placement configure --dead-after 30m',
       'holdfast placement configure --snapshot-rate 128MiB',
+      'holdfast placement configure --leader-preference region=eu,zone=a region=eu',
     ],
   })
     .option('--replicas <n>', 'voting replicas per range', integer({ min: 1, max: REPLICAS_MAX }))
@@ -98,6 +100,10 @@ function configureCommand(context: Context): Command {
       'bytes per second at which each node copies replicas (1MiB to 256MiB; initially 32MiB)',
       size(SNAPSHOT_RATE),
     )
+    .option(
+      '--leader-preference <locality...>',
+      'localities whose nodes lead ranges, best first; or none (initially none)',
+    )
     .addOption(
       new Option(
         '--merge-ranges <state>',
@@ -105,15 +111,16 @@ function configureCommand(context: Context): Command {
       ).choices(['on', 'off']),
     )
     .action(async (options: ClusterOptions & ConfigureFlags) => {
-      const { replicas, deadAfter, snapshotRate, mergeRanges } = options
-      if (!replicas && !deadAfter && !snapshotRate && !mergeRanges)
+      const { replicas, deadAfter, snapshotRate, mergeRanges, leaderPreference } = options
+      if (!replicas && !deadAfter && !snapshotRate && !mergeRanges && !leaderPreference)
         throw new HoldfastError(
           'INVALID_ARGUMENT',
-          'nothing to change: pass --replicas, --dead-after, --snapshot-rate or --merge-ranges',
+          'nothing to change: pass --replicas, --dead-after, --snapshot-rate, --leader-preference or --merge-ranges',
         )
       await configure(context, options, {
         ...(replicas && { replicas }),
         ...(deadAfter && { deadAfter }),
+        ...(leaderPreference && { leaderPreference: leaderPreference.join() === 'none' ? [] : leaderPreference }),
         ...(snapshotRate && { snapshotBytesPerSecond: snapshotRate }),
         ...(mergeRanges && { mergeRanges: mergeRanges === 'on' }),
       })

@@ -295,6 +295,7 @@ export class ClientCore {
       paused = null,
       snapshotBytesPerSecond = null,
       mergeRanges = null,
+      leaderPreference = null,
       node = null,
       finalizeUpgrade = null,
     } = changes
@@ -305,6 +306,7 @@ export class ClientCore {
       paused,
       snapshotBytesPerSecond,
       mergeRanges,
+      leaderPreference,
       node,
       finalizeUpgrade,
     } as const

@@ -110,12 +110,27 @@ class ClusterClient implements ClusterApi {
       deadAfter: 'a duration or undefined',
       paused: 'true or false or undefined',
       snapshotBytesPerSecond: count,
+      leaderPreference: 'an array of strings or undefined',
       mergeRanges: 'true or false or undefined',
     })
     const { replicas = null, deadAfter, paused = null, snapshotBytesPerSecond = null, mergeRanges = null } = settings
     const deadAfterMs =
       deadAfter === undefined ? null : durationMs('deadAfter', deadAfter, { minMs: DEAD_AFTER_MS.min })
-    await this.#core.configure({ replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges }, options)
+    const entries = settings.leaderPreference
+    const leaderPreference = entries === undefined ? null : { entries }
+    await this.#core.configure(
+      { leaderPreference, replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges },
+      options,
+    )
+    if (entries?.length) await this.#checkPreferenceIsStored(options)
+  }
+
+  /** A node of release 0.2.0 ignores settings that it does not know. */
+  async #checkPreferenceIsStored(call: CallOptions): Promise<void> {
+    const { report } = await this.#core.placement({ dryRun: false, explain: null }, call)
+    if (report.settings.leaderPreference.length > 0) return
+    const problem = `node ${report.allocator} has not stored the leader preference, because it runs an older release`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}: upgrade all nodes, then try again`)
   }
 
   drain(node: number, options: CallOptions = {}): Promise<void> {

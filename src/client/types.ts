@@ -253,6 +253,12 @@ export interface ClusterSettings {
    */
   readonly snapshotBytesPerSecond?: number | undefined
   /**
+   * The localities whose nodes should lead, best first, such as `['region=eu,zone=a', 'region=eu']`. Each range is led by
+   * a healthy voter that matches the earliest entry, or by any voter if none matches. Replicas do not move for it. It
+   * has at most eight entries, each of which must match a node. Initially empty, and `[]` removes it.
+   */
+  readonly leaderPreference?: readonly string[] | undefined
+  /**
    * Whether neighbouring ranges are merged once both have been empty for ten minutes. Initially true, except in a
    * cluster that release 0.2.0 has created. There, turn it on after finalizing the upgrade and upgrading all clients:
    * the watches of a 0.2.0 client fail with `DATA_LOSS` at a former boundary.

@@ -42,6 +42,7 @@ test('the placement summary does not call a cluster with problems balanced, and 
     replicas: 3,
     deadAfterMs: 5_000,
     paused: false,
+    leaderPreference: [],
     snapshotBytesPerSecond: 2 ** 25,
     mergeRanges: true,
   }
@@ -52,7 +53,7 @@ test('the placement summary does not call a cluster with problems balanced, and 
       progress: null,
       running: [],
       problems: Array(length),
-      nodes: [{ id: 3, health, replicas: 1 }],
+      nodes: [{ id: 3, health, membership: 'active', locality: [], replicas: 1 }],
     })
   expect(line(1, 'suspect')).toContain('waiting until node 3 is back or counts as dead')
   expect(line(1)).toMatch(/^1 range with problems, no move is possible now;/)

@@ -1,4 +1,5 @@
 import { limits } from './limits.js'
+import { unmatchedEntries } from './locality.js'
 
 /**
  * A node's liveness as seen by the allocator, which runs on the leader of the meta range.
@@ -42,6 +43,8 @@ export interface PlacementSettings {
   readonly replicas: number
   /** Milliseconds after which an unresponsive node is considered dead, and its replicas are replaced. */
   readonly deadAfterMs: number
+  /** The localities whose nodes lead ranges, best first. Empty if all nodes lead alike. */
+  readonly leaderPreference: readonly string[]
   /** Whether the allocator is paused. It then starts no operations, not even repairs. */
   readonly paused: boolean
   /** The bytes per second at which each node sends, and receives, the snapshots that move and repair replicas. */
@@ -142,7 +145,13 @@ interface PlacementSummary {
   progress: PlacementProgress | null
   running: readonly unknown[]
   problems: readonly unknown[]
-  nodes: readonly { id: number; health: NodeHealth; replicas: number }[]
+  nodes: readonly {
+    id: number
+    health: NodeHealth
+    membership: NodeMembership
+    locality: readonly string[]
+    replicas: number
+  }[]
 }
 
 /** What the allocator is doing or waiting for, in one line. */
@@ -162,6 +171,13 @@ export function describePlacementState(report: PlacementSummary): string {
   return `${problemSummary}${state}${progress}`
 }
 
+function describeLeaderPreference({ settings: { leaderPreference }, nodes }: PlacementSummary): string {
+  if (leaderPreference.length === 0) return ''
+  const unmatched = unmatchedEntries(leaderPreference, nodes)
+  const entries = leaderPreference.map((entry) => (unmatched.includes(entry) ? `${entry} (matches no node)` : entry))
+  return `, leaders prefer ${entries.join(' and then ')}`
+}
+
 /** The state of placement and its settings, in one line. */
 export function describePlacement(report: PlacementSummary): string {
   const { settings } = report
@@ -169,5 +185,5 @@ export function describePlacement(report: PlacementSummary): string {
   const merges = settings.mergeRanges
     ? ''
     : ', empty ranges are not merged (`holdfast placement configure --merge-ranges on`)'
-  return `${describePlacementState(report)}; settings: ${pluralize(settings.replicas, 'replica')} of each range, a node counts as dead after ${settings.deadAfterMs / 1_000} s, ${rate}${merges}`
+  return `${describePlacementState(report)}; settings: ${pluralize(settings.replicas, 'replica')} of each range, a node counts as dead after ${settings.deadAfterMs / 1_000} s${describeLeaderPreference(report)}, ${rate}${merges}`
 }

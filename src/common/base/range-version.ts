@@ -19,6 +19,9 @@ export const RANGE_VERSION = 2
 /** The first range version in which ranges can merge. */
 export const MERGE_RANGE_VERSION = 2
 
+/** The first range version at which the allocator of every node obeys a leader preference. */
+export const LEADER_PREFERENCE_RANGE_VERSION = 2
+
 /**
  * Checks that this binary supports a range's version. Otherwise it would apply entries differently from the other
  * replicas.

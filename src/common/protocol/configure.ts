@@ -1,3 +1,4 @@
+import { checkLeaderPreference } from '../base/locality.js'
 import { DEAD_AFTER_MS, type NodeMembership, REPLICAS_MAX, SNAPSHOT_RATE } from '../base/placement.js'
 import { checkCount, invalid } from './checks.js'
 import * as proto from './generated/holdfast.js'
@@ -20,6 +21,7 @@ export interface ConfigureBody {
   readonly paused: boolean | null
   readonly snapshotBytesPerSecond: number | null
   readonly mergeRanges: boolean | null
+  readonly leaderPreference: { readonly entries: readonly string[] } | null
   readonly node: MembershipChange | null
   /** See `ClusterApi.finalizeUpgrade`. It cannot be combined with other settings. */
   readonly finalizeUpgrade: boolean | null
@@ -35,8 +37,20 @@ export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
   replyKind: 'configured',
   keysOf: () => [],
   bytesOf: () => 0,
-  check({ replicas, deadAfterMs, paused, snapshotBytesPerSecond: rate, mergeRanges, node, finalizeUpgrade }) {
-    if (finalizeUpgrade && (replicas ?? deadAfterMs ?? paused ?? rate ?? mergeRanges ?? node) !== null)
+  check({
+    replicas,
+    deadAfterMs,
+    paused,
+    snapshotBytesPerSecond: rate,
+    mergeRanges,
+    leaderPreference,
+    node,
+    finalizeUpgrade,
+  }) {
+    if (
+      finalizeUpgrade &&
+      (replicas ?? deadAfterMs ?? paused ?? rate ?? mergeRanges ?? leaderPreference ?? node) !== null
+    )
       invalid('finalizeUpgrade cannot be combined with other settings')
     if (replicas !== null) checkCount('replicas', replicas, REPLICAS_MAX)
     if (deadAfterMs !== null && deadAfterMs < DEAD_AFTER_MS.min) {
@@ -44,6 +58,7 @@ export const configure: Operation<ConfigureBody, ConfigureReplyBody> = {
     }
     if (rate !== null && (rate < SNAPSHOT_RATE.min || rate > SNAPSHOT_RATE.max))
       invalid(`snapshotBytesPerSecond is ${rate}, expected ${SNAPSHOT_RATE.min} to ${SNAPSHOT_RATE.max}`)
+    if (leaderPreference !== null) checkLeaderPreference(leaderPreference.entries)
     if (node?.membership === 'decommissioned')
       invalid(`node ${node.id} cannot be set to decommissioned, expected active, draining or decommissioning`)
   },

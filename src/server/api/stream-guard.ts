@@ -158,6 +158,7 @@ function auditFieldsOf(request: Request): Record<string, unknown> | null {
     snapshotBytesPerSecond,
     mergeRanges,
     finalizeUpgrade,
+    leaderPreference: request.leaderPreference?.entries,
     target: node?.id,
     membership: node?.membership,
   }

@@ -1,8 +1,7 @@
 import { invalidArgument } from '../../common/base/arguments.js'
+import { isTier, TIERS_MAX } from '../../common/base/locality.js'
 import type { NodeSite } from '../../store/replicas/base/ports.js'
 import { capacityBytesOf } from '../../store/storage/data-directory.js'
-
-const TIERS_MAX = 6
 
 /**
  * Validates the tiers of a locality, such as `['region=eu', 'zone=a']`.
@@ -10,7 +9,7 @@ const TIERS_MAX = 6
  * @throws HoldfastError INVALID_ARGUMENT
  */
 export function checkLocality(locality: readonly string[]): void {
-  const invalid = locality.find((tier) => !/^[\w-]{1,32}=[\w.:-]{1,100}$/.test(tier))
+  const invalid = locality.find((tier) => !isTier(tier))
   if (invalid !== undefined) throw invalidArgument('a locality tier', invalid, 'name=value, such as zone=a')
   if (locality.length > TIERS_MAX) throw invalidArgument('locality', locality, `at most ${TIERS_MAX} tiers`)
   const names = new Set(locality.map((tier) => tier.split('=')[0]))

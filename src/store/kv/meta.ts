@@ -18,11 +18,14 @@ export const NODE_SPAN: Span = { start: metaKey('n'), end: metaKey('o') }
 export const SETTINGS_KEY = metaKey('s')
 export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
-export interface ClusterSettings extends Omit<PlacementSettings, 'snapshotBytesPerSecond' | 'mergeRanges'> {
+export interface ClusterSettings
+  extends Omit<PlacementSettings, 'leaderPreference' | 'snapshotBytesPerSecond' | 'mergeRanges'> {
   /** Absent, and so false, in a cluster that release 0.2.0 has created. */
   readonly mergeRanges?: boolean | undefined
   /** Absent until an operator overrides the default. */
   readonly snapshotBytesPerSecond?: number | undefined
+  /** Absent until an operator sets one. */
+  readonly leaderPreference?: readonly string[] | undefined
   /** The membership status of each node id. Nodes that are not listed are 'active'. */
   readonly memberships: Readonly<Record<number, NodeMembership>>
   /** The locality that each node last reported to the allocator. */

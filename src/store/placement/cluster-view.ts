@@ -8,6 +8,8 @@ export interface NodeView {
   readonly node: NodeId
   /** The node's failure domains, from the widest to the host. Empty if unknown. */
   readonly locality: readonly string[]
+  /** The node's position in the leader preference. Lower ranks lead first, and without a preference all are 0. */
+  readonly leaderRank: number
   readonly health: NodeHealth
   readonly membership: NodeMembership
   /** The size of the node's disk, or null if unknown. */
@@ -37,6 +39,8 @@ export interface RangeView {
   readonly pinnedNodes: readonly NodeId[]
   /** Whether the leadership is exempt from rebalancing, because it was moved recently or by an operator. */
   readonly isLeaderPinned: boolean
+  /** Whether an operator chose the leader, which also exempts it from the leader preference. */
+  readonly isLeaderManual: boolean
   /** Nodes that recently failed to take this range's replica or leadership. */
   readonly excludedNodes: readonly NodeId[]
   /** Nodes to which a move of this range was abandoned not long ago. Every other target is tried before them. */

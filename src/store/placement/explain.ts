@@ -1,6 +1,6 @@
 import { META_RANGE, type NodeId, type RangeId } from '../../common/base/ids.js'
 import { describeOperation, formatMebibytes } from '../../common/base/placement.js'
-import { type ClusterView, FULL_DISK, isBeingRemoved, type RangeView } from './cluster-view.js'
+import { type ClusterView, FULL_DISK, isBeingRemoved, type RangeView, whyIneligible } from './cluster-view.js'
 import { drain, transferTargets } from './leader-rules.js'
 import { CONCURRENCY_LIMITS, planUntilBalanced, previewOperations } from './plan.js'
 import { ProjectedCluster, type ProjectedNode, TOO_LITTLE_SPACE } from './projection.js'
@@ -112,6 +112,7 @@ export function explainPlacement(view: ClusterView, range: RangeView): string[] 
   return [
     `range ${range.range}: ${size}, load ${range.load}/s, ${range.voters.length} of ${view.replicas} voters`,
     ...(problem === null ? [] : [problem]),
+    ...explainPreference(range, projection),
     ...nodes.map((node) => {
       const other = () => (targets.includes(node.node) ? 'will receive a voter' : whyNoVoter(range, node, projection))
       const part = range.voters.includes(node.node) ? describeVoter(range, node) : other()
@@ -119,6 +120,21 @@ export function explainPlacement(view: ClusterView, range: RangeView): string[] 
     }),
     ...(operations.length > 0 ? operations : ['no operation is planned for this range']),
   ]
+}
+
+/** Explains why each node that the leader preference ranks above the range's leader does not lead. */
+function explainPreference(range: RangeView, projection: ProjectedCluster): string[] {
+  if (range.leader === null) return []
+  const { leaderRank } = projection.node(range.leader)
+  const obstacleOf = (node: ProjectedNode): string => {
+    if (!range.voters.includes(node.node)) return 'it has no voter'
+    if (range.isLeaderManual) return 'the leader was chosen manually'
+    if (range.excludedNodes.includes(node.node)) return 'it recently failed to take over'
+    return `it ${whyIneligible(node) ?? (node.health === 'up' ? 'has not taken over yet' : 'is back for less than a minute')}`
+  }
+  return projection.nodes
+    .filter((node) => node.leaderRank < leaderRank && node.membership !== 'decommissioned')
+    .map((node) => `node ${node.node} is preferred as the leader, but ${obstacleOf(node)}`)
 }
 
 function describeVoter({ leader, isLeaderPinned, pinnedNodes }: RangeView, { node, health }: ProjectedNode): string {

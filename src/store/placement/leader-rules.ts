@@ -39,14 +39,38 @@ export function drain(range: RangeView, projection: ProjectedCluster): ProposedO
   if (range.leader === null) return null
   const from = projection.node(range.leader)
   if (from.membership === 'active' || !isLive(from)) return null
-  // Avoid nodes that were recently unresponsive ('joining'), and then pick the least used one.
-  const to = minByScores(transferTargets(range, projection), ({ health, load, leaderships }) => [
-    Number(health === 'joining'),
-    range.load > 0 ? load : leaderships,
-  ])
+  const to = bestSuccessor(range, transferTargets(range, projection))
   return to === undefined
     ? null
     : transfer({ from, to }, { rule: 'drain', reason: () => `node ${from.node} is ${from.membership}` })
+}
+
+/**
+ * Transfers the leadership to a voter that ranks higher in the leader preference (decision 0105). A node that was
+ * recently unresponsive has to wait, or one that keeps crashing would take down all ranges each time.
+ *
+ * The operation belongs to the rule `drain`, because nodes and clients of release 0.2.0 reject other rule names.
+ */
+export function followPreference(range: RangeView, projection: ProjectedCluster): ProposedOperation | null {
+  if (range.leader === null || range.isLeaderManual) return null
+  const from = projection.node(range.leader)
+  if (from.leaderRank === 0 || !isLive(from)) return null
+  const better = transferTargets(range, projection).filter(
+    ({ leaderRank, health }) => leaderRank < from.leaderRank && health === 'up',
+  )
+  const to = bestSuccessor(range, better)
+  if (to === undefined) return null
+  const reason = () => `the leader preference ranks node ${to.node} above node ${from.node}`
+  return transfer({ from, to }, { rule: 'drain', reason })
+}
+
+/** In order of priority: preferred, not recently unresponsive ('joining'), least used. */
+function bestSuccessor(range: RangeView, candidates: readonly ProjectedNode[]): ProjectedNode | undefined {
+  return minByScores(candidates, ({ leaderRank, health, load, leaderships }) => [
+    leaderRank,
+    Number(health === 'joining'),
+    range.load > 0 ? load : leaderships,
+  ])
 }
 
 /** Transfers the leadership from a busy node to a less loaded one, if that clearly narrows the gap between them. */
@@ -94,13 +118,16 @@ function findLoadTransfer(range: RangeView, projection: ProjectedCluster): NodeP
 /**
  * Returns the leader and the best transfer target on another host. Where replicas share a host, as in a development
  * cluster, they also share its disk, and leaders that stay together share fsyncs. The meta range is exempt, because the
- * allocator runs on its leader and would lose its in-memory state.
+ * allocator runs on its leader and would lose its in-memory state. The target is never less preferred than the leader,
+ * so balancing cannot undo `followPreference`.
  */
 function findTransfer(range: RangeView, projection: ProjectedCluster, by: 'load' | 'leaderships'): NodePair | null {
   if (range.leader === null || range.isLeaderPinned || range.range === META_RANGE) return null
   if (projection.countLive(range.voters) < range.voters.length) return null
   const from = projection.node(range.leader)
-  const others = transferTargets(range, projection).filter(({ host, health }) => host !== from.host && health === 'up')
+  const others = transferTargets(range, projection).filter(
+    ({ host, health, leaderRank }) => host !== from.host && health === 'up' && leaderRank <= from.leaderRank,
+  )
   const to = minByScores(others, (node) => [node[by], -node.leaderships])
   return to === undefined ? null : { from, to }
 }

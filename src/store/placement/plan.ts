@@ -1,7 +1,14 @@
 import { type AllocatorOperation, type ClusterView, type NodeView, rangeAfter } from './cluster-view.js'
-import { balanceLeaderCount, balanceLoad, drain, splitHotRange } from './leader-rules.js'
+import { balanceLeaderCount, balanceLoad, drain, followPreference, splitHotRange } from './leader-rules.js'
 import { type ConcurrencyLimits, ProjectedCluster } from './projection.js'
-import { balanceBytes, relieveFullDisks, repair, replaceStarvedVoter, resolveLearners, spread } from './replica-rules.js'
+import {
+  balanceBytes,
+  relieveFullDisks,
+  repair,
+  replaceStarvedVoter,
+  resolveLearners,
+  spread,
+} from './replica-rules.js'
 
 /** The limits on moves match the number of snapshots that a node receives and sends concurrently. */
 export const CONCURRENCY_LIMITS: ConcurrencyLimits = { movesIn: 2, movesOut: 4, leaderOperations: 16 }
@@ -16,6 +23,7 @@ const RULES = [
   resolveLearners,
   relieveFullDisks,
   drain,
+  followPreference,
   balanceLoad,
   balanceLeaderCount,
   balanceBytes,
@@ -32,7 +40,7 @@ const RULES = [
  * 3. leftover learners
  * 4. bytes above the disks' limits
  * 5. the sum of squared node weights (a node's weight is roughly the size of its replicas)
- * 6. leaderships on draining nodes
+ * 6. leaderships on draining nodes, then the leaders' ranks in the leader preference
  * 7. the sum of squared node loads, then of squared leadership counts
  */
 export function planPlacement(

@@ -137,7 +137,17 @@ export class ProjectedCluster {
     const levels = Math.max(...nodes.map(({ locality }) => locality.length))
     // The fields are listed explicitly. Objects built by spreading are slower to read, and every rule reads these for
     // every range.
-    for (const { node, locality, health, membership, capacityBytes, availableBytes, isFull, busyPercent } of nodes) {
+    for (const {
+      node,
+      locality,
+      leaderRank,
+      health,
+      membership,
+      capacityBytes,
+      availableBytes,
+      isFull,
+      busyPercent,
+    } of nodes) {
       const host = locality.join()
       const localityOverlap: number[] = []
       for (const other of nodes)
@@ -145,6 +155,7 @@ export class ProjectedCluster {
       this.#byId[node] = {
         node,
         locality,
+        leaderRank,
         health,
         membership,
         capacityBytes,

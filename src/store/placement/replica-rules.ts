@@ -139,9 +139,18 @@ export function balanceBytes(range: RangeView, projection: ProjectedCluster): Pr
   const swap = bestSwap(
     range,
     projection,
-    (from, to) => exceedsThreshold(from, to) && !range.pinnedNodes.includes(from.node),
+    (from, to) =>
+      exceedsThreshold(from, to) &&
+      !range.pinnedNodes.includes(from.node) &&
+      keepsPreferredVoter(range, projection, { from, to }),
   )
   return swap && move(swap, 'bytes', () => `${describeWeight(swap.from)}, ${describeWeight(swap.to)}`)
+}
+
+/** Whether the range still has a voter that ranks as high in the leader preference after the move. */
+function keepsPreferredVoter({ voters }: RangeView, projection: ProjectedCluster, { from, to }: NodePair): boolean {
+  if (to.leaderRank <= from.leaderRank) return true
+  return voters.some((node) => node !== from.node && projection.node(node).leaderRank <= from.leaderRank)
 }
 
 /**

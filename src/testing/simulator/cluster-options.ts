@@ -17,6 +17,8 @@ export interface SimClusterOptions {
   readonly splitAt?: readonly Key[]
   /** The range version that the cluster starts with. Default: the newest. */
   readonly rangeVersion?: number
+  /** The locality tiers of each node, to which its host is appended. Default: none. */
+  readonly localities?: readonly (readonly string[])[]
   /** Quality of the network links. Default: about 0.3 ms one way, no losses. */
   readonly quality?: LinkQuality
   /** Maximum duration of a WAL sync. Default 1 ms. */

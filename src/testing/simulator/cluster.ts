@@ -490,7 +490,7 @@ export class SimCluster {
       onRejected: (node, reason) => this.onRejected(node, reason),
     })
     const { syncMsMax = 1, clockOffsetsMs = [], logger } = this.#options
-    return bootstrap.nodes.map(
+    const nodes = bootstrap.nodes.map(
       (info, index) =>
         new SimNode({
           cluster: this.#cluster,
@@ -508,6 +508,8 @@ export class SimCluster {
           ...(logger === undefined ? {} : { logger }),
         }),
     )
+    for (const [index, node] of nodes.entries()) node.locality = this.#options.localities?.[index] ?? []
+    return nodes
   }
 
   #allRangesHaveLeaders(): boolean {

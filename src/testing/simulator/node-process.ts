@@ -45,6 +45,7 @@ interface NodeMachine {
   readonly endpoint: SimEndpoint
   readonly disk: SimDisk
   readonly rangeVersion: number
+  readonly locality: readonly string[]
 }
 
 /**
@@ -224,7 +225,7 @@ export class SimNodeProcess<Node extends NodeMachine> {
       limits,
       cluster,
       self: info,
-      site: { locality: [`host=node${info.node}`], capacityBytes: null },
+      site: { locality: [...this.#node.locality, `host=node${info.node}`], capacityBytes: null },
       incarnation: this.#incarnation,
       bootstrap,
       wal: new ObservedWal(wal, (items) => observer.onWalWrite(this.#node, items)),

@@ -47,6 +47,8 @@ export class SimNode {
   readonly disk: SimDisk
   /** The highest range version that the node's binary supports. A change takes effect at the next start. */
   rangeVersion = RANGE_VERSION
+  /** The node's locality tiers above its host. A change takes effect at the next start. */
+  locality: readonly string[] = []
   #running: SimNodeProcess<SimNode> | null = null
   /** The whole machine is off: not even its operating system responds. */
   #isOff = false

@@ -110,7 +110,11 @@ it("a move whose target is cut off from the range's leader gets another target",
 
 it('a slow move keeps its target for as long as it makes progress', () =>
   withPlacementFixture(
-    { ...options, limits: { ...limits, snapshotBytesPerSecondMax: 1_300, snapshotChunkBytes: 1_024 }, timeoutMs: 400_000 },
+    {
+      ...options,
+      limits: { ...limits, snapshotBytesPerSecondMax: 1_300, snapshotChunkBytes: 1_024 },
+      timeoutMs: 400_000,
+    },
     async (fixture) => {
       await fillRange(fixture)
       await fixture.db.cluster.decommission(3)

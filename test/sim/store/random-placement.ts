@@ -33,5 +33,9 @@ export function withPlacementFaults(plan: FaultPlan, random: SeededRandom): Faul
   const death: Fault[] = mayDie
     ? [generate('short dead timeout', 0, 0.03), { kind: 'off', target: target(), atMs, forMs: DEAD_MS }]
     : []
-  return { ...plan, faults: [...plan.faults, ...joins, ...actions, ...death].sort((a, b) => a.atMs - b.atMs) }
+  const preferences = Array.from({ length: random.pick([0, 0, 1, 2]) }, () => generate('prefer leaders', 0, 0.6))
+  return {
+    ...plan,
+    faults: [...plan.faults, ...joins, ...actions, ...death, ...preferences].sort((a, b) => a.atMs - b.atMs),
+  }
 }

@@ -26,7 +26,15 @@ const ids = (...nodes: number[]) => nodes as NodeId[]
 const many = <T>(length: number, item: T): T[] => Array(length).fill(item)
 
 function viewOf(nodes: readonly Partial<NodeView>[], ranges: readonly Partial<RangeView>[], replicas = 3): ClusterView {
-  const node = { health: 'up', membership: 'active', capacityBytes: null, availableBytes: null, isFull: false, busyPercent: 0 } as const
+  const node = {
+    leaderRank: 0,
+    health: 'up',
+    membership: 'active',
+    capacityBytes: null,
+    availableBytes: null,
+    isFull: false,
+    busyPercent: 0,
+  } as const
   const range = {
     voters: ids(1, 2, 3),
     learners: [],
@@ -35,6 +43,7 @@ function viewOf(nodes: readonly Partial<NodeView>[], ranges: readonly Partial<Ra
     load: 0,
     pinnedNodes: [],
     isLeaderPinned: false,
+    isLeaderManual: false,
     excludedNodes: [],
     failedNodes: [],
     fullNodes: [],
@@ -60,6 +69,7 @@ const anyNode = fc.record({
   membership: mostly('active', 'draining', 'decommissioning'),
   capacityBytes: mostly<number | null>(null, 300 * MiB, 900 * MiB),
   isFull: mostly(false, false, true),
+  leaderRank: fc.constantFrom(0, 0, 1, 2),
   busyPercent: fc.constantFrom(10, 90),
 })
 const views = fc.array(anyNode, { minLength: 1, maxLength: 8 }).chain((nodes) => {
@@ -249,6 +259,25 @@ describe('planPlacement', () => {
     expect(whyCannotVacate(disks(99, 99, 99, 85), 1 as NodeId, 'decommissioning')).toContain(
       'node 4 has too little free disk space',
     )
+  })
+
+  it('leaves no range with a leader that is less preferred than a healthy voter', () => {
+    const property = fc.property(views, (view) => {
+      const { nodes, ranges } = planUntilBalanced(view).end
+      for (const { voters, leader } of ranges) {
+        const members = voters.map((node) => nodes[node - 1]!)
+        const current = members.find(({ node }) => node === leader)
+        if (current === undefined || !isLive(current) || 2 * members.filter(isLive).length <= voters.length) continue
+        const healthy = members.filter((node) => node.health === 'up' && whyIneligible(node) === null)
+        expect(healthy.filter(({ leaderRank }) => leaderRank < current.leaderRank)).toEqual([])
+      }
+    })
+    fc.assert(property, times(100, 17))
+  })
+
+  it("does not move a range's only preferred voter to balance bytes", () => {
+    const { operations } = planUntilBalanced(viewOf([{}, ...many(4, { leaderRank: 1 })], many(30, {})))
+    expect(new Set(operations.map(({ from }) => from))).toEqual(new Set([2, 3]))
   })
 
   it('counts running moves against the free space of their target', () => {

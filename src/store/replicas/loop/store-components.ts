@@ -311,10 +311,7 @@ export class StoreComponents {
       monotonicMs: () => this.#options.clock.monotonicMs(),
       splitByLoad: (replica) => splitter.splitByLoad(replica),
       finalizeUpgrade: (meta, done) => this.background.versions.finalizeUpgrade(meta, done),
-      transferLeadership: (replica, to) => {
-        this.transfers.tryTransfer(replica, to)
-        markActive(replica)
-      },
+      transferLeadership: (replica, to) => this.transfers.transferOnceCurrent(replica, to),
     })
   }
 

@@ -1,4 +1,4 @@
-import type { NodeId, ReplicaId } from '../../../common/base/ids.js'
+import type { LogIndex, NodeId, ReplicaId } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import type { Limits } from '../../../common/base/limits.js'
 import type { Reply, ReplyError, ReplySink, TransferRequest } from '../../../common/protocol/requests.js'
@@ -22,6 +22,13 @@ interface PendingTransfer {
   readonly expiresAt: number
 }
 
+/** A transfer for the allocator, which starts if the target reaches the index `commit` in time. */
+interface DeferredTransfer {
+  readonly to: NodeId
+  readonly commit: LogIndex
+  readonly untilMs: number
+}
+
 export interface LeaderTransfersDeps {
   readonly limits: Limits
   readonly routes: Routes
@@ -41,13 +48,14 @@ export interface LeaderTransfersDeps {
 export class LeaderTransfers {
   readonly #deps: LeaderTransfersDeps
   #waiting: PendingTransfer[] = []
+  readonly #deferred = new Map<Replica, DeferredTransfer>()
 
   constructor(deps: LeaderTransfersDeps) {
     this.#deps = deps
   }
 
   get isWaiting(): boolean {
-    return this.#waiting.length > 0
+    return this.#waiting.length + this.#deferred.size > 0
   }
 
   get queue(): QueueUsage {
@@ -65,15 +73,36 @@ export class LeaderTransfers {
       return outbox.reply(sink, transferredReply(request))
     }
     const isFull = this.#deps.limits.exceeds('transfersWaitingMax', this.#waiting.length + 1)
-    const rejection = isFull ? TOO_MANY_TRANSFERS : this.tryTransfer(replica, request.to)
+    const rejection = isFull ? TOO_MANY_TRANSFERS : this.#tryTransfer(replica, request.to)
     if (rejection !== null) return outbox.reply(sink, errorReply(request.id, rejection))
     this.#deps.pin(replica, request.to)
     this.#waiting.push({ replica, request, sink, expiresAt: monotonicMs() + request.timeoutMs })
     markActive(replica)
   }
 
+  /**
+   * Handles the allocator's request, unless the target lags by more than half an election timeout. The allocator repeats
+   * its requests, and each attempt to transfer to such a voter would block the range's writes in vain.
+   */
+  transferOnceCurrent(replica: Replica, to: NodeId): void {
+    const { limits, monotonicMs } = this.#deps
+    const untilMs = monotonicMs() + (limits.electionTicksMin * limits.tickMs) / 2
+    const transfer = { to, commit: replica.raft.commit, untilMs }
+    this.#deferred.set(replica, transfer)
+    this.#advance(replica, transfer)
+  }
+
+  #advance(replica: Replica, { to, commit, untilMs }: DeferredTransfer): void {
+    if (!replica.isLeader || this.#deps.monotonicMs() > untilMs) return void this.#deferred.delete(replica)
+    const { progress } = replica.raft.status()
+    if (!progress.some((each) => replica.nodeOf(each.replica) === to && each.match >= commit)) return
+    this.#deferred.delete(replica)
+    this.#tryTransfer(replica, to)
+    this.#deps.markActive(replica)
+  }
+
   /** Starts a transfer to node `to`. Returns null if it was started, and otherwise the reason why not. */
-  tryTransfer(replica: Replica, to: NodeId): ReplyError | null {
+  #tryTransfer(replica: Replica, to: NodeId): ReplyError | null {
     const { range, raft } = replica
     const voters = raft.configuration.voters
     const target = voters.find((id) => replica.nodeOf(id) === to)
@@ -95,6 +124,7 @@ export class LeaderTransfers {
   }
 
   tick(): void {
+    for (const [replica, transfer] of this.#deferred) this.#advance(replica, transfer)
     if (this.#waiting.length === 0) return
     const { monotonicMs, outbox } = this.#deps
     const nowMs = monotonicMs()
@@ -119,6 +149,7 @@ export class LeaderTransfers {
 
   /** Removes and returns the transfers that wait at the replica. */
   takeAll(replica: Replica): readonly PendingTransfer[] {
+    this.#deferred.delete(replica)
     const taken = this.#waiting.filter((waiting) => waiting.replica === replica)
     this.#waiting = this.#waiting.filter((waiting) => waiting.replica !== replica)
     return taken

@@ -51,6 +51,10 @@ export class PlacementFaults {
         return this.#configure({ replicas: replicas + 1 }, { replicas })
       case 'short dead timeout':
         return this.#configure({ deadAfterMs: DEAD_AFTER_MS.min })
+      case 'prefer leaders': {
+        const entries = [id, (id % nodes) + 1].map((node) => `host=node${node}`)
+        return this.#configure({ leaderPreference: { entries } })
+      }
       default:
         return assertNever(action)
     }

@@ -8,6 +8,7 @@
  * - 'decommission cancelled': the target is decommissioned, and recommissioned when the fault ends.
  * - 'more replicas': the replication factor is raised by one until the fault ends.
  * - 'short dead timeout': from now on, an unreachable node is declared dead after five seconds.
+ * - 'prefer leaders': from now on, the target should lead, and failing that another node.
  */
 export const PLACEMENT_ACTIONS = [
   'join',
@@ -17,6 +18,7 @@ export const PLACEMENT_ACTIONS = [
   'decommission cancelled',
   'more replicas',
   'short dead timeout',
+  'prefer leaders',
 ] as const
 
 export type PlacementAction = (typeof PLACEMENT_ACTIONS)[number]

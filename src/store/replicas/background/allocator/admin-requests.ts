@@ -1,4 +1,5 @@
 import { NO_VERSION, type NodeId } from '../../../../common/base/ids.js'
+import { unmatchedEntries } from '../../../../common/base/locality.js'
 import { PROBLEMS_MAX } from '../../../../common/base/placement.js'
 import type { NodePlacement, PlacementOperation } from '../../../../common/protocol/placement.js'
 import type { ConfigureRequest, PlacementRequest, Reply, ReplyError } from '../../../../common/protocol/requests.js'
@@ -41,6 +42,7 @@ export function placementReply(allocator: Allocator, self: NodeId, request: Plac
     allocator: self,
     settings: {
       ...settings,
+      leaderPreference: settings.leaderPreference ?? [],
       snapshotBytesPerSecond: allocator.snapshotBytesPerSecond,
       mergeRanges: settings.mergeRanges ?? false,
     },
@@ -80,7 +82,9 @@ export function configure(allocator: Allocator, request: ConfigureRequest, reply
     return reply(errorReply(id, failure('FAILED_PRECONDITION', message)))
   }
   const settings = applyChange(allocator.settings, request)
-  const rejection = validateChange({ ...allocator.view(), replicas: settings.replicas }, request)
+  const rejection =
+    validatePreference(allocator, request) ??
+    validateChange({ ...allocator.view(), replicas: settings.replicas }, request)
   if (rejection !== null) return reply(errorReply(id, rejection))
   allocator.saveSettings(settings, (result) => reply(configuredReply(id, result)))
 }
@@ -96,7 +100,7 @@ export function configuredReply(id: number, result: ProposalResult): Reply {
  */
 function applyChange(
   settings: ClusterSettings,
-  { replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges, node }: ConfigureRequest,
+  { replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges, leaderPreference, node }: ConfigureRequest,
 ): ClusterSettings {
   const { memberships } = settings
   const keepsMembership =
@@ -108,8 +112,28 @@ function applyChange(
     paused: paused ?? settings.paused,
     mergeRanges: mergeRanges ?? settings.mergeRanges,
     snapshotBytesPerSecond: snapshotBytesPerSecond ?? settings.snapshotBytesPerSecond,
+    leaderPreference: leaderPreference?.entries ?? settings.leaderPreference,
     memberships: keepsMembership ? memberships : { ...memberships, [node.id]: node.membership },
   }
+}
+
+/** Returns why the leader preference cannot be set, or null if it can. */
+function validatePreference(allocator: Allocator, { leaderPreference }: ConfigureRequest): ReplyError | null {
+  if (leaderPreference === null || leaderPreference.entries.length === 0) return null
+  // An allocator of release 0.2.0 would balance the leaderships back.
+  if (!allocator.supportsLeaderPreference) {
+    const advice = 'upgrade all nodes, and run `holdfast node finalize-upgrade`'
+    return failure('FAILED_PRECONDITION', `a leader preference needs a finalized upgrade: ${advice}`)
+  }
+  const { nodes } = allocator.view()
+  const [unmatched] = unmatchedEntries(leaderPreference.entries, nodes)
+  if (unmatched === undefined) return null
+  const members = nodes.filter(({ membership }) => membership !== 'decommissioned')
+  const localities = [...new Set(members.map(({ locality }) => locality.join() || 'unknown'))].join('; ')
+  return failure(
+    'FAILED_PRECONDITION',
+    `the leader preference ${unmatched} matches no node. The nodes' localities (see --locality) are: ${localities}`,
+  )
 }
 
 /** Returns why the change is not allowed, or null if it is. `view` must already have the new replication factor. */

@@ -1,9 +1,10 @@
 import { type Descriptor, isJoint, voterNodes } from '../../../../common/base/descriptor.js'
 import { META_RANGE, NO_VERSION, type NodeId, type RangeId, type Term } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
+import { leaderRankOf } from '../../../../common/base/locality.js'
 import { DEAD_AFTER_MS, DEFAULT_REPLICAS, type PlacementProgress } from '../../../../common/base/placement.js'
 import type { Logger } from '../../../../common/base/ports.js'
-import { MERGE_RANGE_VERSION } from '../../../../common/base/range-version.js'
+import { LEADER_PREFERENCE_RANGE_VERSION, MERGE_RANGE_VERSION } from '../../../../common/base/range-version.js'
 import { type ClusterSettings, encodeSettings, SETTINGS_KEY } from '../../../kv/meta.js'
 import {
   type AllocatorOperation,
@@ -117,6 +118,10 @@ export class Allocator {
   /** Whether the cluster's upgrade to a release with merges is finalized. */
   get supportsMerges(): boolean {
     return this.#meta.machine.bookkeeping.rangeVersion >= MERGE_RANGE_VERSION
+  }
+
+  get supportsLeaderPreference(): boolean {
+    return this.#meta.machine.bookkeeping.rangeVersion >= LEADER_PREFERENCE_RANGE_VERSION
   }
 
   get snapshotBytesPerSecond(): number {
@@ -301,11 +306,18 @@ export class Allocator {
   }
 
   #node(node: NodeId): NodeView {
-    const { deadAfterMs, memberships, localities: stored } = this.settings
+    const { deadAfterMs, memberships, localities: stored, leaderPreference = [] } = this.settings
     const membership = memberships[node] ?? 'active'
     const reported = this.poller.node(node, deadAfterMs)
     const locality = reported.locality.length > 0 ? reported.locality : (stored?.[node] ?? [])
-    return { ...reported, locality, membership, ...(membership === 'decommissioned' ? { health: 'dead' } : {}) }
+    const leaderRank = leaderRankOf(locality, leaderPreference)
+    return {
+      ...reported,
+      locality,
+      leaderRank,
+      membership,
+      ...(membership === 'decommissioned' ? { health: 'dead' } : {}),
+    }
   }
 
   #observe(range: RangeId): RangeObservation {
@@ -333,6 +345,7 @@ export class Allocator {
       load: reported?.load ?? 0,
       pinnedNodes: isPinned ? [...pinnedNodes, leader] : pinnedNodes,
       isLeaderPinned: isPinned || isLeaderPinned,
+      isLeaderManual: isPinned,
       excludedNodes,
       failedNodes,
       fullNodes: reported?.fullNodes ?? [],

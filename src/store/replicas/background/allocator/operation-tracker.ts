@@ -190,8 +190,8 @@ function isDone({ operation, before }: RunningOperation, { range, generation }: 
  * Whether the operation is still possible and useful. If not, it is withdrawn, so that it does not hold up others.
  *
  * It is possible while the range has a live majority, nothing else has changed its voters, and the target node is
- * eligible. An operation that vacates a node is useful while that node is still down, being removed or draining. Mere
- * rebalancing stops as soon as any voter is down, to make way for the repair.
+ * eligible. An operation that vacates a node is useful while that node is still down, being removed, draining or less
+ * preferred. Mere rebalancing stops as soon as any voter is down, to make way for the repair.
  */
 function isStillWanted({ operation, before }: RunningOperation, { range, node }: RangeObservation): boolean {
   const { kind, rule, from, to } = operation
@@ -202,7 +202,11 @@ function isStillWanted({ operation, before }: RunningOperation, { range, node }:
   if (kind !== 'move' && range.leader !== from) return false
   if (rule === 'dead') return !isLive(node(from!))
   if (rule === 'decommissioning') return isBeingRemoved(node(from!))
-  if (rule === 'drain') return node(from!).membership !== 'active'
+  if (rule === 'drain') {
+    const isPreferred = node(to!).leaderRank < node(from!).leaderRank && !range.isLeaderManual
+    return isPreferred || node(from!).membership !== 'active'
+  }
+  if (kind === 'transfer' && node(to!).leaderRank > node(from!).leaderRank) return false
   if (kind !== 'move' && (range.isLeaderPinned || node(from!).membership !== 'active')) return false
   return rule === 'replication' || live === range.voters.length
 }

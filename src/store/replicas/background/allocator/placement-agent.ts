@@ -1,6 +1,12 @@
 import { META_RANGE, type NodeId, type Term } from '../../../../common/base/ids.js'
 import type { ConfigureRequest, PlacementRequest, Reply } from '../../../../common/protocol/requests.js'
-import type { AllocatorMessage, PeerMessage, PlacementOperationMessage, SnapshotPullMessage, SnapshotRejectedMessage } from '../../base/ports.js'
+import type {
+  AllocatorMessage,
+  PeerMessage,
+  PlacementOperationMessage,
+  SnapshotPullMessage,
+  SnapshotRejectedMessage,
+} from '../../base/ports.js'
 import { errorReply, failure, type ProposalResult } from '../../base/replies.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MembershipChanger } from '../membership/membership-changer.js'

@@ -95,9 +95,15 @@ export class StatsPoller {
     return this.#ranges.get(range)
   }
 
-  node(node: NodeId, deadAfterMs: number): Omit<NodeView, 'membership'> {
+  node(node: NodeId, deadAfterMs: number): Omit<NodeView, 'membership' | 'leaderRank'> {
     const polled = this.#nodes.get(node)
-    const { locality = [], capacityBytes = null, availableBytes = null, isFull = false, busyPercent = 0 } = polled?.stats ?? {}
+    const {
+      locality = [],
+      capacityBytes = null,
+      availableBytes = null,
+      isFull = false,
+      busyPercent = 0,
+    } = polled?.stats ?? {}
     const health = polled === undefined ? 'suspect' : this.#healthOf(polled, deadAfterMs)
     return { node, locality, capacityBytes, availableBytes, isFull, busyPercent, health }
   }

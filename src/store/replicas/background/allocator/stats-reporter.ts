@@ -68,7 +68,12 @@ export class StatsReporter {
     if (hasMissed || poll % (FULL_SCAN_POLLS * scanIntervalFactor(replicas)) === 0) {
       for (const replica of replicas.values()) if (replica.isLeader) this.markDirty(replica)
     }
-    const node = { ...site, busyPercent: Math.round(100 * busyShare()), isFull: isFull(), availableBytes: availableBytes() }
+    const node = {
+      ...site,
+      busyPercent: Math.round(100 * busyShare()),
+      isFull: isFull(),
+      availableBytes: availableBytes(),
+    }
     const hasData = replicas.size > Number(replicas.has(META_RANGE))
     return { type: 'statsResponse', poll, ...node, hasData, ranges: this.#takeChanges() }
   }

@@ -203,7 +203,8 @@ export class SnapshotReceiver {
     // After the repair, an incremental snapshot will be enough.
     if (replica.isBeingRepaired) return 'the replica is being repaired'
     // Reject instead of stalling, which would occupy a slot that the sender could use for another node.
-    if (!this.#deps.hasSpaceFor(replica, offer, this.#demandOf(replica, offer, existing))) return SNAPSHOT_REJECTION.diskFull
+    if (!this.#deps.hasSpaceFor(replica, offer, this.#demandOf(replica, offer, existing)))
+      return SNAPSHOT_REJECTION.diskFull
     if (existing !== undefined && existing.phase === 'installing') return 'another snapshot is being installed'
     const slots = { limits: this.#deps.limits, limit: 'snapshotsInMax', nowMs: this.#deps.monotonicMs() } as const
     // Aborting an overlapping transfer does not count as freeing a slot, because that transfer's range will immediately
