@@ -87,16 +87,20 @@ describe('a live state', () => {
   })
 })
 
-// biome-ignore lint/suspicious/noExplicitAny: The ticks of these tests put anything anywhere.
-type World = Record<string, any>
-type Ctx = TickContext<ReturnType<typeof model.initialState>, typeof model.events, World>
+type World = { list: { x: number; position?: { x: number } }[] }
+type Ctx = TickContext<ReturnType<typeof model.initialState>, typeof model.events, Record<string, unknown>>
+
+/** Stores values whatever their type, as a tick without type checks could. */
+function add(world: World, ...values: unknown[]): void {
+  world.list.push(...(values as World['list']))
+}
 
 /** Starts a room whose ticks run the given functions in turn. A tick that fails is not repeated. */
 function scripted(ticks: ((world: World, ctx: Ctx) => unknown)[], view = (world: Immutable<World>): unknown => world) {
   const type = entity('room', model, {
     commands: { open() {}, accelerate: (ctx) => ctx.emit('accelerated') },
     live: {
-      input: z.record(z.string(), z.any()),
+      input: z.record(z.string(), z.unknown()),
       initialState: (): World => ({ list: [{ x: 1 }] }),
       tick: (ctx, world) => ticks.shift()?.(world, ctx) as undefined,
       views: { view },
@@ -115,24 +119,28 @@ describe('a tick', () => {
     ['is asynchronous', async () => {}, /returned a promise/],
     ['returns a new state', (world) => ({ ...world }), /change the state in place/],
     ['changes the durable state', (_, ctx) => (ctx.state.scores as string[]).push('x'), /only reducers may/],
-    ['changes an input', (_, ctx) => Object.assign(ctx.inputs.get('ann')!.aim, { x: 2 }), /read only property 'x'/],
-    ['clears the inputs', (_, ctx) => (ctx.inputs as Map<string, World>).clear(), /read-only map or set/],
-    ['puts an old object in two places', (world) => world.list.push(world.list[0]), /one object in two places/],
-    ['puts a new object in two places', (world) => world.list.push(...Array(2).fill({})), /one object in two places/],
-    ['makes a cycle', (world) => world.list.push(world), /one object in two places/],
-    ['stores an instance', (world) => world.list.push(new URL('a:b')), /an object of class URL, at \.list\[1\]/],
-    ['stores a function', (world) => world.list.push(() => {}), /a function, at \.list\[1\]/],
-    ['stores a lone surrogate', (world) => world.list.push('\ud800'), /a lone surrogate/],
-    ['uses an object as a key', (world) => world.list.push(new Map([[{}, 1]])), /a Map with an object as a key/],
+    [
+      'changes an input',
+      (_, ctx) => Object.assign(ctx.inputs.get('ann')!.aim as object, { x: 2 }),
+      /read only property 'x'/,
+    ],
+    ['clears the inputs', (_, ctx) => (ctx.inputs as Map<string, unknown>).clear(), /read-only map or set/],
+    ['puts an old object in two places', (world) => add(world, world.list[0]), /one object in two places/],
+    ['puts a new object in two places', (world) => add(world, ...Array(2).fill({})), /one object in two places/],
+    ['makes a cycle', (world) => add(world, world), /one object in two places/],
+    ['stores an instance', (world) => add(world, new URL('a:b')), /an object of class URL, at \.list\[1\]/],
+    ['stores a function', (world) => add(world, () => {}), /a function, at \.list\[1\]/],
+    ['stores a lone surrogate', (world) => add(world, '\ud800'), /a lone surrogate/],
+    ['uses an object as a key', (world) => add(world, new Map([[{}, 1]])), /a Map with an object as a key/],
     ['leaves a hole', (world) => Object.assign(world.list, { 1e9: 0 }), /an array with holes/],
-    ['exceeds 256 KiB', (world) => world.list.push('x'.repeat(262_144)), /live state would take \d+ bytes/],
+    ['exceeds 256 KiB', (world) => add(world, 'x'.repeat(262_144)), /live state would take \d+ bytes/],
   ])('that %s fails, and changes nothing', (_, misbehave, error) => {
     const faulty = (world: World, ctx: Ctx) => {
-      world.list[0].x = 3
+      world.list[0]!.x = 3
       ctx.emit('scored', 'ann')
       return misbehave(world, ctx)
     }
-    const room = scripted([(world) => void world.list[0].x++, faulty, (world) => void world.list[0].x++])
+    const room = scripted([(world) => void world.list[0]!.x++, faulty, (world) => void world.list[0]!.x++])
     room.live.tick()
     expect(() => room.live.tick()).toThrow(error)
     expect([room.live.state, room.events]).toEqual([{ list: [{ x: 2 }] }, []])
@@ -141,8 +149,8 @@ describe('a tick', () => {
   })
 
   it('gets its own copy of a part of the durable state that it has stored', () => {
-    const store = (world: World, ctx: Ctx) => world.list.push(ctx.state.rules)
-    const room = scripted([store, (world) => Object.assign(world.list[1], { bonus: 1 })])
+    const store = (world: World, ctx: Ctx) => add(world, ctx.state.rules)
+    const room = scripted([store, (world) => Object.assign(world.list[1]!, { bonus: 1 })])
     room.live.tick()
     room.call.accelerate()
     room.live.tick()
@@ -150,15 +158,15 @@ describe('a tick', () => {
   })
 
   it('gets its own copies of an input that it has stored twice', () => {
-    const store = (world: World, ctx: Ctx) => world.list.push(...Array(2).fill(ctx.inputs.get('ann')!.aim))
-    const room = scripted([store, (world) => world.list[1].x++, store])
+    const store = (world: World, ctx: Ctx) => add(world, ...Array(2).fill(ctx.inputs.get('ann')!.aim))
+    const room = scripted([store, (world) => world.list[1]!.x++, store])
     room.live.tick(3)
-    expect(room.live.state.list.map(({ x }: World) => x)).toEqual([1, 2, 1, 1, 1])
+    expect(room.live.state.list.map(({ x }) => x)).toEqual([1, 2, 1, 1, 1])
   })
 
   it('gets its own copy of a module constant that it has stored', () => {
     const spawn = { position: { x: 0 } }
-    const room = scripted([(world) => world.list.push({ ...spawn }), (world) => world.list[1].position.x++])
+    const room = scripted([(world) => add(world, { ...spawn }), (world) => world.list[1]!.position!.x++])
     room.live.tick(2)
     expect([room.live.state.list[1], spawn]).toEqual([{ position: { x: 1 } }, { position: { x: 0 } }])
   })
@@ -166,13 +174,13 @@ describe('a tick', () => {
   it('fails if it stores a part of the live state of another entity', () => {
     const leaked: unknown[] = []
     scripted([(world) => leaked.push(world.list)]).live.tick()
-    const room = scripted([(world) => world.list.push(leaked[0])])
+    const room = scripted([(world) => add(world, leaked[0])])
     expect(() => room.live.tick()).toThrow('a shared object')
   })
 
   it('may emit the same part of the live state again after changing it', () => {
     const report = (world: World, ctx: Ctx) => {
-      world.list[0].x++
+      world.list[0]!.x++
       ctx.emit('noted', world.list[0])
     }
     const room = scripted([report, report])
@@ -182,32 +190,34 @@ describe('a tick', () => {
 })
 
 describe('a live view', () => {
-  const fill = (world: World) => void world.list.push(new Map([['a', 1]]), new Set([1]), new Date(0), Uint8Array.of(1))
+  type Filled = [{ x: number }, Map<string, number>, Set<number>, Date, Uint8Array]
+  const fill = (world: World) => void add(world, new Map([['a', 1]]), new Set([1]), new Date(0), Uint8Array.of(1))
 
-  it.each<[string, (list: World) => unknown]>([
+  it.each<[string, (list: Filled) => unknown]>([
     ['sorts an array in place', (list) => list.reverse()],
     ['assigns a property', (list) => list[0].x++],
     ['changes a map', (list) => list[1].delete('a')],
     ['changes a set', (list) => list[2].add(2)],
   ])('that %s fails', (_, change) => {
-    const room = scripted([fill], (world) => change(world.list))
+    const room = scripted([fill], (world) => change(world.list as Filled))
     room.live.tick()
     expect(() => room.live.query('view')).toThrow(/work on a copy/)
   })
 
   it('that changes a date or bytes changes only its own copy', () => {
-    const room = scripted([fill], ({ list }) => [list[3].setTime(list[3].getTime() + 1), ++list[4][0]])
+    const change = (list: Filled) => [list[3].setTime(list[3].getTime() + 1), ++list[4][0]!]
+    const room = scripted([fill], (world) => change(world.list as Filled))
     room.live.tick()
     expect([room.live.query('view'), room.live.query('view')]).toEqual(Array(2).fill([1, 2]))
   })
 
-  type View = (world: World, viewer: string | null) => unknown
+  type View = (world: Immutable<World>, viewer: string | null) => unknown
   it.each<[View, boolean]>([
     [(world) => world, true],
-    [({ list, more: other }) => [list, other], true],
+    [({ list, list: other }) => [list, other], true],
     [
       {
-        method(world: World) {
+        method(world: Immutable<World>) {
           return world
         },
       }.method,
@@ -216,10 +226,10 @@ describe('a live view', () => {
     [(world, viewer) => [world, viewer], false],
     [(world, viewer = null) => [world, viewer], false],
     [(...args) => args, false],
-    [((world: World, viewer: unknown) => [world, viewer]).bind(null), false],
+    [((world: Immutable<World>, viewer: unknown) => [world, viewer]).bind(null), false],
     [new Function('world', 'return arguments[1]') as View, false],
   ])('%s is shared by all viewers: %s', (view, isShared) => {
-    const live = { initialState: (): World => ({}), tick() {}, views: { view } }
+    const live = { initialState: (): World => ({ list: [] }), tick() {}, views: { view } }
     expect(definitionOf(entity('room', model, { commands: {}, live })).live!.sharedViews.has('view')).toBe(isShared)
   })
 })

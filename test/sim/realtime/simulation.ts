@@ -25,6 +25,8 @@ const EXPECTED_LINES = [
   /^warn: task .*(ignores ctx.signal|after its host had closed)/,
   /^warn: a task of .* succeeded, but (the|its) result/,
 ]
+/** During a deploy that raises the version, an old host refuses the checkpoints of a new one. */
+const REFUSED_CHECKPOINT = /its live state was stored by version 2/
 
 /** Runs real browser clients against several servers and hosts under faults. See `violation` in the result. */
 export function simulateRealtime(job: EntityJob): Promise<EntityOutcome> {
@@ -78,7 +80,7 @@ class Simulation {
     await this.#verify(await this.#settle())
     for (const page of this.#audience.pages) page.close()
     await this.#servers.stopAll()
-    await fleet.finish(db, EXPECTED_LINES)
+    await fleet.finish(db, this.#world.plan.raisesVersion ? [...EXPECTED_LINES, REFUSED_CHECKPOINT] : EXPECTED_LINES)
   }
 
   async #settle(): Promise<Ledger> {

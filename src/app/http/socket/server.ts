@@ -33,7 +33,8 @@ export class SocketServer {
 
   accept(port: SocketPort, handshake: SocketHandshake): SocketEvents {
     const refusal = this.#isClosed ? new HoldfastError('UNAVAILABLE', 'the server is stopping') : handshake.refusal
-    const session = new SocketSession(this.#deps, port, { ...handshake, refusal }, this.#nextNumber++)
+    const number = this.#nextNumber++
+    const session = new SocketSession(this.#deps, port, { ...handshake, refusal }, number)
     this.#sessions.add(session)
     void session.closed.then(() => this.#sessions.delete(session))
     return session
