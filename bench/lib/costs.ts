@@ -11,7 +11,7 @@ export interface Cost {
 }
 
 const SYSTEM_CALL_EVENT = 'raw_syscalls:sys_enter'
-const CALLS = 1_000
+const CALLS = 500
 
 /** Calls `call` sequentially, and measures its mean cost in this process and in the servers. Linux only. */
 export async function measureCost(
