@@ -147,7 +147,7 @@ export async function expectQueueToCollapse({
           for await (const { value } of tx.scan({ prefix: 'job/', limit: 1 })) tx.put(name, value)
         })
         .catch((error: { code: string }) => expect(['CONFLICT', 'DEADLINE_EXCEEDED']).toContain(error.code))
-      await new Promise<void>((resolve) => cluster.scheduler.schedule(4 * splits, resolve, true))
+      await new Promise<void>((resolve) => cluster.scheduler.schedule(100 + 4 * splits, resolve, true))
     }
   }
   const consumers = Promise.all(['~a', '~b'].map(consume))

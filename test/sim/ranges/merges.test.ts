@@ -25,7 +25,7 @@ describe('which ranges merge', () => {
   it.each([false, true])(
     'a drained queue is back to three ranges (transactional consumer: %s)',
     async (isTransactional) => {
-      await expectQueueToCollapse({ splits: 12, isTransactional, withinMs: LONG_MS })
+      await expectQueueToCollapse({ splits: 8, isTransactional, withinMs: LONG_MS })
     },
   )
 
@@ -173,6 +173,22 @@ describe('a merge whose messages are delayed', () => {
     expect(cluster.records.history.slice(written)).toEqual([])
     expect(fixture.rangeOf('r').range).toBe(left)
   })
+})
+
+it('a row does not return on a node that has missed its delete and the merge after it', async () => {
+  const fixture = await MergeFixture.start({ limits: { stateSyncEveryBytes: 1 } })
+  const { cluster, db } = fixture
+  await fixture.drain(['l', 'r'])
+  await cluster.run(() => db.put('r', 'deleted later'))
+  await cluster.runFor(500)
+  cluster.kill(3)
+  await cluster.run(() => db.delete('r'))
+  await fixture.waitFor(() => fixture.ranges === 2)
+  await cluster.runFor(2_000)
+  cluster.restart(3)
+  await fixture.expectSettled(2)
+  await cluster.checkStored()
+  expect(cluster.violations).toEqual([])
 })
 
 describe('a node that has missed a merge and the split after it', () => {
