@@ -1,5 +1,4 @@
-import type { Holdfast } from '../../src/client/index.js'
-import { HoldfastError } from '../../src/common/base/errors.js'
+import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { ClientLoops } from './client-loops.js'
 import { RecordingClient } from './recording-client.js'
 import type { RunningWorkload, Violation, Workload, WorkloadContext } from './types.js'

@@ -53,6 +53,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/client/two-phase-commit.test.ts' },
     { file: 'test/server/transactions-guard.test.ts' },
     { file: 'test/sim/transactions/protocol.test.ts' },
+    { file: 'test/sim/ranges/merges.test.ts' },
     { file: 'test/sim/transactions/faults-and-limits.test.ts' },
     { file: 'test/sim/client/spans.test.ts' },
     { file: 'test/sim/client/transactions.slow.test.ts' },

@@ -36,6 +36,7 @@ export function isRecordable(outcome: Outcome): outcome is RecordedOutcome {
     case 'pushed':
     case 'locked':
     case 'tooLate':
+    case 'partsMerged':
     case 'tooManyTransactions':
     case 'retryLater':
     case 'lost':

@@ -273,6 +273,8 @@ export type Outcome =
   | { readonly kind: 'locked' }
   /** Rejected: the version is not below the transaction's `before`, and that of a retry would not be either. */
   | { readonly kind: 'tooLate'; readonly version: Version }
+  /** Rejected: since a merge, the range holds two parts of the transaction. */
+  | { readonly kind: 'partsMerged'; readonly version: Version }
   /** Rejected: the range has no room for another open transaction. */
   | { readonly kind: 'tooManyTransactions' }
   /** Rejected for a temporary reason. */

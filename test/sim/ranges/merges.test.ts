@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import { decodeCursor, encodeCursor } from '../../../src/client/changes/cursor.js'
-import type { ChangeBatch } from '../../../src/client/index.js'
+import type { ChangeBatch, Holdfast } from '../../../src/client/index.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { expectQueueToCollapse, LONG_MS, MergeFixture, MergeNetwork, RETENTION_MS } from './merge-fixture.js'
@@ -172,6 +172,35 @@ describe('a merge whose messages are delayed', () => {
     await cluster.runFor(2_000)
     expect(cluster.records.history.slice(written)).toEqual([])
     expect(fixture.rangeOf('r').range).toBe(left)
+  })
+})
+
+describe('a client whose routes predate a merge', () => {
+  const put = (keys: string) => [...keys].map((key) => ({ put: key, value: 1 }))
+
+  it.each<[string, string, (db: Holdfast) => Promise<unknown>]>([
+    ['a batch with two participants in the merged range', '!lr', (db) => db.batch(put('!lr'))],
+    ['a batch with its home and a participant there', 'lr', (db) => db.batch(put('lr'))],
+    ['a batch with its home and two participants there', 'lor', (db) => db.batch(put('lor'))],
+    [
+      'a transaction that writes to the former ranges',
+      '!lr',
+      (db) =>
+        db.transaction(async (tx) => {
+          await tx.get('!')
+          for (const key of '!lr') tx.put(key, 1)
+        }),
+    ],
+  ])('commits %s', async (_, keys, write) => {
+    const fixture = await MergeFixture.start()
+    const { cluster } = fixture
+    await fixture.drain(['l', 'o', 'r'])
+    const db = cluster.client()
+    await cluster.run(() => db.getMany([...'!lor']))
+    await fixture.expectSettled(2)
+    await cluster.run(() => write(db))
+    expect(await cluster.run(() => db.getMany([...keys]))).toEqual([...keys].map(() => 1))
+    await fixture.waitFor(() => cluster.openTransaction === null)
   })
 })
 

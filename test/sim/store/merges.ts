@@ -171,7 +171,10 @@ export class MergeWorkload {
           for await (const _ of tx.scan({ ...ALL_ZONES, keysOnly: true })) rows++
           tx.put(['consumed'], rows)
         }, CALL)
-        .then(() => this.#cluster.clientCounters.count('merging ranges consumed'), ignoreFailure)
+        .then(
+          () => this.#cluster.clientCounters.count('merging ranges consumed'),
+          (error: HoldfastError) => (error.code === 'INVALID_ARGUMENT' ? Promise.reject(error) : ignoreFailure(error)),
+        )
       await this.#sleep(this.#random.between(0, 600))
     }
   }

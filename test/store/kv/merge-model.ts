@@ -11,7 +11,7 @@ import { SkippedSplits } from '../../../src/store/replicas/background/membership
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
 import type { VacatedSpan } from '../../../src/store/storage/types.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { bookkeeping, del, Harness, k, origin, put, REPLICAS, v, RANGE } from './helpers.js'
+import { bookkeeping, del, Harness, k, origin, put, RANGE, REPLICAS, v } from './helpers.js'
 
 // A model of range merges without Raft, disks or time. `Ranges` runs the real state machines, each as one committed log,
 // with a network that delays and repeats messages forever. `Node` is one node whose replicas follow those logs at any
@@ -241,7 +241,9 @@ export class Node {
     const random = this.#random
     const [range, { log }] = random.pick([...this.#ranges.all])
     const latest = log.at(-1)!.descriptor
-    const action = random.chance(this.#snapshotChance) ? 'snapshot' : random.pick(['apply', 'apply', 'publish', 'clean'])
+    const action = random.chance(this.#snapshotChance)
+      ? 'snapshot'
+      : random.pick(['apply', 'apply', 'publish', 'clean'])
     if (random.chance(0.004)) this.#loseDisk()
     else if (action === 'apply') for (let count = random.below(8); count > 0; count--) this.#apply(range)
     else if (action === 'snapshot') this.#install(range)

@@ -46,6 +46,9 @@ export function applyWriteWithLocks(command: WriteCommand, context: ApplyContext
   const records = batch.takeRecordsFrom(start)
   const open = openTransactionOf(command, records)
   const others = prepare === null ? transactions.commits : transactions.locks
+  // Parts that were meant for different ranges meet if those have merged. The client must divide the transaction anew.
+  if (open !== null && others.has(transactionName(open.id)) && descriptor.lastMerge !== undefined)
+    return { kind: 'partsMerged', version }
   if (open === null || others.has(transactionName(open.id)))
     return { kind: 'invalid', reason: 'a transaction needs an id, and can have only one part in each range' }
   if (!transactions.hasRoom(open.kind, { count: 1, bytes: bytesOfTransaction(open) }, context.limits))

@@ -104,6 +104,12 @@ export function outcomeReply(id: number, result: ProposalResult, movedRoutes: ()
         failure('CONFLICT', 'the transaction has missed the last version at which it could commit'),
         result.version,
       )
+    case 'partsMerged':
+      return errorReply(
+        id,
+        failure('CONFLICT', 'two ranges of the transaction were merged during its commit'),
+        result.version,
+      )
     case 'retryLater':
       return errorReply(id, failure('UNAVAILABLE', result.reason))
     case 'lost':
