@@ -10,10 +10,10 @@ import { SyncThread } from './sync-thread.js'
  */
 const FILL_BYTES = 2 * 1024 * 1024
 /**
- * Linux may cache a large write as one large page, and every later write and sync of a few blocks then visits all
- * blocks of that page. So the zeros are written in pieces of this size.
+ * Linux may cache a large write as one large page, and every later write and sync of a few blocks then dirties
+ * that whole page. So the zeros are written in pieces of this size.
  */
-const FILL_WRITE_BYTES = 256 * 1024
+const FILL_WRITE_BYTES = 32 * 1024
 
 /**
  * Implements `Files` on a real disk. Errors come from node:fs. `close` stops the sync thread, so close all WAL files
@@ -163,13 +163,18 @@ class NodeWalFile implements WalFile {
 
 async function fillWithZeros(handle: FileHandle, size: number): Promise<void> {
   const zeros = new Uint8Array(Math.min(FILL_WRITE_BYTES, size))
-  let syncedBytes = 0
-  for (let offset = 0; offset < size; ) {
-    const { bytesWritten } = await handle.write(zeros, 0, Math.min(zeros.length, size - offset), offset)
-    offset += bytesWritten
-    if (offset - syncedBytes < FILL_BYTES) continue
-    await handle.datasync()
-    syncedBytes = offset
+  const writePiece = async (start: number): Promise<void> => {
+    const end = Math.min(start + zeros.length, size)
+    for (let offset = start; offset < end; ) {
+      const { bytesWritten } = await handle.write(zeros, 0, end - offset, offset)
+      offset += bytesWritten
+    }
+  }
+  for (let chunk = 0; chunk < size; chunk += FILL_BYTES) {
+    const pieces = Math.ceil(Math.min(FILL_BYTES, size - chunk) / zeros.length)
+    // One after another, each piece would wait for a turn of a busy event loop.
+    await Promise.all(Array.from({ length: pieces }, (_, piece) => writePiece(chunk + piece * zeros.length)))
+    if (chunk + FILL_BYTES <= size) await handle.datasync()
   }
   await handle.sync()
 }
