@@ -118,13 +118,15 @@ const ID_LENGTH_MAX = 256
  * ```
  */
 export function entity<
-  S,
-  E,
-  C extends Commands<S, E>,
-  V extends Views<S>,
-  W,
-  I,
-  LV extends LiveViews<W>,
+  // The compiler checks named functions before it infers a state from an `initialState` with a parameter. Until then, it
+  // assumes the default, and every function accepts `never`.
+  S = never,
+  E = unknown,
+  C extends Commands<S, E> = Commands<S, E>,
+  V extends Views<S> = Views<S>,
+  W = never,
+  I = unknown,
+  LV extends LiveViews<W> = LiveViews<W>,
   Type extends string = string,
 >(
   type: Type,
