@@ -45,6 +45,7 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
     get caller() {
       return connection.caller
     },
+    nowMs: () => connection.nowMs(),
     onStatus(listener: () => void) {
       connection.statusListeners.add(listener)
       return () => void connection.statusListeners.delete(listener)

@@ -37,6 +37,8 @@ export class Connection {
   #attempt: { link?: Link; token?: string } | null = null
   /** The socket before a move. Its messages are ignored, but it keeps the caller present until the watches have moved. */
   #previous: Link | null = null
+  /** The last socket that was greeted. It still tells the time after it has closed. */
+  #newest: Link | null = null
   #failures = 0
   #attachedMs = 0
   /** Cancels the timeout of the attempt, or the wait before the next one. */
@@ -46,6 +48,10 @@ export class Connection {
     this.#ports = ports
     this.#getToken = getToken
     this.#user = user
+  }
+
+  nowMs(): number | undefined {
+    return this.#newest?.nowMs()
   }
 
   /** Makes sure that a socket is open, or will be. */
@@ -118,6 +124,7 @@ export class Connection {
     this.link = null
     this.#user.onDetached(true)
     this.link = link
+    this.#newest = link
     this.caller = caller
     this.#attachedMs = this.#ports.clock.monotonicMs()
     this.#user.onAttached()

@@ -220,6 +220,12 @@ export interface Client<Config = UntypedConfig> {
   readonly status: ClientStatus
   /** The name that `authenticate` has returned, or null for an anonymous caller. Undefined until that is known. */
   readonly caller: string | null | undefined
+  /**
+   * Returns the cluster's time in milliseconds since the Unix epoch, for counting down to a deadline that a handler has
+   * derived from `ctx.nowMs`. It lags by the network's delay, ignores the user's clock, and runs on between sockets. It
+   * is undefined until the first socket has connected.
+   */
+  nowMs(): number | undefined
   /** Calls `listener` whenever `status` has changed. Returns a function that stops this. */
   onStatus(listener: (status: ClientStatus) => void): () => void
   /** Returns a handle to an entity, without any I/O. */

@@ -48,6 +48,7 @@ export const Board = entity(
       crash(): void {
         throw new Error('a secret')
       },
+      now: (ctx) => ctx.nowMs,
       hidden: () => 'hidden',
     },
     views: {

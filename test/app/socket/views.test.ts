@@ -225,3 +225,17 @@ describe('the connection of a client', () => {
       expect(await board.whoAmI()).toBe('zoë')
     }))
 })
+
+describe("a client's nowMs", () => {
+  it('is unknown at first, and then follows the time of the handlers, also while no server is reachable', () =>
+    withSockets({}, async (world) => {
+      expect(world.connect().nowMs()).toBeUndefined()
+      const { client, board } = await world.join()
+      board.watch('items', () => {})
+      world.isReachable = false
+      client.reconnect()
+      await world.sleep(60_000)
+      expect(client.status).toBe('connecting')
+      expect(Math.abs((await world.board().now()) - client.nowMs()!)).toBeLessThan(100)
+    }))
+})
