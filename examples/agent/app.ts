@@ -1,19 +1,11 @@
 // The agent as a deployed app: what browsers may call, and the page.
 import { defineApp, expose } from 'holdfast/app'
 import { Conversation, turn } from './agent.js'
-import html from './page/index.html?raw'
-import css from './page/page.css?raw'
-import script from './page/page.js?raw'
 
 export { Conversation, turn }
 
 /** Visitors of a deployed agent must not be able to kill its hosts. */
 const mayKill = process.env.NODE_ENV === 'development'
-const FILES = new Map([
-  ['/', { type: 'text/html', content: mayKill ? html.replace('id="kill" hidden', 'id="kill"') : html }],
-  ['/page.css', { type: 'text/css', content: css }],
-  ['/page.js', { type: 'text/javascript', content: script }],
-])
 
 export default defineApp({
   // Everybody is who they claim to be. A real app looks up a session cookie here.
@@ -26,12 +18,12 @@ export default defineApp({
     }),
     expose(turn, { operations: ['output'], authorize: ({ caller, id }) => caller === id?.split('/')[0] }),
   ],
-  fallback(request, response) {
-    const path = request.url!.split('?', 1)[0]!
-    if (mayKill && request.method === 'POST' && path === '/kill-host')
-      return response.end(`kill -9 ${process.pid}`, () => process.kill(process.pid, 'SIGKILL'))
-    const file = FILES.get(path)
-    if (file === undefined) return response.writeHead(404).end()
-    return response.writeHead(200, { 'Content-Type': `${file.type}; charset=utf-8` }).end(file.content)
+  assets: new URL('page', import.meta.url),
+  // The page shows its button only if a GET succeeds.
+  fetch({ method, url }) {
+    if (!mayKill || new URL(url).pathname !== '/kill-host') return new Response('Not found', { status: 404 })
+    // The delay lets the response leave, or else the browser might repeat the request at the next host.
+    if (method === 'POST') setTimeout(() => process.kill(process.pid, 'SIGKILL'), 100)
+    return new Response(null, { status: 204 })
   },
 })

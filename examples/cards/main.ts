@@ -1,7 +1,5 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { once, setMaxListeners } from 'node:events'
-import { readFile } from 'node:fs/promises'
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'holdfast'
 import { createApp } from 'holdfast/app'
@@ -19,11 +17,6 @@ const BOTS = {
 }
 /** The path is relative to the compiled file in dist/. */
 const PAGE = new URL('../../../examples/cards/page/', import.meta.url)
-const FILES = new Map([
-  ['/', { name: 'index.html', type: 'text/html' }],
-  ['/page.css', { name: 'page.css', type: 'text/css' }],
-  ['/page.js', { name: 'page.js', type: 'text/javascript' }],
-])
 
 if (process.argv.length > 2) {
   console.log('A card game: three nodes, three hosts, bots, and a page on port PORT (default 7800). No options.')
@@ -59,7 +52,8 @@ async function serveAndPlay(): Promise<void> {
     timeout: '1m',
     http: `127.0.0.1:${process.env.PORT ?? 7800}`,
     ...httpApi,
-    fallback,
+    assets: PAGE,
+    fetch: killRoute,
   })
   const think = () => sleep(800 + 1_200 * Math.random())
   const bots = Object.entries(BOTS).flatMap(([table, names]) => {
@@ -72,17 +66,13 @@ async function serveAndPlay(): Promise<void> {
   console.log(problems.length === 0 ? `All ${chips.issued} chips are there.` : problems.join('\n'))
 }
 
-async function fallback(request: IncomingMessage, response: ServerResponse): Promise<unknown> {
-  const { pathname } = new URL(`http://localhost${request.url}`)
-  if (request.method === 'POST' && pathname === '/kill-host') {
-    const [oldest] = hosts
-    oldest?.kill('SIGKILL')
-    return response.end(oldest ? `kill -9 ${oldest.pid}: ${hosts.size - 1} of 3 hosts left` : 'No host is left')
-  }
-  const file = FILES.get(pathname)
-  if (file === undefined) return response.writeHead(404).end()
-  const content = await readFile(new URL(file.name, PAGE))
-  return response.writeHead(200, { 'Content-Type': `${file.type}; charset=utf-8` }).end(content)
+/** The page shows its button only if a GET succeeds. The deployed game has no such route. */
+function killRoute({ method, url }: Request): Response {
+  if (new URL(url).pathname !== '/kill-host') return new Response('Not found', { status: 404 })
+  if (method !== 'POST') return new Response(null, { status: 204 })
+  const [oldest] = hosts
+  oldest?.kill('SIGKILL')
+  return new Response(oldest ? `kill -9 ${oldest.pid}: ${hosts.size - 1} of 3 hosts left` : 'No host is left')
 }
 
 /** Starts a host process and resolves once it is ready. A host that dies is replaced. */

@@ -1,16 +1,14 @@
-import { cpSync, existsSync, readFileSync, realpathSync, rmSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
-import { type Browser, chromium, type Page } from 'playwright-core'
+import { cpSync, readFileSync, realpathSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
+import { CHROMIUM, launchChromium } from '../support/chromium.js'
 import { ProjectFolder } from '../support/project-folder.js'
 
 const LONG_WAIT = { timeout: 120_000 }
 const SCREENSHOTS = process.env.HOLDFAST_SCREENSHOTS
-const executablePath = process.env.PATH?.split(delimiter)
-  .map((folder) => join(folder, 'chromium'))
-  .find(existsSync)
 
 /**
  * The example, with two probes. The model stops after eight tokens while the file `hold` exists, so that a fault
@@ -47,7 +45,7 @@ const WATCH_DRAFT = `addEventListener('DOMContentLoaded', () => {
 })`
 
 // Each test continues where the one before it ended.
-describe.skipIf(executablePath === undefined)("the agent's page (needs Chromium)", () => {
+describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () => {
   const drafts: string[] = []
   const pageErrors: Error[] = []
   let project: ProjectFolder
@@ -71,7 +69,7 @@ describe.skipIf(executablePath === undefined)("the agent's page (needs Chromium)
     project.write('events', '')
     project.write('agent/probed.ts', probedApp(project.path, 1))
     dev = new CliProcess('dev probed.ts --nodes 1 --port 0'.split(' '), { cwd: folder })
-    browser = await chromium.launch({ executablePath: executablePath!, args: ['--no-sandbox'] })
+    browser = await launchChromium()
     page = await browser.newPage({ viewport: { width: 760, height: 560 } })
     page.setDefaultTimeout(LONG_WAIT.timeout)
     page.on('pageerror', (error) => pageErrors.push(error))

@@ -92,8 +92,8 @@ describe.sequential('holdfast dev with a file', () => {
   it('has a runner, to which the card game deploys with one command', async () => {
     expect(await cli(`deploy ${root}/examples/cards/app.ts --app cards`)).toMatchObject({ exit: 0, err: '' })
     const [, url] = await dev.until(/cards serves HTTP at (\S+)/)
-    expect(await (await fetch(url!)).text()).toContain('id="kill" hidden')
-    expect(await (await fetch(`${url}/page.js`)).text()).toContain('EventSource')
+    expect(await (await fetch(url!)).text()).toContain('Three cards')
+    expect((await fetch(`${url}/kill-host`, { method: 'POST' })).status).toBe(404)
     const buyIn = await fetch(`${url}/wallet/Sam/buyIn?player=Sam`, { method: 'POST', body: '["Jade",100]' })
     expect(buyIn.status, await buyIn.text()).toBe(200)
     expect((await cli('app status cards')).out).toMatch(/State: +awake.*host-1 .* ready /s)

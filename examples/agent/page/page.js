@@ -1,51 +1,27 @@
 // The page keeps nothing that a reload could lose. It draws the conversation, and the output of the open turn.
+import { connect } from '/-/client.js'
+
 const user = new URLSearchParams(location.search).get('user') ?? 'ann@acme'
 const $ = (id) => document.getElementById(id)
-const url = (...path) => `/${path.map(encodeURIComponent).join('/')}?user=${encodeURIComponent(user)}`
+const client = connect(`/?${new URLSearchParams({ user })}`, { timeout: '1m' })
+const conversation = client.entity('conversation', user)
 
 let chat = { turns: [], runId: '', approvalId: '' }
-let stopOutput = () => {}
+let following = new AbortController()
 /** The text that each step of the open turn has streamed. */
 const drafts = new Map()
 
-/** Listens to server-sent events, and returns a function that stops. */
-function listen(address, listeners) {
-  let source
-  let timer
-  const open = () => {
-    source = new EventSource(address)
-    for (const [type, listener] of Object.entries(listeners))
-      source.addEventListener(type, ({ data }) => listener(data && JSON.parse(data)))
-    // A browser resumes a broken stream by itself, but gives up after an error status, such as that of a proxy.
-    source.addEventListener('error', () => {
-      if (source.readyState !== EventSource.CLOSED) return
-      listeners.reopen?.()
-      timer = setTimeout(open, 1_000)
-    })
-  }
-  open()
-  return () => {
-    clearTimeout(timer)
-    source.close()
-  }
-}
-
-function followOutput(runId) {
-  stopOutput()
+/** The output resumes by itself after a crash. A step that starts again is reset first. */
+async function followOutput(runId) {
+  following.abort()
+  following = new AbortController()
   drafts.clear()
   if (!runId) return
-  stopOutput = listen(url('-', 'runs', 'turn', runId, 'output'), {
-    message({ step, chunks }) {
-      drafts.set(step, (drafts.get(step) ?? '') + chunks.join(''))
-      drawDraft()
-    },
-    reset({ step }) {
-      drafts.delete(step)
-      drawDraft()
-    },
-    reopen: () => drafts.clear(),
-    end: () => stopOutput(),
-  })
+  for await (const { type, step, chunk } of client.getRun('turn', runId).output({ signal: following.signal })) {
+    if (type === 'chunk') drafts.set(step, (drafts.get(step) ?? '') + chunk)
+    if (type === 'reset') drafts.delete(step)
+    drawDraft()
+  }
 }
 
 /** Shows the first reply that is not in the conversation yet, so no text appears twice. */
@@ -73,35 +49,26 @@ function draw() {
   drawDraft()
 }
 
-/** Calls a command, and returns whether it succeeded. */
-async function call(command, ...args) {
-  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID() }
-  const request = { method: 'POST', headers, body: JSON.stringify(args) }
-  try {
-    const response = await fetch(url('conversation', user, command), request)
-    $('error').textContent = response.ok ? '' : (await response.json()).message
-    return response.ok
-  } catch {
-    $('error').textContent = 'The connection was lost. Try again if nothing happens.'
-    return false
-  }
+function showError({ message }) {
+  $('error').textContent = message
 }
 
-listen(url('conversation', user, 'chat'), {
-  message(next) {
-    if (next.runId !== chat.runId) followOutput(next.runId)
-    if (next.turns.length === 0) $('text').value ||= 'The lamp in order 1042 arrived broken.'
-    chat = next
-    draw()
-  },
-  open: () => ($('status').textContent = user),
-  error: () => ($('status').textContent = 'Reconnecting…'),
+client.onStatus((status) => {
+  $('status').textContent = status === 'connected' ? user : 'Connecting…'
+})
+conversation.watch('chat', (next) => {
+  if (next.runId !== chat.runId) followOutput(next.runId).catch(showError)
+  if (next.turns.length === 0) $('text').value ||= 'The lamp in order 1042 arrived broken.'
+  $('error').textContent = ''
+  chat = next
+  draw()
 })
 
-$('ask').onsubmit = async (event) => {
+$('ask').onsubmit = (event) => {
   event.preventDefault()
-  if (await call('say', $('text').value)) $('text').value = ''
+  conversation.say($('text').value).then(() => $('ask').reset(), showError)
 }
-$('approve').onclick = () => call('approve', chat.approvalId, true)
-$('decline').onclick = () => call('approve', chat.approvalId, false)
+$('approve').onclick = () => conversation.approve(chat.approvalId, true).catch(showError)
+$('decline').onclick = () => conversation.approve(chat.approvalId, false).catch(showError)
 $('kill').onclick = () => fetch('/kill-host', { method: 'POST' })
+$('kill').hidden = !(await fetch('/kill-host')).ok

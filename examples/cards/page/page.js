@@ -1,3 +1,5 @@
+import { connect } from '/-/client.js'
+
 const BUY_IN = 200
 const SEATS = 6
 const $ = (id) => document.getElementById(id)
@@ -6,70 +8,35 @@ const $ = (id) => document.getElementById(id)
 let player = sessionStorage.getItem('player') ?? ''
 const tableId = () => decodeURIComponent(location.hash.slice(1)) || 'Amber'
 
-let sources = []
+let client
 let walletChips = BUY_IN
-let clockOffsetMs = 0
 let noticeTimer
 
-const urlOf = (path) => `/${path.map(encodeURIComponent).join('/')}?${new URLSearchParams({ player })}`
-const clusterMs = () => Math.floor(performance.now() + clockOffsetMs)
-
-async function request(url, options) {
-  const response = await fetch(url, options)
-  clockOffsetMs = Number(response.headers.get('Holdfast-Time')) - performance.now()
-  return { status: response.status, text: await response.text() }
+/** Opens one socket for all views and moves. It reconnects by itself. */
+function watchAll() {
+  client?.close()
+  client = connect(`/?${new URLSearchParams({ player })}`, { timeout: '1m' })
+  client.onStatus((status) => write('link', status === 'connected' ? 'Live' : 'Connecting…'))
+  client.entity('lobby', 'main').watch('tables', drawLobby)
+  client.entity('table', tableId()).watch('seat', drawTable)
+  if (player !== '') client.entity('wallet', player).watch('chips', drawWallet)
 }
 
-/** Retries until the outcome is known. All attempts share an idempotency key, so the command runs once. */
-async function call(path, ...args) {
-  const url = urlOf(path)
-  const headers = { 'Idempotency-Key': crypto.randomUUID() }
+/** Waits for a command, which runs exactly once even if its host dies. */
+async function send(command) {
   $('moves').disabled = true
-  for (;;) {
-    const answer = await request(url, { method: 'POST', headers, body: JSON.stringify(args) }).catch(() => null)
-    if (answer !== null && answer.status < 503) {
-      if (answer.status !== 200) notify(JSON.parse(answer.text).message)
-      break
-    }
-    notify('No answer yet, trying again…')
-    await new Promise((resolve) => setTimeout(resolve, 500))
-  }
+  await command.catch((error) => notify(error.message))
   $('moves').disabled = false
 }
 
-/** An EventSource reconnects and resumes by itself. */
-function watch(path, draw) {
-  const source = new EventSource(urlOf(path))
-  source.onmessage = ({ data }) => draw(JSON.parse(data))
-  sources.push(source)
-  return source
-}
-
-function watchAll() {
-  for (const source of sources) source.close()
-  sources = []
-  // A browser allows six connections per server across all tabs, so a hidden tab closes its streams.
-  if (document.hidden) return
-  watch(['lobby', 'main', 'tables'], drawLobby)
-  const table = watch(['table', tableId(), 'seat'], drawTable)
-  table.addEventListener('message', ({ lastEventId }) => write('link', `Live · revision ${lastEventId}`))
-  table.onopen = () => write('link', 'Live')
-  table.onerror = () => write('link', 'Reconnecting…')
-}
-
-/** The wallet is polled instead of watched. With a third stream each, two windows would have no connection left for their moves. */
-async function drawWallet() {
-  const answer = player === '' ? null : await request(urlOf(['wallet', player, 'chips'])).catch(() => null)
-  if (answer?.status === 200) {
-    walletChips = Number(answer.text)
-    write('wallet', `${player} · wallet ${walletChips}`)
-  }
-  setTimeout(drawWallet, 1000)
+function drawWallet(chips) {
+  walletChips = chips
+  write('wallet', `${player} · wallet ${chips}`)
 }
 
 function drawLobby(tables) {
-  tables.sort((a, b) => a.table.localeCompare(b.table))
-  const links = tables.map(({ table, players }) => {
+  const sorted = tables.toSorted((a, b) => a.table.localeCompare(b.table))
+  const links = sorted.map(({ table, players }) => {
     const link = element('a', '', `${table} ${players}/${SEATS}`)
     return Object.assign(link, { href: `#${encodeURIComponent(table)}`, ariaCurrent: table === tableId() })
   })
@@ -99,7 +66,7 @@ function newsOf({ seats, turn, stake, result }) {
 function drawMoves({ seats, stake, turn }, { chips, hand }) {
   const canPay = (amount) => turn?.player === player && chips >= amount
   const offer = (id, textContent, isAllowed, command, ...args) => {
-    const onclick = () => call(['table', tableId(), command], ...args)
+    const onclick = () => send(client.entity('table', tableId())[command](...args))
     Object.assign($(id), { textContent, disabled: !isAllowed, onclick })
   }
   offer('bet', `Bet ${stake}`, canPay(stake), 'bet', stake)
@@ -116,7 +83,7 @@ function seatElement({ seats, turn, result }, { player: name, chips, hand }, pla
   plate.classList.toggle('winner', name === result?.player)
   const seat = element('li', 'seat', element('div', 'hand', ...(hand ?? []).map(cardElement)), plate)
   seat.style.setProperty('--angle', `${place / seats.length}turn`)
-  if (turn !== null) seat.style.setProperty('--left', `${turn.untilMs - clusterMs()}ms`)
+  if (turn !== null) seat.style.setProperty('--left', `${turn.untilMs - client.nowMs()}ms`)
   return seat
 }
 
@@ -148,13 +115,10 @@ $('join').onsubmit = (event) => {
   player = $('name').value
   sessionStorage.setItem('player', player)
   watchAll()
-  call(['wallet', player, 'buyIn'], tableId(), chips)
+  send(client.entity('wallet', player).buyIn(tableId(), chips))
 }
-$('kill').onclick = async () => notify((await request('/kill-host', { method: 'POST' })).text)
+$('kill').onclick = async () => notify(await (await fetch('/kill-host', { method: 'POST' })).text())
 window.onhashchange = watchAll
-document.onvisibilitychange = watchAll
 
-// Learn the cluster's time, which idempotency keys need.
-await request('/', { method: 'HEAD' })
 watchAll()
-drawWallet()
+$('kill').hidden = !(await fetch('/kill-host')).ok

@@ -1,17 +1,12 @@
 // Only a real browser shows which cookies and headers a handshake has.
-import { existsSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
-import { type Browser, type BrowserContext, chromium } from 'playwright-core'
+import type { Browser, BrowserContext } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { expose, type RunningApp } from '../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { CHROMIUM, launchChromium } from '../../support/chromium.js'
 import { ProjectFolder } from '../../support/project-folder.js'
 import { Cart, openApp } from './fixtures.js'
 import { authenticate } from './socket-suite.js'
-
-const executablePath = process.env.PATH?.split(delimiter)
-  .map((folder) => join(folder, 'chromium'))
-  .find(existsSync)
 
 const PAGE = `<script type="module">
   import { connect } from '/-/client.js'
@@ -20,7 +15,7 @@ const PAGE = `<script type="module">
   document.body.innerHTML = '<output>' + result + '</output>'
 </script>`
 
-describe.skipIf(executablePath === undefined)('in Chromium, after a login', () => {
+describe.skipIf(CHROMIUM === undefined)('in Chromium, after a login', () => {
   const project = new ProjectFolder()
   let cluster: LocalCluster
   let sites: Record<'own' | 'allowed' | 'foreign', RunningApp>
@@ -42,7 +37,7 @@ describe.skipIf(executablePath === undefined)('in Chromium, after a login', () =
       fetch: () => new Response('welcome', { headers: { 'Set-Cookie': 'user=ann; HttpOnly' } }),
     })
     sites = { own, allowed, foreign: await openApp(cluster, site) }
-    browser = await chromium.launch({ executablePath: executablePath!, args: ['--no-sandbox'] })
+    browser = await launchChromium()
     visitor = await browser.newContext()
     await (await visitor.newPage()).goto(`${own.url}/login`)
   })
