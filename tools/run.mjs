@@ -13,7 +13,13 @@ import { verify } from './lib/verify.mjs'
 const root = dirname(dirname(fileURLToPath(import.meta.url)))
 
 const BLACK_BOXES = 'jepsen-like-tests/commands'
-const AGENT = join(root, 'examples/agent')
+
+/** Runs an example as a deployed app, on a cluster whose data stays in the example's folder. */
+function deployedExample(name) {
+  const folder = join(root, 'examples', name)
+  const args = ['dev', `${folder}/app.ts`, '--data-dir', `${folder}/.holdfast`, '--port', '0', '--http', `${name}=7800`]
+  return { program: 'holdfast/main.js', args }
+}
 
 /** A task has either a `run` function or a compiled `program`. The first argument may select one of its subcommands. */
 const tasks = {
@@ -41,9 +47,9 @@ const tasks = {
     subcommands: {
       agent: {
         about: 'an example: a support agent as a durable function, in the browser',
-        program: 'holdfast/main.js',
-        args: ['dev', `${AGENT}/app.ts`, '--data-dir', `${AGENT}/.holdfast`, '--port', '0', '--http', 'agent=7800'],
+        ...deployedExample('agent'),
       },
+      arena: { about: 'an example: a multiplayer game at 20 Hz, in the browser', ...deployedExample('arena') },
       counter: { about: 'an example: visits counted behind HTTP', program: 'examples/run.js', args: ['counter'] },
       cards: { about: 'an example: a card game of entities, in the browser', program: 'examples/cards/main.js' },
       cart: { about: 'an example: carts and orders', program: 'examples/run.js', args: ['cart'] },

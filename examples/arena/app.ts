@@ -1,0 +1,21 @@
+// The game as a deployed app: its entities, what pages may call, and the page itself.
+import { defineApp, expose } from 'holdfast/app'
+import { Leaderboard, Player } from './leaderboard.js'
+import { Lobby } from './lobby.js'
+import { authenticate, loginRoutes } from './login.js'
+import { Match } from './match.js'
+
+export { Leaderboard, Lobby, Match, Player }
+
+export default defineApp({
+  assets: new URL('public', import.meta.url),
+  fetch: loginRoutes,
+  authenticate,
+  // Pages cannot call anything else, so only a match can award points.
+  expose: [
+    expose(Lobby, { commands: ['play', 'cancel'], views: ['hall'], authorize: ({ id }) => id === 'main' }),
+    expose(Match, { views: ['board'], live: { views: ['sight'], input: true } }),
+    expose(Player, { views: ['totals'] }),
+    expose(Leaderboard, { views: ['top'] }),
+  ],
+})

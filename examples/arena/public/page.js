@@ -1,0 +1,146 @@
+// The page keeps nothing that a reload could lose. It draws views, and sends commands and inputs.
+import { connect } from '/-/client.js'
+import { listenToControls } from './controls.js'
+import { COLORS, Scene } from './scene.js'
+
+/** Live values come 20 times a second, so a gap this long means that the match is moving to another host. */
+const STALL_MS = 1_000
+
+const $ = (id) => document.getElementById(id)
+const client = connect('/')
+const lobby = client.entity('lobby', 'main')
+/** The lobby's latest view. */
+let hall = null
+/** The match on the screen, which stays there with its results until the player leaves. */
+let current = null
+let stopTotals = () => {}
+
+function openMatch(id) {
+  closeMatch()
+  const match = client.entity('match', id)
+  const scene = new Scene($('field'), client.caller)
+  const stops = [
+    match.watch('board', drawBoard, { onError }),
+    match.live.watch('sight', (sight, { isReset }) => scene.add(sight, isReset), { onError }),
+    listenToControls($('field'), $('dash'), (input) => match.live.setInput(input, { onError })),
+  ]
+  current = { id, scene, stops, board: null }
+  $('match').dataset.id = id
+}
+
+function closeMatch() {
+  for (const stop of current?.stops ?? []) stop()
+  current = null
+}
+
+function drawHall(next) {
+  hall = next
+  if (hall.match !== null && hall.match !== current?.id) openMatch(hall.match)
+  $('play').hidden = hall.queue !== null
+  $('waiting').hidden = hall.queue === null
+  $('again').disabled = hall.match !== null
+  $('count').textContent = hall.onlineCount
+  $('online').replaceChildren(...hall.online.map(({ name, isPlaying }) => row(name, isPlaying ? 'playing' : '')))
+}
+
+function drawTotals({ name, points, wins, matches }) {
+  $('welcome').textContent = `Welcome, ${shortName(name)}`
+  $('totals').textContent = `Points ${points} · Wins ${wins} · Matches ${matches}`
+}
+
+function drawTop(top) {
+  $('top').replaceChildren(...top.map(({ name, points }) => row(name, points)))
+}
+
+function drawBoard(board) {
+  if (board.seats.length === 0) return // The lobby's message has not reached the match yet.
+  current.board = board
+  const ranking = board.seats.map((seat, at) => ({ ...seat, color: COLORS[at] })).sort((a, b) => b.score - a.score)
+  const rows = () => ranking.map(({ name, score, color, isBot }) => row(name, score, { color, isBot }))
+  $('scores').replaceChildren(...rows())
+  $('ranking').replaceChildren(...rows())
+  $('results').hidden = board.phase !== 'over'
+  const winners = ranking.filter(({ score }) => score === ranking[0].score).map(({ name }) => name)
+  if (winners.length > 1) $('verdict').textContent = 'A draw'
+  else $('verdict').textContent = winners[0] === client.caller ? 'You win!' : `${shortName(winners[0])} wins`
+}
+
+/** Draws what changes with time. */
+function drawFrame(frameMs) {
+  requestAnimationFrame(drawFrame)
+  const { board, scene } = current ?? {}
+  const isRefused = client.status === 'refused'
+  $('login').hidden = !isRefused
+  $('lobby').hidden = isRefused || hall === null || Boolean(board)
+  $('match').hidden = !board
+  const isStalled = board?.phase === 'playing' && frameMs - scene.updatedMs > STALL_MS
+  $('reconnecting').hidden = !isStalled && !(client.status === 'connecting' && hall !== null)
+  if (hall?.queue) {
+    const { players, seats, startsAtMs } = hall.queue
+    $('queue').textContent = `${players} of ${seats} players. Bots fill in after ${secondsUntil(startsAtMs)} s.`
+  }
+  if (!board) return
+  const seconds = secondsUntil(board.untilMs)
+  $('countdown').textContent = board.phase === 'countdown' ? seconds || 'Go!' : ''
+  $('clock').textContent = board.phase === 'playing' ? seconds : ''
+  $('dash').style.setProperty('--charge', scene.charge)
+  scene.draw(board.field, frameMs)
+}
+
+/** Deadlines are in the cluster's time, because the player's clock may be wrong. */
+const secondsUntil = (atMs) => Math.max(0, Math.ceil((atMs - client.nowMs()) / 1_000))
+const shortName = (name) => name.split('#')[0]
+
+function row(name, value, { color = '', isBot = false } = {}) {
+  const element = (tag, textContent) => Object.assign(document.createElement(tag), { textContent })
+  const item = Object.assign(element('li', shortName(name)), { title: name, ariaCurrent: name === client.caller })
+  item.append(element('small', isBot ? 'bot' : name.slice(name.indexOf('#'))), element('b', value))
+  item.style.setProperty('--color', color)
+  return item
+}
+
+/** The client resumes watches by itself, and the login form answers a refusal. Only other errors need the player. */
+function onError(error) {
+  if (!['UNAUTHENTICATED', 'UNAVAILABLE'].includes(error.code)) showError(error)
+}
+
+function showError({ message }) {
+  $('error').textContent = message
+  setTimeout(() => $('error').replaceChildren(), 5_000)
+}
+
+async function changeLogin(path, body) {
+  const response = await fetch(path, { method: 'POST', body })
+  if (!response.ok) throw new Error(await response.text())
+  // A socket keeps the cookie with which it was opened.
+  client.reconnect()
+}
+
+function play() {
+  closeMatch()
+  lobby.play().catch(showError)
+}
+
+$('login').onsubmit = (event) => {
+  event.preventDefault()
+  changeLogin('/login', $('name').value).catch(showError)
+}
+$('logout').onclick = () => changeLogin('/logout').catch(showError)
+$('play').onclick = play
+$('again').onclick = play
+$('back').onclick = closeMatch
+$('cancel').onclick = () => lobby.cancel().catch(showError)
+
+client.onStatus((status) => {
+  if (status === 'connected') {
+    stopTotals()
+    stopTotals = client.entity('player', client.caller).watch('totals', drawTotals, { onError })
+  } else if (status === 'refused') {
+    closeMatch()
+    hall = null
+  }
+})
+// Watching the lobby is what makes a player present in it.
+lobby.watch('hall', drawHall, { onError })
+client.entity('leaderboard', 'main').watch('top', drawTop, { onError })
+requestAnimationFrame(drawFrame)
