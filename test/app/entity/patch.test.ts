@@ -59,6 +59,17 @@ describe('a patch rebuilds the new value, and leaves the old one alone', () => {
     fc.assert(property, { numRuns: 200 })
   })
 
+  it('for texts and bytes that are overwritten in scattered places', () => {
+    const writes = fc.array(fc.tuple(fc.nat(1_999), fc.constantFrom('😁', '🨀', 'ab')), { maxLength: 30 })
+    const property = fc.property(writes, (cells) => {
+      const before = Array(2_000).fill('😀')
+      const texts = [before, Object.assign([...before], Object.fromEntries(cells))].map((grid) => grid.join(''))
+      expectRoundTrip(texts[0], texts[1])
+      expectRoundTrip(new TextEncoder().encode(texts[0]), new TextEncoder().encode(texts[1]))
+    })
+    fc.assert(property, { numRuns: 100 })
+  })
+
   it('for texts with surrogate pairs', () => {
     const words = [
       '😀',
@@ -104,6 +115,23 @@ describe('a patch costs about the size of the change', () => {
     expect(textOf(diff(before, after)).length).toBeLessThanOrEqual(changeBytes + 100)
     // Server-sent events carry patches of the JSON form.
     expect(JSON.stringify(diff(valueToJson(before), valueToJson(after))).length).toBeLessThanOrEqual(changeBytes + 130)
+  })
+
+  it.each<[string, (cells: number[]) => unknown]>([
+    ['bytes', (cells) => Uint8Array.from(cells)],
+    ['text', (cells) => cells.join('')],
+    ['numbers', (cells) => cells],
+  ])('for ten scattered cells of a grid of %s', (_kind, gridOf) => {
+    const [before, after] = [0, 1].map((paint) => gridOf(range(0, 10_000).map((at) => (at % 1_000 === 7 ? paint : 0))))
+    expectRoundTrip(before, after)
+    expect(textOf(diff(before, after)).length).toBeLessThan(1_000)
+  })
+
+  it('but has a bounded number of edits to one byte array, each of which copies it', () => {
+    const before = new Uint8Array(300_000)
+    const after = before.map((_, at) => Number(at < 100_000 ? at % 200 === 0 : at === 299_999))
+    expectRoundTrip(before, after)
+    expect(diff(before, after)).toHaveLength(2)
   })
 
   it('and replaces the whole value if that is smaller', () => {

@@ -1,6 +1,5 @@
-import { commonEnds } from '../delta/sequences.js'
 import { isEqualValue, isRecord } from '../equality.js'
-import { alignItems, alignText } from './align.js'
+import { alignItems, alignUnits } from './align.js'
 import { type Patch, type PatchOperation, pointerTo } from './apply.js'
 
 /** About what an operation takes as JSON, without its path and value. */
@@ -62,8 +61,8 @@ class PatchBuilder {
     else if (before instanceof Map && after instanceof Map) this.#compareArrays([...before], [...after], path)
     else if (before instanceof Set && after instanceof Set) this.#compareArrays([...before], [...after], path)
     else if (this.#isStandard) return false
-    else if (typeof before === 'string' && typeof after === 'string') this.#compareTexts(before, after, path)
-    else if (before instanceof Uint8Array && after instanceof Uint8Array) this.#compareBytes(before, after, path)
+    else if (typeof before === 'string' && typeof after === 'string') this.#compareUnits(before, after, path)
+    else if (before instanceof Uint8Array && after instanceof Uint8Array) this.#compareUnits(before, after, path)
     else return false
     return true
   }
@@ -117,15 +116,8 @@ class PatchBuilder {
     for (const [n, item] of value.entries()) this.#push({ op: 'add', path: `${path}/${start + n}`, value: item })
   }
 
-  #compareTexts(before: string, after: string, path: string): void {
-    for (const edit of alignText(before, after)) this.#push({ op: 'splice', path, ...edit })
-  }
-
-  #compareBytes(before: Uint8Array, after: Uint8Array, path: string): void {
-    const { prefix, suffix } = commonEnds(before, after)
-    const deleteCount = before.length - prefix - suffix
-    const value = after.slice(prefix, after.length - suffix)
-    if (deleteCount + value.length > 0) this.#push({ op: 'splice', path, start: prefix, deleteCount, value })
+  #compareUnits<T extends string | Uint8Array>(before: T, after: T, path: string): void {
+    for (const edit of alignUnits(before, after)) this.#push({ op: 'splice', path, ...edit })
   }
 
   #push(operation: PatchOperation): void {
