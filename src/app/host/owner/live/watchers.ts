@@ -97,9 +97,13 @@ export class LiveWatchers {
   }
 
   #keyOf(view: string, viewer: string | null): string {
-    const isShared = viewer === null || this.#activation.shard.definition.live!.sharedViews.has(view)
     // The name of a caller has no slash.
-    return isShared ? `/${view}` : `${viewer}/${view}`
+    return `${this.#viewerFor(view, viewer) ?? ''}/${view}`
+  }
+
+  /** A shared value is computed for nobody. So even a view that was wrongly taken for shared reveals nothing private. */
+  #viewerFor(view: string, viewer: string | null): string | null {
+    return this.#activation.shard.definition.live!.sharedViews.has(view) ? null : viewer
   }
 
   /** Returns null if the entity has too many feeds. */
@@ -110,7 +114,7 @@ export class LiveWatchers {
     if (feed === undefined) {
       const { definition, host, ticker } = activation.shard
       if (host.ports.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
-      const target = { definition, key: activation.key, view, viewer }
+      const target = { definition, key: activation.key, view, viewer: this.#viewerFor(view, viewer) }
       const invocation = { handler: `the live view ${view}`, input: feedKey }
       feed = new LiveFeed(ticker.newFeedName(), host.ports.limits, (state, previous) =>
         activation.runUnlessQuarantined(() => evaluateLiveView(target, state, previous), invocation),
