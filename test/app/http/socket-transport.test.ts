@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { WebSocket, WebSocketServer } from 'ws'
 import { gatewayLimits } from '../../../src/app/http/limits.js'
 import { expose, type HttpHandler, type HttpHandlerOptions, type RunningApp } from '../../../src/app/index.js'
+import { PROTOCOL } from '../../../src/browser/protocol.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { ProjectFolder } from '../../support/project-folder.js'
@@ -190,6 +191,48 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
     seen.length = 0
     await Promise.allSettled([connectPage(url, { origin, headers: { cookie: 'ann' } }).whoAmI()])
     expect(seen).toEqual(expected)
+  })
+})
+
+describe('the cookies that middleware sets during a handshake', () => {
+  const COOKIES = ['session=renewed; HttpOnly', 'theme=dark']
+  const SERVERS: Record<string, (api: HttpHandler) => Promise<Server>> = {
+    async 'Express, as late as possible'(api) {
+      const server = express().use((_, response, next) => {
+        const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => typeof response
+        response.writeHead = (...args: unknown[]) => response.setHeader('set-cookie', COOKIES) && writeHead(...args)
+        next()
+      })
+      return createServer(server.use(api.node))
+    },
+    async Fastify(api) {
+      const server = Fastify().addHook('onRequest', async (_, reply) => void reply.header('set-cookie', COOKIES))
+      await server.register(api.fastify)
+      await server.ready()
+      return server.server
+    },
+    async 'Hono, after the route'(api) {
+      const server = new Hono().use(async (context, next) => {
+        await next()
+        for (const cookie of COOKIES) context.header('set-cookie', cookie, { append: true })
+      })
+      return createAdaptorServer({ fetch: server.use(api.hono).fetch, overrideGlobalObjects: false }) as Server
+    },
+  }
+
+  it.each(Object.keys(SERVERS))('reach its own page, but not one without credentials: %s', async (name) => {
+    const api = app.httpHandler(OPTIONS)
+    const server = await SERVERS[name]!(api)
+    onTestFinished(() => server.close().closeAllConnections())
+    api.attach(server)
+    const url = await listen(server)
+    const cookiesFor = async (origin: string) => {
+      const socket = new WebSocket(`${url}/-/socket`, PROTOCOL, { origin })
+      const [[response]] = await Promise.all([once(socket, 'upgrade'), once(socket, 'open')])
+      socket.terminate()
+      return response.headers['set-cookie']
+    }
+    expect([await cookiesFor(url), await cookiesFor(FRIEND)]).toEqual([COOKIES, undefined])
   })
 })
 

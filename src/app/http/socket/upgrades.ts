@@ -1,12 +1,13 @@
 /**
  * Takes a WebSocket handshake from a Node server to a session (decision 0095). The handshake passes through the server's
- * middleware as an ordinary request, whose response is discarded. It is accepted only if it reaches the socket's route.
+ * middleware as an ordinary request, and is accepted only if it reaches the socket's route. Of the response, only the
+ * cookies are kept.
  */
 import { randomUUID } from 'node:crypto'
 import type { EventEmitter } from 'node:events'
 import { type IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
-import { PassThrough } from 'node:stream'
+import { Duplex } from 'node:stream'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { HostMetrics } from '../../host/metrics.js'
 import { HttpError } from '../errors.js'
@@ -32,7 +33,7 @@ interface UpgradeDeps {
   accept(port: SocketPort, handshake: SocketHandshake): SocketEvents
 }
 
-/** Opens the WebSocket of a handshake that is passing through middleware. */
+/** Accepts a handshake that is passing through middleware. Its WebSocket opens when the response has ended. */
 type Completion = (handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>) => void
 
 /** The handshakes and open WebSockets of one HTTP service. */
@@ -79,8 +80,8 @@ export class SocketUpgrades {
     await exchange.sendNoContent()
   }
 
-  open(upgrade: UpgradeArguments, handshake: SocketHandshake): void {
-    openWebSocket(upgrade, this.deps.shared.clock, (port) => {
+  open(upgrade: UpgradeArguments, handshake: SocketHandshake, headerLines: readonly string[]): void {
+    openWebSocket(upgrade, { clock: this.deps.shared.clock, headerLines }, (port) => {
       this.#changeCount(1)
       upgrade[1].once('close', () => this.#changeCount(-1))
       return this.deps.accept(port, handshake)
@@ -127,7 +128,10 @@ class PendingUpgrade {
   readonly #upgrade: UpgradeArguments
   readonly #handlers: readonly SocketUpgrades[]
   #protocol = ''
-  #isSettled = false
+  #accepted: Parameters<Completion> | null = null
+  #allowsCredentials = true
+  /** The first chunk of the response, which has all its headers. */
+  #responseStart = ''
   #cancelTimer = () => {}
 
   constructor(upgrade: UpgradeArguments, handlers: readonly SocketUpgrades[]) {
@@ -157,8 +161,12 @@ class PendingUpgrade {
     for (const handler of this.#handlers) {
       try {
         handler.precheck(request)
-        if (!handler.deps.origins.admitSocket(original).allowsCredentials) removeAmbientCredentials(request)
-        handler.pending.set(this.#id, (...args) => this.#complete(...args))
+        const { allowsCredentials } = handler.deps.origins.admitSocket(original)
+        if (!allowsCredentials) removeAmbientCredentials(request)
+        this.#allowsCredentials &&= allowsCredentials
+        handler.pending.set(this.#id, (...accepted) => {
+          this.#accepted = accepted
+        })
       } catch (error) {
         refusals.push(error)
       }
@@ -170,26 +178,37 @@ class PendingUpgrade {
   #createResponse(): ServerResponse {
     const [request] = this.#upgrade
     const { clock, limits } = this.#handlers[0]!.deps.shared
-    const sink = Object.assign(new PassThrough().resume(), { setTimeout: () => {} })
+    const write = (chunk: Buffer, _encoding: string, done: () => void) => {
+      this.#responseStart ||= chunk.toString('latin1')
+      done()
+    }
+    const sink = Object.assign(new Duplex({ read() {}, write }), { setTimeout: () => {} })
     const response = new ServerResponse(request)
     response.assignSocket(sink as unknown as Socket)
     response.once('finish', () => sink.destroy())
-    response.once('close', () => this.#refuse(refusalFor(response.headersSent ? response.statusCode : 504)))
+    response.once('close', () => {
+      if (this.#accepted !== null) this.#complete(...this.#accepted)
+      else this.#refuse(refusalFor(response.headersSent ? response.statusCode : 504))
+    })
     this.#cancelTimer = clock.setTimer(limits.hookMs, () => sink.destroy())
     return response
   }
 
   /** A page cannot see the status of a handshake, so the socket is opened, and the session sends the refusal. */
   #refuse(refusal: HoldfastError): void {
-    if (this.#isSettled) return
     this.#complete(this.#handlers[0]!, { request: new Request('http://localhost'), native: undefined, refusal })
   }
 
   #complete(handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>): void {
-    this.#isSettled = true
     this.#cancelTimer()
     for (const { pending } of this.#handlers) pending.delete(this.#id)
-    handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol })
+    handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol }, this.#cookieLines())
+  }
+
+  /** Middleware that has not seen the visitor's cookies would replace them with those of a new session. */
+  #cookieLines(): string[] {
+    const [head] = this.#responseStart.split('\r\n\r\n', 1)
+    return this.#allowsCredentials ? head!.split('\r\n').filter((line) => /^set-cookie:/i.test(line)) : []
   }
 }
 

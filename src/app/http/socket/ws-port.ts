@@ -18,12 +18,14 @@ export type UpgradeArguments = [request: IncomingMessage, socket: Duplex, head: 
 /** Completes the handshake, and calls `accept` synchronously, unless the handshake is malformed or its client has left. */
 export function openWebSocket(
   upgrade: UpgradeArguments,
-  clock: Clock,
+  { clock, headerLines }: { readonly clock: Clock; readonly headerLines: readonly string[] },
   accept: (port: SocketPort) => SocketEvents,
 ): void {
   // Compression would cost hundreds of kilobytes for each socket, and patches are small already.
   const options = { noServer: true, clientTracking: false, perMessageDeflate: false, autoPong: false }
-  new WebSocketServer({ ...options, maxPayload: FRAME_BYTES_MAX }).handleUpgrade(...upgrade, (webSocket) => {
+  const server = new WebSocketServer({ ...options, maxPayload: FRAME_BYTES_MAX })
+  server.on('headers', (lines) => lines.push(...headerLines))
+  server.handleUpgrade(...upgrade, (webSocket) => {
     // After an error, `ws` closes the socket with a reason.
     webSocket.on('error', () => {})
     answerPings(webSocket, clock)
