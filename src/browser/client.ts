@@ -59,6 +59,7 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
     reconnect() {
       connection.reconnect()
       context.views.restartFailed()
+      inputs.restartFailed()
     },
     close: () => requests.close(),
   }

@@ -22,6 +22,7 @@ export function connect<Config extends ServerConfig = UntypedConfig>(
   const ports: ClientPorts = {
     clock: {
       monotonicMs: () => performance.now(),
+      wallMs: () => Date.now(),
       setTimer(delayMs, action) {
         const timer = setTimeout(action, delayMs)
         return () => clearTimeout(timer)

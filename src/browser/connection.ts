@@ -56,6 +56,7 @@ export class Connection {
 
   /** Makes sure that a socket is open, or will be. */
   demand(): void {
+    this.link?.loseIfAbsent()
     if (this.status === 'idle' || this.status === 'refused') this.#connect()
   }
 

@@ -11,12 +11,13 @@ const GAP_MS = 10
 type Address = Pick<RequestFields, 'type' | 'id'>
 
 interface Input {
+  address: Address
   body: unknown
   /** The body as JSON. */
   text: string
   onError: (error: ClientError) => void
   /** The `text` that was last given to a request. */
-  sent?: string
+  sent?: string | undefined
   /** Set for `GAP_MS` after each change that was sent. */
   isWaiting?: boolean
   /** The request that holds the input on the server. */
@@ -41,9 +42,14 @@ export class Inputs {
     const body = toJson(value)
     const text = JSON.stringify(body)
     if (text.length > INPUT_LENGTH_MAX) throw clientError('TOO_LARGE', 'the input exceeds 1 KiB; use a command')
-    const input = Object.assign(this.#inputs.get(nameOf(address)) ?? {}, { body, text, onError })
+    const input = Object.assign(this.#inputs.get(nameOf(address)) ?? {}, { address, body, text, onError })
     this.#inputs.set(nameOf(address), input)
-    this.#send(address)
+    this.#sendOrRestart(input)
+  }
+
+  /** Tries again the inputs that were denied, because another login may be allowed to set them. */
+  restartFailed(): void {
+    for (const input of this.#inputs.values()) this.#sendOrRestart(input)
   }
 
   /** Counts a watch that starts (1) or stops (-1). */
@@ -55,6 +61,11 @@ export class Inputs {
     this.#inputs.get(name)?.open?.stop()
     this.#inputs.delete(name)
     this.#watches.delete(name)
+  }
+
+  #sendOrRestart(input: Input): void {
+    if (input.open === undefined) input.sent = undefined
+    this.#send(input.address)
   }
 
   #send({ type, id }: Address): void {

@@ -3,6 +3,8 @@ import { CLOSE_CODES, type ClientMessage, FrameReader, type ServerMessage, toFra
 
 /** The server sends a frame at least every two seconds. */
 const SILENCE_MS = 5_000
+/** By this time, the server has closed a socket that acknowledges nothing. */
+const ABSENCE_MS = 15_000
 
 interface LinkEvents {
   onMessage(message: ServerMessage): void
@@ -22,6 +24,8 @@ export class Link {
   /** Null unless a flush is due. */
   #outgoing: string | null = null
   #isClosed = false
+  /** The wall time of the last frame. */
+  #heardAtMs: number | undefined
   #cancelSilence = () => {}
 
   constructor(ports: ClientPorts, protocols: string[], events: LinkEvents) {
@@ -42,6 +46,15 @@ export class Link {
     this.#write(`${JSON.stringify(message)}\n`)
   }
 
+  /**
+   * Gives up the socket if the page has been asleep or frozen. Timers and the monotonic clock may have stood still, so the
+   * socket would seem alive, and a change would get a key that is too old for any server.
+   */
+  loseIfAbsent(): void {
+    const nowMs = this.#ports.clock.wallMs?.() ?? 0
+    if (nowMs - (this.#heardAtMs ?? nowMs) > ABSENCE_MS) this.#lose()
+  }
+
   close(code: number): void {
     if (this.#isClosed) return
     this.#flush()
@@ -58,8 +71,10 @@ export class Link {
   }
 
   #onFrame(text: string): void {
+    this.loseIfAbsent()
     if (this.#isClosed) return
     const { clock } = this.#ports
+    this.#heardAtMs = clock.wallMs?.()
     this.#cancelSilence()
     this.#cancelSilence = clock.setTimer(SILENCE_MS, this.#lose)
     this.#received++

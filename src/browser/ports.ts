@@ -11,7 +11,8 @@ export interface ClientSocket {
 
 /** What the client needs from its environment, injected so that the simulator can replace it. */
 export interface ClientPorts {
-  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'>
+  /** The wall clock only serves to notice that the device has slept, so one that never does need not have it. */
+  readonly clock: Pick<Clock, 'monotonicMs' | 'setTimer'> & Partial<Pick<Clock, 'wallMs'>>
   /** It generates idempotency keys, so other clients must not be able to predict it. */
   readonly random: Random
   /** Throws if no socket can ever be opened, for example because the URL is invalid. */

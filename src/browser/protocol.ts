@@ -68,6 +68,8 @@ export interface Update {
   readonly body: unknown
   /** The value does not continue from the one before. */
   readonly isReset?: boolean | undefined
+  /** The view has rejected or failed, and has no value until a later update. */
+  readonly error?: WireError | undefined
 }
 
 export type Response =

@@ -24,6 +24,8 @@ export interface RequestSpec {
   onError(error: ClientError): void
   /** `isFirst` marks the first update of an attempt. */
   onUpdate?(update: Update, isFirst: boolean): void
+  /** The watch stays open, but its view has no value for now. */
+  onViewError?(error: ClientError): void
   /** An attempt has ended, and another will follow. A request that has this callback also outlasts a refused login. */
   onInterrupted?(error?: ClientError): void
 }
@@ -173,6 +175,11 @@ export class Requests {
     const pending = this.#inFlight.get(response.n)
     if (pending === undefined) return
     this.#markMoved(pending)
+    if (response.op === 'update' && response.error !== undefined) {
+      pending.hasUpdate = false
+      pending.spec.onViewError?.(errorOf(response.error))
+      return
+    }
     if (response.op === 'update') {
       const isFirst = !pending.hasUpdate
       pending.hasUpdate = true
@@ -188,7 +195,7 @@ export class Requests {
   }
 
   #onError(pending: Pending, wire: WireError): void {
-    const error = new ClientError({ ...wire, details: fromJson(wire.details) })
+    const error = errorOf(wire)
     if (wire.isOutcome) pending.mayHaveRun = false
     if (wire.mayHaveBeenApplied) pending.mayHaveRun = true
     if (!wire.isRetryable) return this.#fail(pending, error)
@@ -232,6 +239,10 @@ export class Requests {
   #markMoved(pending: Pending): void {
     if (this.#moving.delete(pending) && this.#moving.size === 0) this.connection.finishMove()
   }
+}
+
+function errorOf(wire: WireError): ClientError {
+  return new ClientError({ ...wire, details: fromJson(wire.details) })
 }
 
 function closedError(): ClientError {

@@ -95,7 +95,7 @@ export type ViewValue<Views, Name extends keyof Views> = Immutable<Result<Views[
 
 /** What is known about a watched view. */
 export interface ViewState<Value> {
-  /** Undefined before the first value, after a final error, and while the login is refused. */
+  /** Undefined before the first value, after a final error, and while the view fails or the login is refused. */
   readonly value: Value | undefined
   /** Why the watch has ended, or why its last attempt has failed. */
   readonly error: ClientError | undefined
@@ -106,7 +106,7 @@ export interface ViewState<Value> {
 /** The options of {@link Watchable.watch}. */
 export interface WatchOptions {
   /**
-   * Called when the watch fails. After a transient error or a refused login, it resumes by itself.
+   * Called when the watch fails. It resumes by itself after a transient error, a refused login, or an error of the view.
    * @defaultValue `console.error`
    */
   readonly onError?: ((error: ClientError) => void) | undefined

@@ -108,6 +108,7 @@ export class Views {
           const value = applyPatch(watch.state.value, body as Patch)
           publish({ value, error: undefined, isStale: false }, isFirst || isReset)
         },
+        onViewError: (error) => publish({ ...LOADING, error }),
         onInterrupted: (error) => {
           // A page must not go on showing what a user could see before logging out.
           const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value

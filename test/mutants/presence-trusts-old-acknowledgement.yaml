@@ -4,6 +4,6 @@ simulation: realtime
 edits:
   - file: src/app/http/socket/wire.ts
     text: |-
-      this.acknowledgedSentMs = sentMs
+      Math.max(this.aliveAtMs, sentMs)
     replacement: |-
-      this.acknowledgedSentMs = Math.max(sentMs, this.#shared.clock.monotonicMs())
+      Math.max(sentMs, this.#shared.clock.monotonicMs())

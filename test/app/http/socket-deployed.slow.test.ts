@@ -30,8 +30,17 @@ export const Cart = entity(
     views: { count: (state) => state.count, label: () => '${label}' },
   },
 )
+export const Room = entity(
+  'room',
+  { shards: 1, initialState: () => ({ log: [] }), events: { logged: (state, line) => void state.log.push(line) } },
+  {
+    commands: { open() {} },
+    presence: { grace: '2s', onDisconnect: (ctx, caller) => ctx.emit('logged', caller + ' has left') },
+    live: { initialState: () => ({ ticks: 0 }), tick: (_, world) => void world.ticks++, views: { ticks: (world) => world.ticks } },
+  },
+)
 export default defineApp({
-  expose: [expose(Cart, { commands: ['add', 'whoAmI'], views: ['count', 'label'] })],
+  expose: [expose(Room, { commands: ['open'], live: { views: ['ticks'] } }), expose(Cart, { commands: ['add', 'whoAmI'], views: ['count', 'label'] })],
   authenticate: ${authenticate},
   cors: { origins: ['${FRIEND}'] },
   publicOrigins: ['http://${nginxAddress}'],
@@ -120,6 +129,16 @@ describe.sequential('a deployed app', () => {
     expect([socket.readyState, await status()]).toEqual([socket.OPEN, expect.stringMatching(/State: +awake/)])
     socket.close()
     await expect.poll(status, { ...LONG, interval: 200 }).toMatch(/State: +asleep/)
+  })
+
+  it('ticks for a page, and does not sleep before the departure of its caller is stored', async () => {
+    const { client } = connectPage(runnerUrl(), {}, { token: () => 'ann' })
+    const room = client.entity('room', 'a')
+    await room.open!()
+    await new Promise((resolve) => room.live.watch('ticks', (ticks) => Number(ticks) >= 5 && resolve(ticks)))
+    client.close()
+    await expect.poll(status, { ...LONG, interval: 200 }).toMatch(/State: +asleep/)
+    expect((await cli('entity get room/a --app shop')).out).toContain('ann has left')
   })
 
   it('wakes for a socket', async () => {

@@ -115,7 +115,10 @@ describe('the gateway', () => {
     ['has no key', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}\r\n`],
     ['has a malformed Host', `GET /-/socket HTTP/1.1\r\nHost: localhost:99999\r\n${handshake}${key}\r\n`],
     ['is followed by garbage', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n\xff\xff\xff`],
-    ['has too many headers', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${'a: b\r\n'.repeat(2_000)}${handshake}${key}\r\n`],
+    [
+      'has too many headers',
+      `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${'a: b\r\n'.repeat(2_000)}${handshake}${key}\r\n`,
+    ],
     ['asks for HTTP/2', 'GET /-/socket HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n'],
     ['is followed by reserved bits', `GET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n\xb1\x80abcd`],
     ['is pipelined', `${ordinary}\r\nGET /-/socket HTTP/1.1\r\nHost: localhost\r\n${handshake}${key}\r\n`],

@@ -181,6 +181,22 @@ describe('an input', () => {
     }),
   )
 
+  it.each<[string, (page: Page) => void]>([
+    ['the page sets the same value again', (page) => page.setInput('up')],
+    ['the client reconnects', (page) => page.client.reconnect()],
+  ])('that was denied is tried again when %s', (_, retry) =>
+    inMatch(async (match) => {
+      match.authorize = ({ operation }) => operation !== 'input'
+      const page = new Page(match.world, 'ann')
+      page.setInput('up')
+      await match.sleep(1_000)
+      match.authorize = () => true
+      retry(page)
+      await match.sleep(1_000)
+      expect([page.last.inputs, page.errors]).toEqual([{ ann: 'up' }, ['PERMISSION_DENIED']])
+    }),
+  )
+
   it('is removed when its access is revoked', () =>
     inMatch(async (match) => {
       const page = new Page(match.world, 'ann')

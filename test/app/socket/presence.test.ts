@@ -4,7 +4,7 @@ import { expose, type HttpAccess } from '../../../src/app/index.js'
 import type { Client } from '../../../src/browser/index.js'
 import { scenario } from '../host/fixtures.js'
 import { Room } from '../host/presence-fixture.js'
-import { SocketWorld } from './fixtures.js'
+import { Board, SocketWorld } from './fixtures.js'
 
 interface RoomWorld {
   readonly world: SocketWorld
@@ -16,9 +16,14 @@ interface RoomWorld {
 }
 
 function withRoom(body: (room: RoomWorld) => Promise<void>): Promise<void> {
-  return scenario({ modules: [Room] }, async (fixture) => {
+  return scenario({ modules: [Room, Board] }, async (fixture) => {
     const authorize = (access: HttpAccess) => room.authorize(access)
-    const world = new SocketWorld(fixture, { expose: [expose(Room, { commands: ['who'], views: ['log'], authorize })] })
+    const world = new SocketWorld(fixture, {
+      expose: [
+        expose(Room, { commands: ['who'], views: ['log'], authorize }),
+        expose(Board, { views: ['value', 'item'] }),
+      ],
+    })
     const handle = fixture.app.entity(Room, 'a')
     const room: RoomWorld = {
       world,
@@ -54,7 +59,7 @@ describe('a page that watches an entity', () => {
   it('is never present if its user of the cluster may only view', () =>
     withRoom(async ({ world, log }) => {
       for (const caller of ['viewer', 'player']) {
-        const presence = new SocketPresence({ app: world.fixture.app, acknowledgedAgeMs: () => 0 })
+        const presence = new SocketPresence({ app: world.fixture.app, silenceMs: () => 0 })
         const access = { caller, hasPermission: () => caller === 'player' }
         const watch = { message: { type: 'room', id: 'a' }, access, signal: new AbortController().signal, fail() {} }
         presence.expect(watch)
@@ -110,6 +115,21 @@ describe('a page that watches an entity', () => {
       await EVENTS[event]!(room, client)
       await room.world.sleep(25_000)
       expect(await room.log()).toEqual(['+ann'])
+    }),
+  )
+
+  it.each(['down', 'up'] as const)('stays present while its link takes 45 s to carry a large message %s', (direction) =>
+    withRoom(async ({ world, open, log }) => {
+      const { client } = open('ann')
+      await world.sleep(1_000)
+      // A transfer delays the frames behind it, and with them their acknowledgements.
+      world.socket[direction].bytesPerSecond = 20_000
+      const board = client.entity('board', 'a')
+      const text = 'x'.repeat(900_000)
+      if (direction === 'down') await world.board().set(text)
+      board.watch(direction === 'down' ? 'value' : ['item', text], () => {})
+      await world.sleep(50_000)
+      expect([await log(), world.sockets.length]).toEqual([['+ann'], 1])
     }),
   )
 

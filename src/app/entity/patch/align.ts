@@ -109,7 +109,8 @@ function hashOf(value: unknown, seed: number): number {
 
 /** Returns the edits that turn one text or byte array into another. */
 export function alignUnits<T extends string | Uint8Array>(before: T, after: T): Edit<string | Uint8Array>[] {
-  const edits = typeof before === 'string' ? alignText(before, after as string) : alignBytes(before, after as Uint8Array)
+  const edits =
+    typeof before === 'string' ? alignText(before, after as string) : alignBytes(before, after as Uint8Array)
   if (before.length !== after.length || costOf(edits) <= 2 * EDIT_LENGTH) return edits
   // A grid or a bitmap changes in scattered places, and is too repetitive to be aligned by its content.
   const overwrites = alignInPlace(before, after, EDIT_LENGTH)

@@ -24,6 +24,7 @@ import { expectArguments, scopedKey } from '../request.js'
 import { serveInput, serveLiveWatch } from './live.js'
 import { sendPatches } from './patch-sender.js'
 import type { SocketRequest } from './request.js'
+import { followWithRetries } from './view-retries.js'
 
 /** An older key would make an entity search much of its log. */
 const KEY_AGE_MS_MAX = 120_000
@@ -125,7 +126,8 @@ async function serveWatch(request: SocketRequest): Promise<never> {
   const view = viewCall(access, name, argumentsOf(request))
   const release = acquireFeed(request)
   request.session.presence.hold(request)
-  return sendPatches(request, app.entity(type, id).watch({ view, mode: 'patches', signal })).finally(release)
+  const follow = () => sendPatches(request, app.entity(type, id).watch({ view, mode: 'patches', signal }))
+  return followWithRetries(request, follow).finally(release)
 }
 
 /** Anonymous callers cannot be told apart, so each of their sockets has its own quota. */

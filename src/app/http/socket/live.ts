@@ -9,6 +9,7 @@ import type { LivePatch } from '../../host/caller/live.js'
 import type { EntityAddress } from '../../host/messages.js'
 import { callWithoutTimeout } from '../hooks.js'
 import type { SocketRequest } from './request.js'
+import { followWithRetries } from './view-retries.js'
 import { toWireError } from './wire-error.js'
 
 /**
@@ -21,28 +22,18 @@ export async function serveLiveWatch(request: SocketRequest): Promise<never> {
   const view = message.name!
   await request.authorizeStream({ operation: 'view', id: address.id, name: view })
   session.presence.hold(request)
-  for await (const update of livePollerOf(app).watch({ ...address, view, viewer: access.caller, signal })) {
-    await access.expectValid()
-    request.pushJson(jsonOf(update), update.isReset)
-    if (session.wire.isCongested) await untilWritable(request)
-  }
-  throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+  return followWithRetries(request, async () => {
+    for await (const update of livePollerOf(app).watch({ ...address, view, viewer: access.caller, signal })) {
+      await access.expectValid()
+      request.pushJson(jsonOf(update), update.isReset)
+      if (session.wire.isCongested) await request.untilWritable()
+    }
+  })
 }
 
 function jsonOf(update: LivePatch): string {
   update.json ??= JSON.stringify(valueToJson(update.patch))
   return update.json
-}
-
-function untilWritable(request: SocketRequest): Promise<void> {
-  return new Promise((resolve) => {
-    if (request.signal.aborted) return resolve()
-    const unlisten = onAbort(request.signal, () => resolve())
-    request.whenWritable(() => {
-      unlisten()
-      resolve()
-    })
-  })
 }
 
 /**

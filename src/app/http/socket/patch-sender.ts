@@ -1,4 +1,3 @@
-import { HoldfastError } from '../../../common/base/errors.js'
 import { applyPatch, type Patch } from '../../entity/patch/apply.js'
 import { diff, sizeOf } from '../../entity/patch/diff.js'
 import type { SocketRequest } from './request.js'
@@ -10,13 +9,16 @@ interface PatchUpdate {
 }
 
 /** Sends the changes of a view until the request ends. While the socket is congested, it skips to the newest value. */
-export async function sendPatches(request: SocketRequest, updates: AsyncIterable<PatchUpdate>): Promise<never> {
+export async function sendPatches(request: SocketRequest, updates: AsyncIterable<PatchUpdate>): Promise<void> {
   const sender = new PatchSender(request)
-  for await (const update of updates) {
-    await request.access.expectValid()
-    sender.add(update)
+  try {
+    for await (const update of updates) {
+      await request.access.expectValid()
+      sender.add(update)
+    }
+  } finally {
+    sender.stop()
   }
-  throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
 }
 
 class PatchSender {
@@ -26,6 +28,7 @@ class PatchSender {
   #sent: { readonly value: unknown } | null = null
   #isSkipping = false
   #isReset = false
+  #isStopped = false
   /** The size of the value when it was last measured, and that of the patches since. */
   #bytes = { measured: 0, added: 0 }
 
@@ -48,12 +51,18 @@ class PatchSender {
     this.#send(isWhole ? this.#patchFromSent() : patch)
   }
 
+  /** Withdraws a patch that is waiting, which must not follow the error that has ended the updates. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
   #patchFromSent(): Patch {
     if (this.#sent === null) return [{ op: 'replace', path: '', value: this.#latest }]
     return diff(this.#sent.value, this.#latest)
   }
 
   #send(patch: Patch): void {
+    if (this.#isStopped) return
     if (patch.length > 0 || this.#isReset) this.#request.push({ body: patch, isReset: this.#isReset || undefined })
     this.#sent = { value: this.#latest }
     this.#isSkipping = false

@@ -6,7 +6,7 @@ import type { EntityAddress } from '../../host/messages.js'
 import type { App } from '../../host/types.js'
 import type { Access } from '../access.js'
 
-/** A client counts as responsive while it has acknowledged a frame that was sent this recently. */
+/** A client counts as responsive while it is known to have been there this recently. */
 const RESPONSIVE_MS = 5_000
 
 /** What presence needs from a request that watches an entity. */
@@ -20,11 +20,8 @@ interface Watch {
 
 interface SocketPresenceDeps {
   readonly app: App
-  /**
-   * Returns how long ago the newest frame that the client has acknowledged was sent. The time at which the acknowledgement
-   * was read would not do: after a pause, a server reads old ones from clients that have long gone.
-   */
-  acknowledgedAgeMs(): number
+  /** Returns how long ago the client was last known to be there. */
+  silenceMs(): number
 }
 
 /** Holds the leases of one socket: one for each entity with presence that it watches. */
@@ -92,7 +89,7 @@ export class SocketPresence {
     const watches = new Set<Watch>()
     const lease = leasesOf(this.#deps.app).acquire(address, {
       caller,
-      isResponsive: () => this.#deps.acknowledgedAgeMs() <= RESPONSIVE_MS,
+      isResponsive: () => this.#deps.silenceMs() <= RESPONSIVE_MS,
       onRefused(error: HoldfastError) {
         for (const watch of watches) watch.fail(error)
       },

@@ -1,6 +1,7 @@
 import type { RequestMessage, Update } from '../../../browser/protocol.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { onAbort } from '../../../common/base/abort.js'
+import type { Random } from '../../../common/base/ports.js'
 import type { App } from '../../host/types.js'
 import type { Access, Action } from '../access.js'
 import { overloadedError } from '../exchange.js'
@@ -17,6 +18,7 @@ export type EndReason = 'ended' | 'lost'
 /** What a request needs from its session. */
 export interface RequestHost {
   readonly app: App
+  readonly random: Random
   readonly wire: Wire
   readonly feeds: FeedQuota
   readonly presence: SocketPresence
@@ -35,6 +37,8 @@ export class SocketRequest {
   hasOutcome = false
   /** The error that has ended the request from outside its handler. */
   failure: unknown
+  /** The number of updates that have been sent. */
+  updates = 0
   readonly #ended = new AbortController()
   #heldBytes = 0
   /** The body of the last `set` message, until the handler has taken it. */
@@ -75,14 +79,16 @@ export class SocketRequest {
     onAbort(this.signal, stop)
   }
 
-  push({ body, isReset }: Update): void {
-    if (!this.signal.aborted)
-      this.session.wire.send({ op: 'update', n: this.message.n, body: valueToJson(body), isReset })
+  push({ body, isReset, error }: Update): void {
+    if (this.signal.aborted) return
+    this.updates++
+    this.session.wire.send({ op: 'update', n: this.message.n, body: valueToJson(body), isReset, error })
   }
 
   /** Like `push`, for a body that is JSON text already. */
   pushJson(json: string, isReset: boolean): void {
     if (this.signal.aborted) return
+    this.updates++
     this.session.wire.sendJson(
       `{"op":"update","n":${this.message.n},"body":${json}${isReset ? ',"isReset":true' : ''}}`,
     )
@@ -120,6 +126,18 @@ export class SocketRequest {
       }
     })
     const unlisten = onAbort(this.signal, cancel)
+  }
+
+  /** Resolves once the socket is not congested, or the request has ended. */
+  untilWritable(): Promise<void> {
+    return new Promise((resolve) => {
+      if (this.signal.aborted || !this.session.wire.isCongested) return resolve()
+      const unlisten = onAbort(this.signal, () => resolve())
+      this.whenWritable(() => {
+        unlisten()
+        resolve()
+      })
+    })
   }
 
   /**

@@ -85,8 +85,8 @@ export class SocketSession implements SocketEvents, RequestHost {
       onFault: (code, reason) => this.#close(code, reason),
       onBuffered: () => this.trackMemory(0),
     })
-    const acknowledgedAgeMs = () => shared.clock.monotonicMs() - this.wire.acknowledgedSentMs
-    this.presence = new SocketPresence({ app: deps.app, acknowledgedAgeMs })
+    const silenceMs = () => shared.clock.monotonicMs() - this.wire.aliveAtMs
+    this.presence = new SocketPresence({ app: deps.app, silenceMs })
     this.closed = new Promise((resolve) => {
       this.#onClosed = resolve
     })
@@ -96,6 +96,10 @@ export class SocketSession implements SocketEvents, RequestHost {
 
   get app(): App {
     return this.#deps.app
+  }
+
+  get random(): Random {
+    return this.#deps.random
   }
 
   get feeds(): FeedQuota {

@@ -26,8 +26,11 @@ interface WireEvents {
  * the other. The backlog is measured by acknowledgements, because the port does not see the buffers of proxies and kernels.
  */
 export class Wire {
-  /** When the newest frame that the client has acknowledged was sent, on the monotonic clock. */
-  acknowledgedSentMs = Number.NEGATIVE_INFINITY
+  /**
+   * The latest monotonic time at which the client is known to have been there. The time at which its frames are read would
+   * not do: after a pause, a server reads old ones from clients that have long gone.
+   */
+  aliveAtMs = Number.NEGATIVE_INFINITY
   readonly #shared: ServiceState
   readonly #port: SocketPort
   readonly #events: WireEvents
@@ -41,6 +44,8 @@ export class Wire {
   /** When the client last acknowledged a frame, or sent more of a long message, behind which its acknowledgements queue. */
   #progressMs: number
   #partialSinceMs = 0
+  /** The socket has been read between these two heartbeats, so a frame that is read now has arrived after the first. */
+  #heartbeats = { previousMs: Number.NEGATIVE_INFINITY, lastMs: Number.NEGATIVE_INFINITY }
   /** The time at which the messages read so far are within the rate limit. */
   #paidUntilMs = Number.NEGATIVE_INFINITY
   #cancelPause: (() => void) | null = null
@@ -91,6 +96,7 @@ export class Wire {
   heartbeat(): void {
     const { clock, limits } = this.#shared
     const nowMs = clock.monotonicMs()
+    this.#heartbeats = { previousMs: this.#heartbeats.lastMs, lastMs: nowMs }
     const { length } = this.#reader.partial
     const uploadMs = limits.stallMs + (1_000 * length) / limits.uploadBytesPerSecondMin
     if (nowMs - this.#progressMs >= limits.stallMs) return this.#events.onFault(CLOSE_CODES.reconnect, 'silent')
@@ -114,7 +120,7 @@ export class Wire {
 
     const nowMs = this.#shared.clock.monotonicMs()
     if (!hadPartial || lines.length > 0) this.#partialSinceMs = nowMs
-    if (count > 0 || (hadPartial && lines.length === 0)) this.#progressMs = nowMs
+    if (count > 0 || (hadPartial && lines.length === 0)) this.#onProgress(nowMs)
     this.#acknowledge(count)
     this.#limitRate(Math.max(1, lines.length) + Math.floor(text!.length / MESSAGE_COST_LENGTH))
     for (const line of lines) if (!this.#isClosed) this.#events.onMessage(line)
@@ -148,11 +154,17 @@ export class Wire {
     }
   }
 
+  /** On a slow link, acknowledgements lag far behind, so the age of their frames alone would make the client seem gone. */
+  #onProgress(nowMs: number): void {
+    this.#progressMs = nowMs
+    this.aliveAtMs = Math.max(this.aliveAtMs, this.#heartbeats.previousMs)
+  }
+
   #acknowledge(count: number): void {
     this.#acknowledged += count
     for (const { sentMs, length } of this.#unacknowledged.splice(0, count)) {
       this.#unacknowledgedLength -= length
-      this.acknowledgedSentMs = sentMs
+      this.aliveAtMs = Math.max(this.aliveAtMs, sentMs)
     }
   }
 
