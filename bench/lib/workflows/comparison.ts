@@ -1,11 +1,9 @@
 /** Compares durable functions with graphs and DBOS, and graphs with those of an older build. */
-import { execFile } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { type Build, THIS_BUILD } from '../../../jepsen-like-tests/cluster/builds.js'
 import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
 import { messageOf, type Scope } from '../../../jepsen-like-tests/runner/command.js'
+import { installPeer } from '../peers.js'
 import { findPostgres, startPostgres } from '../postgres-server.js'
 import { median, printTable } from '../report.js'
 import { measureInRounds, type RemoteWorkload, type RoundOptions, type WorkloadResult } from '../rounds.js'
@@ -100,16 +98,9 @@ function skipDbos(reason: string): [] {
   return []
 }
 
-/** Installs DBOS into .holdfast/peers, unless it is there, and returns the directory of its package. */
+/** Returns the directory of DBOS's package. */
 async function installDbos(): Promise<string> {
-  const prefix = join(THIS_BUILD.root, '.holdfast/peers', `dbos-${DBOS.version}`)
-  // npm writes the lock file last.
-  if (!existsSync(join(prefix, 'package-lock.json'))) {
-    process.stderr.write(`installing DBOS in ${prefix}\n`)
-    const options = ['--prefix', prefix, '--ignore-scripts', '--no-audit', '--no-fund']
-    await promisify(execFile)('npm', ['install', ...options, `${DBOS.name}@${DBOS.version}`])
-  }
-  return join(prefix, 'node_modules', DBOS.name)
+  return join(await installPeer(`dbos-${DBOS.version}`, [`${DBOS.name}@${DBOS.version}`]), DBOS.name)
 }
 
 function printResults(callers: number, results: readonly WorkloadResult[], peers: readonly RemoteWorkload[]): void {

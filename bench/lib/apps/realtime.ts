@@ -1,0 +1,45 @@
+import { defineApp, entity, expose } from 'holdfast/app'
+import { z } from 'zod'
+import { move, newPlayer, type Player, TICKS_PER_SECOND } from '../realtime/rules.js'
+
+export const Room = entity(
+  'room',
+  {
+    initialState: () => ({ goals: new Map<string, number>() }),
+    events: { scored: ({ goals }, name: string) => void goals.set(name, (goals.get(name) ?? 0) + 1) },
+  },
+  {
+    commands: { open() {} },
+    live: {
+      interval: 1_000 / TICKS_PER_SECOND,
+      input: z.object({ dx: z.int(), dy: z.int(), sequence: z.int(), goals: z.int() }),
+      initialState: () => ({ tick: 0, players: {} as Record<string, Player> }),
+      tick(ctx, world) {
+        world.tick++
+        for (const [name, input] of ctx.inputs) {
+          world.players[name] ??= newPlayer()
+          move(world.players[name], input)
+          if (input.goals > 0 && input.goals > (ctx.state.goals.get(name) ?? 0)) ctx.emit('scored', name)
+        }
+      },
+      views: { world: (world) => world },
+    },
+  },
+)
+
+export const Lobby = entity(
+  'lobby',
+  { initialState: () => ({ topic: 'welcome' }), events: {} },
+  { commands: { open() {} }, views: { topic: (state) => state.topic }, presence: { onConnect() {}, onDisconnect() {} } },
+)
+
+export const httpOptions = {
+  authenticate: (request: Request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
+  expose: [
+    expose(Room, { commands: ['open'], live: { views: ['world'], input: true } }),
+    expose(Lobby, { commands: ['open'], views: ['topic'] }),
+  ],
+}
+
+/** One host, like the servers that it is compared with. */
+export default defineApp({ ...httpOptions, minHosts: 1, maxHosts: 1, memoryMb: 1_024 })
