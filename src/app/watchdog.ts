@@ -107,7 +107,8 @@ export class WatchdogThread {
       result = action()
       return result
     } finally {
-      Promise.resolve(result).then(done, done)
+      if (result instanceof Promise) result.then(done, done)
+      else done()
     }
   }
 

@@ -78,10 +78,12 @@ export class Link {
     this.#cancelSilence()
     this.#cancelSilence = clock.setTimer(SILENCE_MS, this.#lose)
     this.#received++
-    this.#write('')
     try {
       const { header, lines } = this.#reader.read(text)!
-      this.#offsetMs = header - clock.monotonicMs()
+      if (header > 0) {
+        this.#offsetMs = header - clock.monotonicMs()
+        this.#write('')
+      }
       for (const line of lines) if (!this.#isClosed) this.#events.onMessage(JSON.parse(line))
     } catch (error) {
       // Later patches would build on the one that has failed. A new socket starts from whole values.

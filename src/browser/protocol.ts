@@ -2,7 +2,8 @@
  * The socket's protocol, which the server imports too. It is described in docs/reference/realtime.md.
  *
  * Each direction is a stream of JSON messages, one per line, which is cut into text frames. A frame starts with a number
- * and a space: the cluster's time from the server, and the count of frames received from the client.
+ * and a space. From the client, that is the count of frames received. From the server, it is the cluster's time if the
+ * client must acknowledge the frame, and otherwise 0.
  */
 
 export const PROTOCOL = 'holdfast.v1'

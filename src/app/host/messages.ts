@@ -126,8 +126,11 @@ export interface LivePollRequest extends EntityAddress {
   readonly watches: readonly LiveWatch[]
 }
 
-/** What brings a watcher to the newest value: encoded patches to apply in order, or else an encoded `Outcome`. */
-export type LiveChange = { readonly patches: readonly Uint8Array[] } | { readonly outcome: Uint8Array }
+/**
+ * What brings a watcher to the newest value: patches to apply in order, or else an encoded `Outcome`. A patch is JSON
+ * text, which a server passes on to its sockets without reading it.
+ */
+export type LiveChange = { readonly patches: readonly string[] } | { readonly outcome: Uint8Array }
 
 /** A change for the watchers at the positions `watches` of a `LivePollRequest`. */
 export type LiveUpdate = LiveChange & {
@@ -329,8 +332,8 @@ export function leaseBytes({ caller, input }: RenewedLease): number {
 }
 
 export function liveUpdateBytes(update: LiveUpdate): number {
-  const parts = 'outcome' in update ? [update.outcome] : update.patches
-  return parts.reduce((sum, { length }) => sum + length, 2 * ITEM_BYTES)
+  if ('outcome' in update) return 2 * ITEM_BYTES + update.outcome.length
+  return update.patches.reduce((sum, { length }) => sum + 3 * length, 2 * ITEM_BYTES)
 }
 
 export function isLongPoll({ op }: HostRequest): boolean {

@@ -80,14 +80,17 @@ export class Access {
   }
 
   #expectUnexpired(): void {
-    if (this.#exchange.shared.nowMs() < this.#expiresAtMs) return
+    if (this.#expiresAtMs === Number.POSITIVE_INFINITY || this.#exchange.shared.nowMs() < this.#expiresAtMs) return
     throw new HoldfastError('UNAUTHENTICATED', 'the authentication has expired; log in again')
   }
 
-  /** Checks the expiry time and a cluster permission. It calls no hook, so it is cheap enough for every event. */
-  async expectValid(permission = this.#policy.permission): Promise<void> {
+  /**
+   * Checks the expiry time and a cluster permission. It calls no hook, so it is cheap enough for every event. It returns
+   * a promise only if there is a permission to check, and may throw synchronously.
+   */
+  expectValid(permission = this.#policy.permission): Promise<void> | undefined {
     this.#expectUnexpired()
-    await this.#policy.guard?.recheck(this.#principal!, permission, this.#policy.type)
+    return this.#policy.guard?.recheck(this.#principal!, permission, this.#policy.type)
   }
 
   async authorize(action: Action): Promise<void> {

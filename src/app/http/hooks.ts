@@ -1,4 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
+import { protectBuiltIns } from '../entity/isolation/built-ins.js'
 import { expectUnshared } from '../entity/isolation/shared-objects.js'
 import { callHandler, logUnhandledRejection } from '../host/call-handler.js'
 import type { AppPorts, HandlerScope } from '../host/ports.js'
@@ -37,6 +38,17 @@ export function callWithoutTimeout<T>(deps: HookDeps, description: string, hook:
     }
     callHandler(deps, scope, hook).then(resolve, reject)
   })
+}
+
+/** Like `callHook`, for code that is synchronous. It needs neither a timer nor promises. */
+export function callSynchronously<T>(deps: HookDeps, description: string, hook: () => T): T {
+  const scope: HandlerScope = {
+    description,
+    timeoutMs: deps.limits.hookMs,
+    keepsCallerContext: true,
+    onUnhandledRejection: (error) => logUnhandledRejection(deps.logger, description, error),
+  }
+  return deps.userCode.runHandler(scope, () => protectBuiltIns(hook))
 }
 
 /**

@@ -44,7 +44,7 @@ export function valueFromJson(json: unknown): unknown {
 function objectToJson(value: object): unknown {
   if (isBytes(value)) return bytesToJson(value)
   if (value instanceof Date) return { $date: Number.isNaN(value.getTime()) ? null : value.toISOString() }
-  if (Array.isArray(value)) return Array.from(value, valueToJson)
+  if (Array.isArray(value)) return [...value].map(valueToJson)
   if (value instanceof Map) return { $map: Array.from(value, valueToJson) }
   if (value instanceof Set) return { $set: Array.from(value, valueToJson) }
   const mapped = mapObject(value, valueToJson)
@@ -92,7 +92,10 @@ function fromTaggedOther(name: string, content: unknown): { value: unknown } | n
 
 /** Copies own properties, whatever their names: an assignment to `__proto__` would not create one. */
 function mapObject(object: object, map: (value: unknown) => unknown): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(object).map(([name, value]) => [name, map(value)]))
+  // The spread makes `__proto__` an own property of the copy, so that an assignment to it is an ordinary one.
+  const mapped: Record<string, unknown> = { ...object }
+  for (const name of Object.keys(mapped)) mapped[name] = map(mapped[name])
+  return mapped
 }
 
 function invalidTag(name: string, content: unknown): HoldfastError {

@@ -1,8 +1,10 @@
 import { z } from 'zod'
 import type { Checkpoint } from '../../../src/app/entity/live/types.js'
+import type { Patch } from '../../../src/app/entity/patch/apply.js'
 import { keys, type ShardRecord } from '../../../src/app/entity/rows.js'
 import { livePollerOf } from '../../../src/app/host/app.js'
 import { type App, applyPatch, entity } from '../../../src/app/index.js'
+import { valueFromJson } from '../../../src/client/data/value-json.js'
 import type { SimulatedHost } from '../../../src/testing/index.js'
 import { type Fixture, scenario } from './fixtures.js'
 
@@ -88,15 +90,13 @@ export class Watcher<T = World> {
   stall: Promise<unknown> | null = null
 
   constructor(server: App, view = 'world', viewer: string | null = null) {
-    const read = async () => {
-      const options = { type: 'room', id: 'a', view, viewer, signal: new AbortController().signal }
-      for await (const { patch, isReset } of livePollerOf(server).watch(options)) {
-        this.values.push(applyPatch(this.last, patch))
-        if (isReset) this.resets.push(this.last)
-        await this.stall
-      }
-    }
-    read().catch((error) => {
+    const options = { type: 'room', id: 'a', view, viewer, signal: new AbortController().signal }
+    const watching = livePollerOf(server).watch(options, async ({ text, isReset }) => {
+      this.values.push(applyPatch(this.last, valueFromJson(JSON.parse(text)) as Patch))
+      if (isReset) this.resets.push(this.last)
+      await this.stall
+    })
+    watching.catch((error) => {
       this.error = error
     })
   }

@@ -69,6 +69,14 @@ describe('a live view on a page', () => {
       expect(page.resets).toBe(1)
     }))
 
+  it('is acknowledged four times a second, and not for every tick', () =>
+    inMatch(async ({ world, sleep }) => {
+      const page = new Page(world, 'ann')
+      await sleep(5_000)
+      expect(page.values.length).toBeGreaterThan(90)
+      expect(world.socket.up.frames.length).toBeLessThan(25)
+    }))
+
   it('is computed for the caller of its socket', () =>
     inMatch(async ({ world, sleep }) => {
       const pages = [new Page(world, 'ann'), new Page(world, 'bob'), new Page(world, null)]

@@ -1,7 +1,7 @@
 import { onAbort } from '../../../common/base/abort.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { type Outcome, unwrapOutcome } from '../../entity/outcome.js'
-import type { Patch } from '../../entity/patch/apply.js'
+import { joinPatchTexts, patchToText } from '../../entity/patch/json.js'
 import { decode } from '../../entity/values.js'
 import { type EntityAddress, LIVE_WATCHES_MAX, type LiveUpdate, type Success } from '../messages.js'
 import type { PendingRequest } from './requests.js'
@@ -15,25 +15,26 @@ export interface LiveWatchOptions extends EntityAddress {
 
 /** The way from a watcher's last value to the newest. Watchers with the same values get the same object. */
 export interface LivePatch {
-  /** It starts by replacing the whole value if the watcher has none, or is far behind. */
-  readonly patch: Patch
+  /** The patch as JSON text. It starts by replacing the whole value if the watcher has none, or is far behind. */
+  readonly text: string
   /** Whether the value may not follow from the last one, because it is the first from its entity's current host. */
   readonly isReset: boolean
-  /** The patch as the sockets send it. The first one to need it stores it here for the others. */
-  json?: string
 }
+
+/** Takes a change. If it returns a promise, the watch gets no further one until that has resolved. */
+type OnPatch = (update: LivePatch) => Promise<void> | undefined
 
 interface Watch {
   readonly options: LiveWatchOptions
+  readonly onPatch: OnPatch
   /** The entity's `type/id`. */
   readonly entity: string
   feed: string | null
   sequence: number
   /** The poll in flight that lists this watch. */
   poll: Poll | null
-  /** Settles the reader's wait. Null ends the watch. */
-  resolve(update: LivePatch | null): void
-  reject(error: unknown): void
+  hasEnded: boolean
+  fail(error: unknown): void
 }
 
 interface Poll {
@@ -54,40 +55,29 @@ export class LivePoller {
     this.#context = context
   }
 
-  /** Yields the changes of a live view. It waits for a value without a timeout, and throws if the view fails. */
-  async *watch(options: LiveWatchOptions): AsyncGenerator<LivePatch> {
+  /**
+   * Passes on the changes of a live view, until the signal aborts or the app closes. It waits for a value without a
+   * timeout, and rejects if the view or `onPatch` fails. An async iterator would cost several promises per socket and tick.
+   */
+  watch(options: LiveWatchOptions, onPatch: OnPatch): Promise<void> {
     const { type, id, signal } = options
-    const watch: Watch = {
-      options,
-      entity: `${type}/${id}`,
-      feed: null,
-      sequence: 0,
-      poll: null,
-      resolve() {},
-      reject() {},
-    }
-    const end = () => endWatch(watch)
-    const unlisten = onAbort(signal, end)
-    this.#context.polls.add(end)
-    try {
-      while (!this.#hasEnded(watch)) {
-        const update = await this.#next(watch)
-        if (update !== null) yield update
-      }
-    } finally {
-      this.#context.polls.delete(end)
-      unlisten()
-    }
-  }
-
-  #hasEnded({ options }: Watch): boolean {
-    return this.#context.isClosed || options.signal.aborted
-  }
-
-  #next(watch: Watch): Promise<LivePatch | null> {
+    const { polls, isClosed } = this.#context
     return new Promise((resolve, reject) => {
-      watch.resolve = resolve
-      watch.reject = reject
+      if (isClosed || signal.aborted) return resolve()
+      const end = () => {
+        polls.delete(end)
+        unlisten()
+        endWatch(watch)
+        resolve()
+      }
+      const fail = (error: unknown) => {
+        reject(error)
+        end()
+      }
+      const entity = `${type}/${id}`
+      const watch: Watch = { options, onPatch, entity, feed: null, sequence: 0, poll: null, hasEnded: false, fail }
+      const unlisten = onAbort(signal, end)
+      polls.add(end)
       this.#enqueue(watch)
     })
   }
@@ -104,7 +94,7 @@ export class LivePoller {
     const ready = this.#ready
     this.#ready = new Map()
     for (const all of ready.values()) {
-      const watches = all.filter((watch) => !this.#hasEnded(watch))
+      const watches = all.filter(({ hasEnded }) => !hasEnded)
       while (watches.length > 0) this.#poll(watches.splice(0, LIVE_WATCHES_MAX))
     }
   }
@@ -116,50 +106,54 @@ export class LivePoller {
     const poll = { request, open: watches.length }
     for (const watch of watches) watch.poll = poll
     request.promise.then(
-      (reply) => this.#onReply(watches, reply as Success | null),
+      (reply) => this.#onReply(poll, watches, reply as Success | null),
       (error) => {
-        for (const watch of watches) watch.reject(error)
+        for (const watch of watches) watch.fail(error)
       },
     )
   }
 
-  #onReply(watches: readonly Watch[], reply: Success | null): void {
+  #onReply(poll: Poll, watches: readonly Watch[], reply: Success | null): void {
     if (reply?.type !== 'live') return
-    for (const update of reply.updates) deliver(update, watches)
+    for (const update of reply.updates) this.#deliver(update, watches)
     for (const watch of watches) {
-      if (watch.poll === null) continue
+      if (watch.poll !== poll) continue
       watch.poll = null
       this.#enqueue(watch)
     }
   }
+
+  #deliver(update: LiveUpdate, listed: readonly Watch[]): void {
+    let change: LivePatch | undefined
+    for (const at of update.watches) {
+      const watch = listed[at]!
+      if (watch.hasEnded) continue
+      watch.poll = null
+      watch.feed = update.feed
+      watch.sequence = update.sequence
+      try {
+        change ??= { text: textOf(update), isReset: update.isReset }
+        const taken = watch.onPatch(change)
+        if (taken === undefined) this.#enqueue(watch)
+        else taken.then(() => this.#enqueue(watch), watch.fail)
+      } catch (error) {
+        watch.fail(error)
+      }
+    }
+  }
 }
 
-function deliver(update: LiveUpdate, listed: readonly Watch[]): void {
-  const watches = update.watches.map((at) => listed[at]!)
-  for (const watch of watches) {
-    watch.poll = null
-    watch.feed = update.feed
-    watch.sequence = update.sequence
-  }
-  try {
-    const change = { patch: patchOf(update), isReset: update.isReset }
-    for (const watch of watches) watch.resolve(change)
-  } catch (error) {
-    for (const watch of watches) watch.reject(error)
-  }
-}
-
-function patchOf(update: LiveUpdate): Patch {
-  if ('outcome' in update) return [{ op: 'replace', path: '', value: unwrapOutcome(decode<Outcome>(update.outcome)) }]
-  const { patches } = update
-  return patches.length === 1 ? decode(patches[0]!) : patches.flatMap((bytes) => decode<Patch>(bytes))
+/** Throws the error of a view that has failed. */
+function textOf(update: LiveUpdate): string {
+  if ('patches' in update) return joinPatchTexts(update.patches)
+  return patchToText([{ op: 'replace', path: '', value: unwrapOutcome(decode<Outcome>(update.outcome)) }])
 }
 
 /** Also ends the retries of a poll that has no other watch. */
 function endWatch(watch: Watch): void {
   const { poll } = watch
   watch.poll = null
-  watch.resolve(null)
+  watch.hasEnded = true
   if (poll === null) return
   poll.open--
   if (poll.open === 0) poll.request.resolve(null)

@@ -1,5 +1,5 @@
 /** The requests of a socket that concern a live state: watches of its views, and inputs. */
-import { valueFromJson, valueToJson } from '../../../client/data/value-json.js'
+import { valueFromJson } from '../../../client/data/value-json.js'
 import { onAbort } from '../../../common/base/abort.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityDefinition, expectId } from '../../entity/definition.js'
@@ -7,7 +7,7 @@ import { encodeInput } from '../../entity/live/inputs.js'
 import { livePollerOf } from '../../host/app.js'
 import type { LivePatch } from '../../host/caller/live.js'
 import type { EntityAddress } from '../../host/messages.js'
-import { callWithoutTimeout } from '../hooks.js'
+import { callSynchronously } from '../hooks.js'
 import type { SocketRequest } from './request.js'
 import { followWithRetries } from './view-retries.js'
 import { toWireError } from './wire-error.js'
@@ -22,18 +22,16 @@ export async function serveLiveWatch(request: SocketRequest): Promise<never> {
   const view = message.name!
   await request.authorizeStream({ operation: 'view', id: address.id, name: view })
   session.presence.hold(request)
-  return followWithRetries(request, async () => {
-    for await (const update of livePollerOf(app).watch({ ...address, view, viewer: access.caller, signal })) {
-      await access.expectValid()
-      request.pushJson(jsonOf(update), update.isReset)
-      if (session.wire.isCongested) await request.untilWritable()
-    }
-  })
-}
-
-function jsonOf(update: LivePatch): string {
-  update.json ??= JSON.stringify(valueToJson(update.patch))
-  return update.json
+  const send = ({ text, isReset }: LivePatch) => {
+    request.pushJson(text, isReset)
+    return session.wire.isCongested ? request.untilWritable() : undefined
+  }
+  const onPatch = (update: LivePatch) => {
+    const checked = access.expectValid()
+    return checked === undefined ? send(update) : checked.then(() => send(update))
+  }
+  const options = { ...address, view, viewer: access.caller, signal }
+  return followWithRetries(request, () => livePollerOf(app).watch(options, onPatch))
 }
 
 /**
@@ -48,10 +46,10 @@ export async function serveInput(request: SocketRequest, definition: EntityDefin
   if (signal.aborted) return
   onAbort(signal, () => session.presence.setInput(address, null))
   let isFirst = true
-  for await (const body of request.bodies()) {
+  for (let next = await request.nextBody(); next !== null; next = await request.nextBody()) {
     await access.expectValid()
-    const { input, error } = await checkInput(request, definition, body)
     if (signal.aborted) return
+    const { input, error } = checkInput(request, definition, next.body)
     session.presence.setInput(address, input)
     if (isFirst || error !== null) request.push({ body: error })
     isFirst = false
@@ -59,10 +57,9 @@ export async function serveInput(request: SocketRequest, definition: EntityDefin
 }
 
 /** A refused value removes the input before it, as would a reconnect, which resends only the refused one. */
-async function checkInput({ access: { shared } }: SocketRequest, definition: EntityDefinition, body: unknown) {
+function checkInput({ access: { shared } }: SocketRequest, definition: EntityDefinition, body: unknown) {
   try {
-    // A schema is synchronous, so it needs no timeout.
-    const input = await callWithoutTimeout(shared, 'a schema', () => encodeInput(definition, valueFromJson(body)))
+    const input = callSynchronously(shared, 'a schema', () => encodeInput(definition, valueFromJson(body)))
     return { input, error: null }
   } catch (error) {
     return { input: null, error: toWireError(shared, error) }

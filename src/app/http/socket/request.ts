@@ -15,6 +15,8 @@ import type { Wire } from './wire.js'
  */
 export type EndReason = 'ended' | 'lost'
 
+type WithBody = Pick<RequestMessage, 'body'>
+
 /** What a request needs from its session. */
 export interface RequestHost {
   readonly app: App
@@ -41,14 +43,15 @@ export class SocketRequest {
   updates = 0
   readonly #ended = new AbortController()
   #heldBytes = 0
-  /** The body of the last `set` message, until the handler has taken it. */
-  #nextBody: { readonly body: unknown } | null = null
-  #onBody = () => {}
+  /** The newest of the request's own message and its `set` messages, until the handler has taken its body. */
+  #unread: WithBody | null
+  #onBody: ((next: WithBody | null) => void) | null = null
 
   constructor(session: RequestHost, message: RequestMessage, access: Access) {
     this.session = session
     this.message = message
     this.access = access
+    this.#unread = message
   }
 
   get app(): App {
@@ -62,6 +65,7 @@ export class SocketRequest {
 
   end(reason: EndReason): void {
     this.#ended.abort(reason)
+    this.#onBody?.(null)
   }
 
   /** Stops the handler, and answers with `error`. */
@@ -95,23 +99,21 @@ export class SocketRequest {
   }
 
   setBody(body: unknown): void {
-    this.#nextBody = { body }
-    this.#onBody()
+    const waiter = this.#onBody
+    this.#onBody = null
+    if (waiter === null) this.#unread = { body }
+    else waiter({ body })
   }
 
-  /** Yields the request's body, and those of its `set` messages until it ends. It skips to the newest one. */
-  async *bodies(): AsyncGenerator<unknown> {
-    this.#nextBody ??= this.message as { body: unknown }
-    onAbort(this.signal, () => this.#onBody())
-    while (!this.signal.aborted) {
-      const next = this.#nextBody
-      this.#nextBody = null
-      if (next !== null) yield next.body
-      else
-        await new Promise<void>((resolve) => {
-          this.#onBody = resolve
-        })
-    }
+  /** Waits for the request's body, and then for those of its `set` messages. It skips to the newest, and ends with null. */
+  nextBody(): Promise<WithBody | null> {
+    const unread = this.#unread
+    this.#unread = null
+    return new Promise((resolve) => {
+      if (this.signal.aborted) resolve(null)
+      else if (unread !== null) resolve(unread)
+      else this.#onBody = resolve
+    })
   }
 
   /** Calls `action` once the socket's congestion has ended, unless the request ends first. */

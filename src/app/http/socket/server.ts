@@ -2,6 +2,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import type { HttpHandlerOptions } from '../options.js'
 import { endpointKey, endpointsOf } from './endpoints.js'
 import { FeedQuota } from './feed-quota.js'
+import { FlushQueue } from './flush-queue.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { MOVE_SPREAD_MS, type SessionDeps, SocketSession } from './session.js'
 
@@ -26,8 +27,9 @@ export class SocketServer {
     const { app, shared, random, guard, tracer } = deps
     const endpoints = new Map(expose.flatMap(endpointsOf).map((endpoint) => [endpointKey(endpoint), endpoint]))
     const feeds = new FeedQuota(shared)
+    const flushes = new FlushQueue(shared.clock)
     const admitCaller = (caller: string) => this.#admitCaller(caller)
-    this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, admitCaller }
+    this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, flushes, admitCaller }
     this.#graceMs = deps.graceMs
   }
 

@@ -14,7 +14,7 @@ import { every } from '../../host/timing.js'
 import type { Tracer } from '../../host/tracing.js'
 import type { App } from '../../host/types.js'
 import { Access, type AccessPolicy } from '../access.js'
-import { overloadedError, type ServiceState } from '../exchange.js'
+import { overloadedError } from '../exchange.js'
 import { ChangeOrder } from './change-order.js'
 import { type Endpoint, endpointKey } from './endpoints.js'
 import type { FeedQuota } from './feed-quota.js'
@@ -22,7 +22,7 @@ import { SocketMemory } from './memory.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { SocketPresence } from './presence.js'
 import { type EndReason, type RequestHost, SocketRequest } from './request.js'
-import { Wire } from './wire.js'
+import { Wire, type WireDeps } from './wire.js'
 import { toWireError } from './wire-error.js'
 
 const HEARTBEAT_MS = 2_000
@@ -37,9 +37,8 @@ const CLOSE_MS = 1_000
 const REQUEST_BYTES = 1024
 
 /** What the sessions of one server share. */
-export interface SessionDeps extends Pick<AccessPolicy, 'guard' | 'authenticate'> {
+export interface SessionDeps extends WireDeps, Pick<AccessPolicy, 'guard' | 'authenticate'> {
   readonly app: App
-  readonly shared: ServiceState
   readonly random: Random
   readonly tracer: Tracer | undefined
   readonly endpoints: ReadonlyMap<string, Endpoint>
@@ -80,7 +79,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     this.#usedMs = shared.clock.monotonicMs()
     this.#order = new ChangeOrder(shared.limits.socketRequestsMax)
     this.#memory = new SocketMemory(shared, () => this.#drop())
-    this.wire = new Wire(shared, port, {
+    this.wire = new Wire(deps, port, {
       onMessage: (line) => this.#onMessage(line),
       onFault: (code, reason) => this.#close(code, reason),
       onBuffered: () => this.trackMemory(0),

@@ -6,12 +6,29 @@ import {
   toFrames,
 } from '../../../browser/protocol.js'
 import type { ServiceState } from '../exchange.js'
+import type { FlushQueue } from './flush-queue.js'
 import type { SocketPort } from './port.js'
 
-/** Streams wait while a frame has been unacknowledged for this long, or this much text is. */
+/**
+ * An acknowledgement costs as much as an update, so a frame asks for one only if this much time or text has passed since
+ * the last frame that has asked for one or got one.
+ */
+const ACKNOWLEDGEMENT_GAP = { ms: 250, length: 16 * 1024 }
+/** Streams wait while an acknowledgement has been due for this long, or this much text is unacknowledged. */
 const CONGESTION = { ms: 500, length: 1024 * 1024 }
 /** This much text counts as one message toward the rate limit. */
 const MESSAGE_COST_LENGTH = 4 * 1024
+
+interface SentFrame {
+  readonly sentMs: number
+  readonly length: number
+  readonly asksForAcknowledgement: boolean
+}
+
+export interface WireDeps {
+  readonly shared: ServiceState
+  readonly flushes: FlushQueue
+}
 
 interface WireEvents {
   onMessage(line: string): void
@@ -32,14 +49,18 @@ export class Wire {
    */
   aliveAtMs = Number.NEGATIVE_INFINITY
   readonly #shared: ServiceState
+  readonly #flushes: FlushQueue
   readonly #port: SocketPort
   readonly #events: WireEvents
   readonly #reader = new FrameReader()
-  readonly #unacknowledged: { readonly sentMs: number; readonly length: number }[] = []
+  readonly #unacknowledged: SentFrame[] = []
   /** Callbacks that wait for the congestion to end, oldest first. */
   readonly #waiters = new Set<() => void>()
   #acknowledged = 0
   #unacknowledgedLength = 0
+  /** When the last frame that asks for an acknowledgement was sent, and the length of the frames after it. */
+  #askedMs = Number.NEGATIVE_INFINITY
+  #unaskedLength = 0
   #outgoing = ''
   /** When the client last acknowledged a frame, or sent more of a long message, behind which its acknowledgements queue. */
   #progressMs: number
@@ -51,7 +72,8 @@ export class Wire {
   #cancelPause: (() => void) | null = null
   #isClosed = false
 
-  constructor(shared: ServiceState, port: SocketPort, events: WireEvents) {
+  constructor({ shared, flushes }: WireDeps, port: SocketPort, events: WireEvents) {
+    this.#flushes = flushes
     this.#shared = shared
     this.#port = port
     this.#events = events
@@ -63,8 +85,9 @@ export class Wire {
   }
 
   get isCongested(): boolean {
-    const oldestMs = this.#unacknowledged[0]?.sentMs ?? Number.POSITIVE_INFINITY
-    return this.#backlog >= CONGESTION.length || this.#shared.clock.monotonicMs() - oldestMs >= CONGESTION.ms
+    if (this.#backlog >= CONGESTION.length) return true
+    const oldest = this.#unacknowledged.find((frame) => frame.asksForAcknowledgement)
+    return oldest !== undefined && this.#shared.clock.monotonicMs() - oldest.sentMs >= CONGESTION.ms
   }
 
   /** The port's count exposes a client that acknowledges frames without reading them. */
@@ -87,7 +110,7 @@ export class Wire {
   sendJson(json: string): void {
     if (this.#isClosed) return
     const line = `${json}\n`
-    if (this.#outgoing === '') this.#shared.clock.defer(() => this.#outgoing !== '' && this.#flush())
+    if (this.#outgoing === '') this.#flushes.add(this.#flushQueued)
     this.#outgoing += line
     this.#events.onBuffered()
   }
@@ -130,7 +153,7 @@ export class Wire {
 
   /** Sends what is queued, and stops. */
   close(): void {
-    if (this.#outgoing !== '') this.#flush()
+    this.#flushQueued()
     this.#isClosed = true
     this.#reader.partial = ''
     this.#waiters.clear()
@@ -143,12 +166,24 @@ export class Wire {
     this.#events.onFault(CLOSE_CODES.protocolError, reason)
   }
 
+  readonly #flushQueued = (): void => {
+    if (this.#outgoing !== '') this.#flush()
+  }
+
   #flush(): void {
     const sentMs = this.#shared.clock.monotonicMs()
-    const frames = toFrames(Math.floor(this.#shared.nowMs()), this.#outgoing)
+    this.#unaskedLength += this.#outgoing.length
+    const asksForAcknowledgement =
+      this.#unaskedLength >= ACKNOWLEDGEMENT_GAP.length ||
+      sentMs - Math.max(this.#askedMs, this.acknowledgedSentMs) >= ACKNOWLEDGEMENT_GAP.ms
+    if (asksForAcknowledgement) {
+      this.#askedMs = sentMs
+      this.#unaskedLength = 0
+    }
+    const frames = toFrames(asksForAcknowledgement ? Math.floor(this.#shared.nowMs()) : 0, this.#outgoing)
     this.#outgoing = ''
     for (const frame of frames) {
-      this.#unacknowledged.push({ sentMs, length: frame.length })
+      this.#unacknowledged.push({ sentMs, length: frame.length, asksForAcknowledgement })
       this.#unacknowledgedLength += frame.length
       this.#port.send(frame)
     }

@@ -11,6 +11,7 @@ const FRAME_BYTES_MAX = 64 * 1024
 const CONTROL_FRAMES_PER_SECOND_MAX = 20
 /** The close codes of a client that has left on purpose, and of a page that has been closed. */
 const CLEAN_CLOSE_CODES = [1000, 1001]
+const AS_TEXT = { binary: false }
 
 /** The arguments of a Node server's `upgrade` event. */
 export type UpgradeArguments = [request: IncomingMessage, socket: Duplex, head: Buffer]
@@ -60,7 +61,8 @@ class WsPort implements SocketPort {
   }
 
   send(text: string): void {
-    if (this.#webSocket.readyState === this.#webSocket.OPEN) this.#webSocket.send(text)
+    // A small buffer comes from a pool. For a string, Node would allocate memory in every write.
+    if (this.#webSocket.readyState === this.#webSocket.OPEN) this.#webSocket.send(Buffer.from(text), AS_TEXT)
   }
 
   pause(): void {

@@ -1,8 +1,10 @@
 /** The code around a live state. Nobody waits for a tick, so its failures appear in the log. */
 import assert from 'node:assert/strict'
+import type { Patch } from '../../../../src/app/entity/patch/apply.js'
 import { encode } from '../../../../src/app/entity/values.js'
 import { livePollerOf } from '../../../../src/app/host/app.js'
 import { applyPatch, type Schema } from '../../../../src/app/index.js'
+import { valueFromJson } from '../../../../src/client/data/value-json.js'
 import { andThen, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'
 import { ENTITY_CELLS } from './entity-handlers.js'
@@ -156,7 +158,12 @@ export const inputSchema: Place = {
 }
 
 async function firstValue({ app }: Parameters<Program['run']>[0], user: string, view: string): Promise<unknown> {
-  const options = { type: 'profile', id: user, view, viewer: user, signal: new AbortController().signal }
-  for await (const { patch } of livePollerOf(app).watch(options)) return applyPatch(undefined, patch)
-  return undefined
+  const first = new AbortController()
+  let value: unknown
+  await livePollerOf(app).watch({ type: 'profile', id: user, view, viewer: user, signal: first.signal }, ({ text }) => {
+    value = applyPatch(undefined, valueFromJson(JSON.parse(text)) as Patch)
+    first.abort()
+    return undefined
+  })
+  return value
 }

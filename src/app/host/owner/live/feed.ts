@@ -2,12 +2,13 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import type { AppLimits } from '../../../entity/limits.js'
 import { type Outcome, RejectedError, rejectionOutcome } from '../../../entity/outcome.js'
 import { diff } from '../../../entity/patch/diff.js'
+import { patchToText } from '../../../entity/patch/json.js'
 import { encode, encodeChecked } from '../../../entity/values.js'
 import type { LiveChange } from '../../messages.js'
 
 /** A watcher that is further behind gets the whole value. */
 const PATCHES_MAX = 8
-const PATCH_BYTES_MAX = 64 * 1024
+const PATCH_LENGTH_MAX = 64 * 1024
 
 /**
  * The values of one live view for one viewer, or for all of them. Each value is computed, diffed and encoded at most
@@ -26,7 +27,7 @@ export class LiveFeed {
   #last: { readonly reply: unknown } | null = null
   #outcome: Uint8Array | null = null
   /** The patches that lead up to the newest value. */
-  #patches: Uint8Array[] = []
+  #patches: string[] = []
 
   constructor(name: string, limits: AppLimits, evaluate: (state: object, previous: unknown) => unknown) {
     this.name = name
@@ -66,10 +67,9 @@ export class LiveFeed {
     if (patch?.length === 0) return
     this.sequence++
     this.#outcome = null
-    // The bytes are copied, because they are a view into the encoder's buffer and would keep all of it alive.
-    const bytes = patch && encode(patch).slice()
-    if (bytes === null || bytes.length > PATCH_BYTES_MAX) this.#patches = []
-    else this.#patches.push(bytes)
+    const text = patch && patchToText(patch)
+    if (text === null || text.length > PATCH_LENGTH_MAX) this.#patches = []
+    else this.#patches.push(text)
     if (this.#patches.length > PATCHES_MAX) this.#patches.shift()
   }
 

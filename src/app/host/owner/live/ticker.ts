@@ -5,6 +5,11 @@ import type { ShardServices } from '../services.js'
 const CATCH_UP_TICKS_MAX = 3
 /** Ticks pause once a write has waited this long, so that a former owner or an outage cannot run far ahead of the store. */
 const WRITE_WAIT_MS_MAX = 2_000
+/**
+ * The shards of a type take turns in this many groups. Those of a group share a turn of the event loop, and their
+ * checkpoints share a sync on the nodes. A single group would make inputs and commands wait for all ticks of the host.
+ */
+const GROUPS = 4
 
 export interface Ticking {
   /** Runs up to `count` ticks, and returns how many have succeeded. */
@@ -15,7 +20,7 @@ export interface Ticking {
 
 /**
  * Drives the ticks of a shard's entities at a fixed rate. They all tick on one timer, and write their checkpoints
- * in the same tick, which makes one batch of them. The shards of a type are spread evenly over time.
+ * in the same tick, which makes one batch of them.
  */
 export class Ticker {
   readonly #shard: ShardServices
@@ -63,10 +68,14 @@ export class Ticker {
     return this.#shard.definition.live!
   }
 
+  /** The fraction of their interval by which this shard's ticks and checkpoints are ahead of the first group's. */
+  get #phase(): number {
+    return (this.#shard.key[2] % GROUPS) / GROUPS
+  }
+
   /** The current time in ticks. */
   #position(): number {
-    const { host, key, definition } = this.#shard
-    return host.ports.clock.monotonicMs() / this.#live.intervalMs + key[2] / definition.shards
+    return this.#shard.host.ports.clock.monotonicMs() / this.#live.intervalMs + this.#phase
   }
 
   #setTimer(): void {
@@ -86,10 +95,10 @@ export class Ticker {
   }
 
   #runUpTo(tick: number): void {
-    const { commits, definition, host, key } = this.#shard
+    const { commits, definition, host } = this.#shard
     const { clock, metrics } = host.ports
     const due = tick - this.#lastTick
-    const periodOf = (each: number) => Math.floor((each + key[2]) / this.#live.ticksPerCheckpoint)
+    const periodOf = (each: number) => Math.floor(each / this.#live.ticksPerCheckpoint + this.#phase)
     const isCheckpointDue = periodOf(tick) > periodOf(this.#lastTick)
     const isPaused = clock.monotonicMs() - commits.waitingSinceMs >= WRITE_WAIT_MS_MAX
     this.#lastTick = tick
