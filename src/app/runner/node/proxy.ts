@@ -5,7 +5,7 @@ import { type HostPort, isLoopback, parseAddress } from '../../../common/process
 import { listenOn } from '../../http/server.js'
 import type { Runner } from '../types.js'
 
-const LIMITS = { waitingMax: 1_000, waitMs: 30_000, connectionsMax: 10_000 }
+const LIMITS = { waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
 const CONNECT_TIMEOUT_MS = 2_000
 const RETRY_DELAY_MS = 50
 /** How long a client may take to read the rest of a response, after the other side has closed. */
