@@ -42,7 +42,7 @@ await runCommand(
       systems: { value: 'holdfast,colyseus', about: `some of ${SYSTEMS.join()}; deployed is Holdfast behind a runner` },
       rooms: { value: 60, min: 0, max: 1_000, about: `rooms of ${ROOM_PLAYERS} players; 0 skips them` },
       sockets: { value: 10_000, min: 0, max: 20_000, about: 'idle sockets; 0 skips them' },
-      'warm-up': { value: 6, min: 0, max: 600, about: 'seconds of play before the rooms are measured' },
+      'warm-up': { value: 10, min: 0, max: 600, about: 'seconds of play before the rooms are measured' },
       seconds: { value: 6, min: 1, max: 600, about: 'duration of each measurement' },
     },
     secondsMax: (options) => SYSTEMS.length * (200 + options['warm-up'] + 2 * options.seconds),
@@ -122,12 +122,15 @@ async function measureIdle({ start }: System, { sockets, seconds }: Options): Pr
   const memoryOf = (pids: readonly number[]) => pids.reduce((sum, pid) => sum + anonymousBytes(pid), 0)
   const before = { host: memoryOf([server.hostPid]), runner: memoryOf(server.runnerPids) }
   try {
+    const startMs = performance.now()
     await fillRooms({ players: sockets, size: LOBBY_PLAYERS }, (seat) => server.idle(seat))
+    process.stderr.write(`opened ${sockets} sockets in ${Math.round((performance.now() - startMs) / 1_000)} s\n`)
     await sleep(SETTLE_MS)
     const { opened } = meter
     const usage = await meter.measure(seconds)
     const violations: string[] = []
-    if (meter.sockets.length < sockets) violations.push(`only ${meter.sockets.length} of ${sockets} sockets stayed open`)
+    if (meter.sockets.length < sockets)
+      violations.push(`only ${meter.sockets.length} of ${sockets} sockets stayed open`)
     if (meter.opened > opened) violations.push(`idle clients reconnected ${meter.opened - opened} times`)
     const hostBytes = memoryOf([server.hostPid]) - before.host
     return { usage, hostBytes, runnerBytes: memoryOf(server.runnerPids) - before.runner, violations }

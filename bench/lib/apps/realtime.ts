@@ -30,7 +30,11 @@ export const Room = entity(
 export const Lobby = entity(
   'lobby',
   { initialState: () => ({ topic: 'welcome' }), events: {} },
-  { commands: { open() {} }, views: { topic: (state) => state.topic }, presence: { onConnect() {}, onDisconnect() {} } },
+  {
+    commands: { open() {} },
+    views: { topic: (state) => state.topic },
+    presence: { onConnect() {}, onDisconnect() {} },
+  },
 )
 
 export const httpOptions = {

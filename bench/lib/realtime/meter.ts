@@ -37,7 +37,8 @@ export class Meter {
     await sleep(1_000 * seconds)
     const usage = this.#totals(sockets)
     const elapsedSeconds = (performance.now() - startMs) / 1_000
-    for (const name of Object.keys(usage) as (keyof Usage)[]) usage[name] = (usage[name] - before[name]) / elapsedSeconds
+    for (const name of Object.keys(usage) as (keyof Usage)[])
+      usage[name] = (usage[name] - before[name]) / elapsedSeconds
     return usage
   }
 

@@ -42,8 +42,10 @@ export class StoreWrites {
     const countMax = Math.ceil(this.#seconds * CHECKPOINTS_PER_SECOND) + 1
     const [room, count] = [...this.#checkpoints].find(([, each]) => each > countMax) ?? []
     if (room !== undefined) violations.push(`${room} wrote ${count} checkpoints; expected at most ${countMax}`)
-    if (this.#checkpoints.size !== rooms) violations.push(`${this.#checkpoints.size} of ${rooms} rooms wrote checkpoints`)
-    if (this.shardRecordsPerSecond > this.checkpointsPerSecond) violations.push('shards wrote more often than their rooms')
+    if (this.#checkpoints.size !== rooms)
+      violations.push(`${this.#checkpoints.size} of ${rooms} rooms wrote checkpoints`)
+    if (this.shardRecordsPerSecond > this.checkpointsPerSecond)
+      violations.push('shards wrote more often than their rooms')
     return violations
   }
 
