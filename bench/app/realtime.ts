@@ -41,7 +41,7 @@ await runCommand(
     settings: {
       systems: { value: 'holdfast,colyseus', about: `some of ${SYSTEMS.join()}; deployed is Holdfast behind a runner` },
       rooms: { value: 60, min: 0, max: 1_000, about: `rooms of ${ROOM_PLAYERS} players; 0 skips them` },
-      sockets: { value: 10_000, min: 0, max: 20_000, about: 'idle sockets; 0 skips them' },
+      sockets: { value: 10_000, min: 0, max: 10_000, about: 'idle sockets; 0 skips them' },
       'warm-up': { value: 10, min: 0, max: 600, about: 'seconds of play before the rooms are measured' },
       seconds: { value: 6, min: 1, max: 600, about: 'duration of each measurement' },
     },

@@ -5,7 +5,7 @@ export const gatewayLimits = {
   /** Large enough for the largest arguments of a call, encoded in base64. */
   bodyBytesMax: 2 * MiB,
   /** Connections beyond this number are closed immediately. */
-  connectionsMax: 20_000,
+  connectionsMax: 12_000,
   /**
    * The total memory of open requests: bodies, unsent responses, the last value of each patch stream, and
    * `requestBytes` of overhead each.

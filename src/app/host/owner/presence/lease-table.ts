@@ -32,11 +32,10 @@ export class LeaseTable {
   sweeps = 0
   readonly #servers = new Map<string, ServerLeases>()
   readonly #byCaller = new Map<string, Set<Lease>>()
-  readonly #inputs = new Map<string, Uint8Array>()
-  /** The callers whose entries in `#inputs` are out of date. */
-  readonly #changedCallers = new Set<string>()
   readonly #onRenewed: (caller: string) => void
   #size = 0
+  /** Caches `inputs`. */
+  #inputs: Map<string, Uint8Array> | null = null
 
   constructor(onRenewed: (caller: string) => void) {
     this.#onRenewed = onRenewed
@@ -53,11 +52,11 @@ export class LeaseTable {
 
   /** The encoded input of each caller. Among a caller's sockets, the last change wins. */
   get inputs(): ReadonlyMap<string, Uint8Array> {
-    for (const caller of this.#changedCallers) {
-      const input = latestInputOf(this.#byCaller.get(caller) ?? [])
-      if (input === null) this.#inputs.delete(caller)
-      else this.#inputs.set(caller, input.value)
-      this.#changedCallers.delete(caller)
+    if (this.#inputs !== null) return this.#inputs
+    this.#inputs = new Map()
+    for (const [caller, leases] of this.#byCaller) {
+      const input = latestInputOf(leases)
+      if (input !== null) this.#inputs.set(caller, input.value)
     }
     return this.#inputs
   }
@@ -121,17 +120,14 @@ export class LeaseTable {
     this.#size--
     const leases = this.#byCaller.get(lease.caller)!
     leases.delete(lease)
-    if (leases.size > 0) return
-    this.#byCaller.delete(lease.caller)
-    this.#inputs.delete(lease.caller)
-    this.#changedCallers.delete(lease.caller)
+    if (leases.size === 0) this.#byCaller.delete(lease.caller)
   }
 
   #setInput(lease: Lease | undefined, input: LeaseInput | null): void {
     if (lease === undefined || isSameInput(lease.input, input)) return
     // Copy the bytes, because they are a view into a whole frame.
     lease.input = input && { value: new Uint8Array(input.value), changedAt: input.changedAt }
-    this.#changedCallers.add(lease.caller)
+    this.#inputs = null
   }
 }
 
