@@ -77,6 +77,14 @@ describe('a live view on a page', () => {
       expect(world.socket.up.frames.length).toBeLessThan(25)
     }))
 
+  it("still brings the cluster's time to a page whose inputs acknowledge every frame", () =>
+    inMatch(async ({ world, sleep }) => {
+      const page = new Page(world, 'ann')
+      for (const step of upTo(100)) await sleep(50).then(() => page.setInput(`step ${step}`))
+      const lastFrames = world.socket.down.frames.slice(-50)
+      expect(lastFrames.filter((frame) => !frame.startsWith('0 '))).not.toEqual([])
+    }))
+
   it('is computed for the caller of its socket', () =>
     inMatch(async ({ world, sleep }) => {
       const pages = [new Page(world, 'ann'), new Page(world, 'bob'), new Page(world, null)]

@@ -115,7 +115,7 @@ export class Wire {
     this.#events.onBuffered()
   }
 
-  /** Sends a frame, even an empty one, and checks that the client keeps up. */
+  /** Sends a frame that asks for an acknowledgement, even an empty one, and checks that the client keeps up. */
   heartbeat(): void {
     const { clock, limits } = this.#shared
     const nowMs = clock.monotonicMs()
@@ -125,7 +125,8 @@ export class Wire {
     if (nowMs - this.#progressMs >= limits.stallMs) return this.#events.onFault(CLOSE_CODES.reconnect, 'silent')
     if (length > 0 && nowMs - this.#partialSinceMs >= uploadMs)
       return this.#events.onFault(CLOSE_CODES.reconnect, 'a message is incomplete')
-    this.#flush()
+    // Such a frame also carries the time, which a client that acknowledges everything unasked would otherwise never get.
+    this.#flush({ mustAsk: true })
     this.#wakeWaiters()
     this.#events.onBuffered()
   }
@@ -170,12 +171,13 @@ export class Wire {
     if (this.#outgoing !== '') this.#flush()
   }
 
-  #flush(): void {
+  #flush({ mustAsk = false } = {}): void {
     const sentMs = this.#shared.clock.monotonicMs()
     this.#unaskedLength += this.#outgoing.length
     const asksForAcknowledgement =
+      mustAsk ||
       this.#unaskedLength >= ACKNOWLEDGEMENT_GAP.length ||
-      sentMs - Math.max(this.#askedMs, this.acknowledgedSentMs) >= ACKNOWLEDGEMENT_GAP.ms
+      sentMs - Math.max(this.#askedMs, this.aliveAtMs) >= ACKNOWLEDGEMENT_GAP.ms
     if (asksForAcknowledgement) {
       this.#askedMs = sentMs
       this.#unaskedLength = 0
