@@ -15,9 +15,14 @@ const UNUSED_MS = 2_000
 /** The longest that a stopping host waits for its tasks. */
 export const GRACE_MS_MAX = 15 * 60_000
 const UTILIZATION_TARGET = 0.7
-/** Idle sockets use no CPU, but memory and connections. A host should have room for those of another that fails. */
-const SOCKETS_PER_MB = 8
-const SOCKETS_TARGET_MAX = 5_000
+/**
+ * A host should have room for the sockets of another that fails, so these targets are half of what it can hold. An idle
+ * socket takes up to 50 KiB, and the heartbeats of 10,000 can take most of a core (`npm run bench -- realtime`).
+ */
+const SOCKETS_PER_MB = 10
+const SOCKETS_TARGET = { min: 100, max: 5_000 }
+/** The memory of a host without sockets. */
+const HOST_BASE_MB = 100
 const OVERLOAD_MS = 10_000
 const SCALE_OUT_INTERVAL_MS = 5_000
 const SURPLUS_MS = 60_000
@@ -102,7 +107,8 @@ export function backlogOf({ loads }: Situation, taskId: string): number {
 
 function hostsForSockets({ loads, manifest }: Situation): number {
   const count = [...loads.values()].reduce((sum, { sockets = 0 }) => sum + sockets, 0)
-  return Math.ceil(count / Math.min(SOCKETS_TARGET_MAX, SOCKETS_PER_MB * manifest.settings.memoryMb))
+  const forMemory = SOCKETS_PER_MB * (manifest.settings.memoryMb - HOST_BASE_MB)
+  return Math.ceil(count / Math.min(SOCKETS_TARGET.max, Math.max(SOCKETS_TARGET.min, forMemory)))
 }
 
 /** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */

@@ -4,7 +4,7 @@ import { EMPTY_PLAN, type PlannedHost } from '../../../src/app/deploy/rows.js'
 import { task } from '../../../src/app/index.js'
 import { Autoscaler, reasonInUse } from '../../../src/app/runner/demand.js'
 
-const settings = { minHosts: 0, maxHosts: 6, idleTimeoutMs: 1_000, memoryMb: 100 }
+const settings = { minHosts: 0, maxHosts: 6, idleTimeoutMs: 1_000, memoryMb: 180 }
 const manifest = manifestOf([task('work', { concurrency: 10 }, () => {})], settings)
 
 /** Spreads a total load over hosts that start at once. Returns the number of hosts by the second in which it changes. */
@@ -55,7 +55,7 @@ describe('the autoscaler', () => {
     expect(scale((second) => ({ cores: second < 200 ? 1.5 : 1 }))).toEqual({ 10: 2, 21: 3, 260: 2 })
   })
 
-  it('has a host for every eight idle sockets per MiB', () => {
+  it('gives a host ten idle sockets for each MiB beyond its first 100', () => {
     expect(scale((second) => ({ sockets: second < 20 ? 2_000 : 900 }))).toEqual({ 0: 2, 5: 3, 80: 2 })
   })
 
