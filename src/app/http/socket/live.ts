@@ -41,7 +41,10 @@ export async function serveLiveWatch(request: SocketRequest): Promise<never> {
 export async function serveInput(request: SocketRequest, definition: EntityDefinition): Promise<void> {
   const { access, session, signal } = request
   const address = addressOf(request)
-  if (access.caller === null) throw new HoldfastError('PERMISSION_DENIED', 'an anonymous caller cannot set an input')
+  if (access.caller === null) {
+    const advice = "the server's authenticate must return a name, and after a login the page must call reconnect()"
+    throw new HoldfastError('PERMISSION_DENIED', `an anonymous caller cannot set an input; ${advice}`)
+  }
   await request.authorizeStream({ operation: 'input', id: address.id })
   if (signal.aborted) return
   onAbort(signal, () => session.presence.setInput(address, null))

@@ -31,6 +31,7 @@ export class SocketServer {
     const admitCaller = (caller: string) => this.#admitCaller(caller)
     this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, flushes, admitCaller }
     this.#graceMs = deps.graceMs
+    if (authenticate === undefined && !guard) this.#warnOfAnonymousPresence()
   }
 
   accept(port: SocketPort, handshake: SocketHandshake): SocketEvents {
@@ -51,6 +52,16 @@ export class SocketServer {
     for (const session of sessions) session.move({ inMs: this.#deps.random.next() * spreadMs, withinMs })
     for (const session of sessions) await session.closed
     this.#deps.feeds.close()
+  }
+
+  /** This is not an error, because a server may show to spectators what the callers of another server do. */
+  #warnOfAnonymousPresence(): void {
+    const { endpoints, shared } = this.#deps
+    const types = new Set([...endpoints.values()].filter(({ makesPresent }) => makesPresent).map(({ type }) => type))
+    for (const type of types) {
+      const problem = `without the option authenticate, no page is ever present in ${type}, or starts its live state`
+      shared.logger.log('warn', `${problem}; add one that returns a name for each user or guest`)
+    }
   }
 
   #admitCaller(caller: string): () => void {

@@ -19,6 +19,7 @@ import { ChangeOrder } from './change-order.js'
 import { type Endpoint, endpointKey } from './endpoints.js'
 import type { FeedQuota } from './feed-quota.js'
 import { SocketMemory } from './memory.js'
+import { notServedError } from './not-served.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { SocketPresence } from './presence.js'
 import { type EndReason, type RequestHost, SocketRequest } from './request.js'
@@ -204,10 +205,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   #admit(message: RequestMessage): Endpoint {
     const { endpoints, shared } = this.#deps
     const endpoint = endpoints.get(endpointKey(message))
-    if (endpoint === undefined) {
-      const what = formatArgument([message.op, message.type, message.name ?? ''].join(' ').trim())
-      throw new HoldfastError('NOT_FOUND', `${what} is not served; list it in the expose option`)
-    }
+    if (endpoint === undefined) throw notServedError(message, endpoints)
     if (this.#requests.size >= shared.limits.socketRequestsMax || !this.hasRoom()) throw overloadedError()
     return endpoint
   }
