@@ -1,5 +1,6 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
+import { IGNORE_FILE } from '../../src/app/deploy/packaging/exclusions.js'
 
 /** An editor may save a file in several steps. */
 const DEBOUNCE_MS = 100
@@ -49,7 +50,8 @@ export class SourceWatcher {
 
   #onEvent(path: string): void {
     const isInFolder = this.#folders.has(dirname(path)) && !SCRATCH_FILE.test(basename(path))
-    if (!this.#files.has(path) && !isInFolder && !(this.includesSiblings && SOURCE_FILE.test(path))) return
+    const isSibling = this.includesSiblings && SOURCE_FILE.test(path)
+    if (!this.#files.has(path) && !isInFolder && !isSibling && basename(path) !== IGNORE_FILE) return
     clearTimeout(this.#timer)
     this.#timer = setTimeout(this.#onChange, DEBOUNCE_MS)
   }
