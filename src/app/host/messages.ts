@@ -82,6 +82,8 @@ export interface PollRequest extends EntityAddress {
   readonly after: number | null
   /** The feed that produced the watcher's current value. If the same feed serves this poll, it replies with patches. */
   readonly baseFeed: string | null
+  /** Asks any feed other than `baseFeed` for its value, even if there is no new revision. */
+  readonly resendsAfterMove?: boolean
   /** The first poll of a watcher is linearizable, and does not wait for a change. */
   readonly isFirst: boolean
 }

@@ -11,6 +11,11 @@ import type { PendingRequest, RequestTracker } from './requests.js'
 export interface AnyWatchOptions extends EntityWatchOptions {
   readonly view?: readonly [string, ...unknown[]]
   readonly mode?: 'values' | 'patches' | 'events'
+  /**
+   * With `mode: 'patches'`, also yields the whole value after the entity has moved, because its new host may run other
+   * code for the view. That repeats a revision, which the public `watch` never does, so only sockets ask for it.
+   */
+  readonly resendsAfterMove?: boolean
 }
 
 export interface WatchContext {
@@ -34,6 +39,7 @@ export async function* watch(
   const args = encodeChecked('the arguments', viewArgs, context.limits)
   const isStopped = () => context.isClosed || signal?.aborted === true
   let request: PollRequest = { op: 'poll', type, id, view, args, after: from, baseFeed: null, isFirst: true }
+  if (options.resendsAfterMove) request = { ...request, resendsAfterMove: true }
   while (!isStopped()) {
     const reply = await awaitPoll(context, signal, context.requests.query(request, request.isFirst ? timeoutMs : null))
     if (reply?.type !== 'updates') return
@@ -71,6 +77,7 @@ function expectWatchOptions(options: AnyWatchOptions): void {
   expectOptions(options, {
     view: 'an array or undefined',
     mode: 'a string or undefined',
+    resendsAfterMove: 'true or false or undefined',
     from: 'a whole number or undefined',
     signal: 'an AbortSignal or undefined',
   })

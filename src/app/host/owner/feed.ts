@@ -121,10 +121,11 @@ export class WatchFeed {
     const newest = this.#items.at(-1)
     if (newest === undefined) return false
     const after = request.after ?? (this.view === null ? Math.min(revisionAtStart, this.#committed) : -1)
-    const skips = after < this.from
+    const hasMoved = request.resendsAfterMove === true && ![null, this.#name].includes(request.baseFeed)
+    const skips = after < this.from || hasMoved
     if (skips && newest.revision < revisionAtStart) return false
     const updates = skips
-      ? [{ revision: newest.revision, bytes: newest.bytes }]
+      ? [{ revision: Math.max(after, newest.revision), bytes: newest.bytes }]
       : this.#updates(after, request.baseFeed)
     if (updates.length === 0 && !evenIfEmpty) return false
     // Advance an event watcher past commits without events, so that its position does not fall into trimmed history.

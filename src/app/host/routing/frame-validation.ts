@@ -76,6 +76,7 @@ const hasFieldsOfRequest = byOp(
       args: isArguments,
       after: orNull(isCount),
       baseFeed: orNull(isText),
+      resendsAfterMove: anyOf(exactly(undefined), isFlag),
       isFirst: isFlag,
     },
     live: { watches: (value: unknown) => isLiveWatchList(value) && (value as unknown[]).length <= LIVE_WATCHES_MAX },

@@ -126,7 +126,8 @@ async function serveWatch(request: SocketRequest): Promise<never> {
   const view = viewCall(access, name, argumentsOf(request))
   const release = acquireFeed(request)
   request.session.presence.hold(request)
-  const follow = () => sendPatches(request, app.entity(type, id).watch({ view, mode: 'patches', signal }))
+  const options = { view, mode: 'patches', signal, resendsAfterMove: true } as const
+  const follow = () => sendPatches(request, app.entity(type, id).watch(options))
   return followWithRetries(request, follow).finally(release)
 }
 
