@@ -139,7 +139,10 @@ export interface RemoteLive<Views, Input> extends Watchable<Views> {
    *
    * @throws ClientError if the value cannot be sent at all, or is far larger than the limit of 1 KiB.
    */
-  setInput(value: Input extends { value: infer Value } ? Immutable<Value> : never, options?: WatchOptions): void
+  setInput(
+    value: Input extends { value: infer Value } ? Immutable<Value> : 'expose the input with live: { input: true }',
+    options?: WatchOptions,
+  ): void
 }
 
 /** The methods that every entity of a client has. */

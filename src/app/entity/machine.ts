@@ -35,6 +35,9 @@ import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 
+const HANDLER_ADVICE = 'commands and views reject a call by throwing RejectedError'
+const TICK_ADVICE = "a live state outlasts a deploy, so raise the entity's version if you have changed its fields"
+
 const NO_REPLY = encode({}).slice()
 /** The built-in timer behind `expireAfter`. A user's timer cannot start with a colon. */
 export const EXPIRY_TIMER = ':expiry'
@@ -354,7 +357,7 @@ export class EntityMachine {
       return hasEffects ? this.#buildHandlerStep(commit) : null
     } catch (error) {
       this.#abortStep(commit)
-      throw error instanceof ReceiverFullError ? error : this.#handlerError('the tick', error)
+      throw error instanceof ReceiverFullError ? error : this.#handlerError('the tick', error, TICK_ADVICE)
     }
   }
 
@@ -612,12 +615,9 @@ export class EntityMachine {
     return { outcome: { failed: failure.code, message: failure.message.toWellFormed() }, failure }
   }
 
-  #handlerError(what: string, error: unknown): HoldfastError {
+  #handlerError(what: string, error: unknown, hint = HANDLER_ADVICE): HoldfastError {
     const code = error instanceof HoldfastError && error.code === 'TOO_LARGE' ? 'TOO_LARGE' : 'COMMAND_FAILED'
-    const advice =
-      error instanceof HoldfastError
-        ? ''
-        : '; fix the code (commands and views reject a call by throwing RejectedError)'
+    const advice = error instanceof HoldfastError ? '' : `; fix the code (${hint})`
     const message = `${what} of ${entityName(this.key)} failed, and changed nothing: ${messageOf(error)}${advice}`
     return new HoldfastError(code, message, { cause: error })
   }

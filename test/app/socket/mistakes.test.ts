@@ -35,13 +35,19 @@ describe('the error for something that is not exposed says what to change', () =
   const exposures = [expose(Room, { views: ['score'], live: { views: ['world'] } }), expose(greet)]
 
   it.each<[string, Mistake]>([
-    ['"rooms" is not exposed; check the name', (client, fail) => client.entity('rooms', 'a').query('score').catch(fail)],
+    [
+      '"rooms" is not exposed; check the name',
+      (client, fail) => client.entity('rooms', 'a').query('score').catch(fail),
+    ],
     ['command "x" of "room" is not exposed; list it under commands', (client, fail) => roomOf(client).x!().catch(fail)],
     ['view "x" of "room" is not exposed; list it under views', (client, fail) => roomOf(client).query('x').catch(fail)],
     ['list it under views', (client, onError) => roomOf(client).watch('mine', ignore, { onError })],
     ['list it under live.views', (client, onError) => roomOf(client).live.watch('mine', ignore, { onError })],
     ['"world" of "room" is a live view', (client, onError) => roomOf(client).watch('world', ignore, { onError })],
-    ['"score" of "room" is a durable view', (client, onError) => roomOf(client).live.watch('score', ignore, { onError })],
+    [
+      '"score" of "room" is a durable view',
+      (client, onError) => roomOf(client).live.watch('score', ignore, { onError }),
+    ],
     ['pass live: { input: true }', setInput],
     ['list it under signals', (client, fail) => client.getRun('greet', 'a').signal('x').catch(fail)],
     ['list it under operations', (client, fail) => client.getRun('greet', 'a').cancel().catch(fail)],
@@ -68,3 +74,14 @@ it.each<[string, Exposure, (() => string) | undefined, number]>([
     await world.close()
   }),
 )
+
+it('the log of a failed tick says that a changed live state needs a new version', () =>
+  inLiveRoom({}, async (fixture) => {
+    const world = new SocketWorld(fixture, { expose: [expose(Room, { live: { views: ['world'] } })] })
+    await world.startServer()
+    fixture.probe.isBroken = true
+    roomOf(world.connect({ token: () => 'ann' }) as unknown as Client).live.watch('world', ignore)
+    await world.sleep(1_000)
+    expect(JSON.stringify(fixture.hosts.map(({ logs }) => logs))).toContain("raise the entity's version")
+    await world.close()
+  }))
