@@ -35,7 +35,9 @@ const RULES: Readonly<Record<string, ImportRule>> = {
     types: ['src/store/storage'],
   },
 
-  'src/app/entity': { imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts'] },
+  'src/app/entity': {
+    imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts', 'src/client/data/value-json.ts'],
+  },
   'src/app/limit': { imports: ['src/app/entity'] },
   'src/app/workflow': {
     imports: ['src/client/data/values.ts', 'src/app/entity', 'src/app/limit'],
