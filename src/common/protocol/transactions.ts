@@ -43,6 +43,8 @@ export interface TransactionRead {
   readonly reserve: Priority | null
   /** Makes a get return empty values, because it only checks whether an earlier read is still current. */
   readonly omitValues: boolean
+  /** Whether the user may write a span. The receiving node sets it, and it is not sent. Absent if the caller is no user. */
+  readonly mayWrite?: (span: Span) => boolean
 }
 
 /** Tells a transaction whether a read is consistent with its earlier ones. */

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { Principal } from '../../common/access/principal.js'
 import { assertNever } from '../../common/base/assert.js'
+import type { Span } from '../../common/base/descriptor.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import type { SessionId } from '../../common/base/ids.js'
 import { requiredVerbs } from '../../common/grpc/declared-permissions.js'
@@ -36,12 +37,16 @@ export class StreamGuard {
     }
   }
 
-  /** Scopes the request's ids to the user, and drops the reservation of a user who may not write anything. */
+  /** Scopes the request's ids to the user, and limits its reservation to what the user's permissions justify. */
   #restrict(request: Request): Request {
     if (request.kind === 'push') return { ...request, transactionId: this.#scopeToUser(request.transactionId) }
     if (request.kind === 'get' || request.kind === 'scan') {
-      const isAllowed = !request.transaction?.reserve || this.principal.identity.permissions().has('write')
-      return isAllowed ? request : { ...request, transaction: { ...request.transaction!, reserve: null } }
+      const { transaction } = request
+      if (!transaction?.reserve) return request
+      const permissions = this.principal.identity.permissions()
+      const reserve = permissions.has('write') ? transaction.reserve : null
+      const mayWrite = (span: Span) => permissions.allowsSpan('write', span)
+      return { ...request, transaction: { ...transaction, reserve, mayWrite } }
     }
     if (!('origin' in request) || request.origin === null) return request
     const origin = this.#scopeToUser(request.origin)

@@ -1,8 +1,16 @@
-import { describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import type { Holdfast, Transaction, TransactionOptions } from '../../../src/client/index.js'
+import type { AuditLog } from '../../../src/common/access/audit.js'
+import { Permissions } from '../../../src/common/access/permissions.js'
+import { Principal } from '../../../src/common/access/principal.js'
+import { NO_VERSION } from '../../../src/common/base/ids.js'
+import { StreamGuard } from '../../../src/server/api/stream-guard.js'
+import { LockWaits } from '../../../src/store/replicas/requests/transactions/lock-waits.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { type Fixture, failure, onThreeRanges, putAll } from './three-ranges.js'
+
+afterEach(() => vi.restoreAllMocks())
 
 /** Increments 'a' twice a second from another client. Returns a function that stops it, and gives each call's latency. */
 function startWriter(
@@ -155,6 +163,97 @@ describe('the reservation of a transaction that hangs', () => {
         await fixture.sleep(500)
       }
       expect(await put).toSatisfy((ms: number) => ms > 29_000 && ms < 31_000)
+    }),
+  )
+})
+
+/** Reserves 'a' with the highest priority, and renews that for ten seconds. */
+async function reserveForTenSeconds({ cluster, sleep }: Fixture, read: 'get' | 'scan' = 'get'): Promise<void> {
+  const { core } = cluster.clientCore()
+  const key = rawKey('a')
+  const reserve = { since: NO_VERSION, tiebreak: 1, attempt: 3 }
+  const call = { transaction: { reserve, omitValues: false } }
+  if (read === 'get') await core.get([key, rawKey('b')], call)
+  else await core.scanPage({ start: key, end: rawKey('c'), reverse: false, keysOnly: true, limit: 10 }, call)
+  const renew = () => core.notify({ kind: 'release', key, priority: { ...reserve, attempt: 2 }, renewNextMs: 1_000 })
+  for (let ms = 300; ms < 10_000; ms += 300) void sleep(ms).then(renew)
+}
+
+describe('a lease outlasts a reservation of its key', () => {
+  it.each(['1s', '5s', '10s'] as const)('if it is a lock with a TTL of %s', (ttl) =>
+    onThreeRanges(async (fixture) => {
+      const lock = await fixture.db.lock('a', { ttl })
+      await reserveForTenSeconds(fixture)
+      await fixture.sleep(11_000)
+      expect(lock.signal.reason).toBeUndefined()
+      await lock.release()
+    })(),
+  )
+
+  it.each<[string, (db: Holdfast) => Promise<unknown>]>([
+    ['expire', (db) => db.expire('a', '2s')],
+    ['a put', (db) => db.put('a', 1, { ttl: '2s' })],
+    ['a batch', (db) => db.batch(['a', 'c'].map((put) => ({ put, value: 1, ttl: '2s' })))],
+  ])('if it is renewed by %s', (_, renew) =>
+    onThreeRanges(async (fixture) => {
+      await fixture.db.put('a', 1, { ttl: '2s' })
+      await reserveForTenSeconds(fixture)
+      for (let round = 0; round < 5; round++) {
+        await fixture.sleep(1_000)
+        expect(await fixture.other.get('a')).toBe(1)
+        await renew(fixture.db)
+      }
+    })(),
+  )
+
+  it(
+    'if another write of its client waits for that reservation',
+    onThreeRanges(async (fixture) => {
+      const lock = await fixture.db.lock('d', { ttl: '2s' })
+      await reserveForTenSeconds(fixture)
+      const blocked = msToPut(fixture, 20_000)
+      // Simulated connections have no pings, so these reads show the client that the leader is alive.
+      for (let ms = 0; ms < 11_000; ms += 250) await fixture.db.get('e').then(() => fixture.sleep(250))
+      await blocked
+      expect(lock.signal.reason).toBeUndefined()
+      await lock.release()
+    }),
+  )
+})
+
+describe.each(['get', 'scan'] as const)("a user's reservation by a %s", (read) => {
+  /** The simulator has no users, so this authorizes the reserving reads as a node's server would. */
+  function actAsUser(granted: string[]): void {
+    const identity = { user: 'ann', kind: 'user', permissions: () => new Permissions(granted) } as const
+    const guard = new StreamGuard(new Principal(identity, { from: '', wantsAudit: false }, {} as AuditLog))
+    const { maybeReserve } = LockWaits.prototype
+    vi.spyOn(LockWaits.prototype, 'maybeReserve').mockImplementation(function (this: LockWaits, replica, each, resume) {
+      const request = guard.admit(each.request) as typeof each.request
+      return maybeReserve.call(this, replica, { ...each, request }, resume)
+    })
+  }
+
+  it.each<[string, (db: Holdfast) => Promise<unknown>]>([
+    ['a put', (db) => db.put('a', 1)],
+    ['a put with a short timeout', (db) => db.put('a', 1, { timeout: 800 })],
+    ['a transaction', (db) => db.transaction((tx) => tx.put('a', 1))],
+    ['a batch across ranges', (db) => putAll(db, { q: 1, a: 1 })],
+  ])('delays %s by at most a second if the user may only read its key', (_, write) =>
+    onThreeRanges(async (fixture) => {
+      actAsUser(['read:*', 'write:b*'])
+      await reserveForTenSeconds(fixture, read)
+      const startMs = fixture.cluster.nowMs
+      await write(fixture.db)
+      expect(fixture.cluster.nowMs - startMs).toBeLessThan(1_200)
+    })(),
+  )
+
+  it(
+    'lasts on the keys that the user may write',
+    onThreeRanges(async (fixture) => {
+      actAsUser(['read:*', 'write:a*', ...(read === 'scan' ? ['write:b*'] : [])])
+      await reserveForTenSeconds(fixture, read)
+      expect(await msToPut(fixture, 30_000)).toBeGreaterThan(9_000)
     }),
   )
 })

@@ -1,6 +1,8 @@
+import type { Span } from '../../../../common/base/descriptor.js'
 import { FairPool } from '../../../../common/base/fair-pool.js'
 import type { Version } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
+import { RESERVATION_MS, RESERVATION_MS_MAX } from '../../../../common/protocol/release.js'
 import {
   clientOf,
   type GetRequest,
@@ -21,6 +23,9 @@ const STUCK_MS = 1_000
 
 /** A write that has waited this long goes ahead of new reservations, which could otherwise overlap without end. */
 const STARVING_MS = 1_000
+
+/** A write that may renew a TTL waits for reservations for at most this part of that TTL. */
+const TTL_WAIT_FRACTION = 1 / 4
 
 /** A request that may have to wait. */
 export interface Waiter {
@@ -116,7 +121,7 @@ export class LockQueue {
 
   /** Queues the request if it is blocked. Reservations are granted only by `advance`, which knows all candidates. */
   maybeAdd(waiter: Waiter): boolean {
-    const blocker = waiter.kind === 'reserve' ? RESERVATION : this.#findBlocker(waiter)
+    const blocker = waiter.kind === 'reserve' ? RESERVATION : this.#findBlocker(waiter, waiter.sinceMs)
     if (blocker === null) return false
     this.#waiters.set(waiter, blocker)
     this.#index.add(waiter, waiter.footprint)
@@ -188,15 +193,17 @@ export class LockQueue {
     if (last === FULL_TABLE && this.#isTableFull) return last
     if (last.kind === 'lock' && this.#replica.machine.transactions.has(last.lock.version)) return last
     if (last.kind === 'proposed' && this.#proposed.has(last.request)) return last
-    return (last.kind === 'waiter' ? this.#behind(last.waiter) : null) ?? this.#findBlocker(waiter)
+    return (last.kind === 'waiter' ? this.#behind(last.waiter) : null) ?? this.#findBlocker(waiter, nowMs)
   }
 
-  #tryReserve({ footprint, priority }: Waiter, last: Blocker, nowMs: number): Blocker | null {
+  #tryReserve(waiter: Waiter, last: Blocker, nowMs: number): Blocker | null {
+    const { footprint, priority, request } = waiter
     const { offered, count } = this.#replica.proposals
     if (last.kind === 'earlierWrites') return offered - count < last.offered ? last : null
-    if (this.reservations.blocks(footprint.reads, priority)) return RESERVATION
+    if (this.#isReserved(footprint.reads, waiter, nowMs)) return RESERVATION
     if (!this.reservations.has(priority!) && this.#hasStarvingWrite(footprint, nowMs)) return RESERVATION
-    this.reservations.add(priority!, footprint.reads, nowMs)
+    const mayWrite = request.kind === 'write' ? undefined : request.transaction?.mayWrite
+    this.reservations.add(priority!, footprint.reads, { nowMs, mayWrite })
     return count === 0 ? null : { kind: 'earlierWrites', offered }
   }
 
@@ -207,14 +214,25 @@ export class LockQueue {
     return this.#index.findConflict(footprint, { matches }) !== undefined
   }
 
-  #findBlocker(waiter: Waiter): Blocker | null {
+  /**
+   * Losing a reservation only costs its transaction an attempt. So it yields to a renewal before the key expires, and it
+   * delays others only briefly on keys that its user may not write.
+   */
+  #isReserved(spans: readonly Span[], waiter: Waiter, nowMs: number): boolean {
+    const hasWaited = (ms: number) => nowMs >= Math.min(waiter.sinceMs + ms, waiter.shedAtMs)
+    if (!this.reservations.blocks(spans, waiter.priority, { onlyWritable: hasWaited(RESERVATION_MS) })) return false
+    const patienceMs = shortestRenewalMs(waiter) * TTL_WAIT_FRACTION
+    return patienceMs > RESERVATION_MS_MAX || !hasWaited(patienceMs)
+  }
+
+  #findBlocker(waiter: Waiter, nowMs: number): Blocker | null {
     const { footprint, at } = waiter
     const lock = this.#replica.machine.transactions.findConflict(footprint)
     if (lock !== undefined && (at === null || lock.version < at)) return { kind: 'lock', lock }
     if (waiter.kind === 'read') return null
     const request = this.#proposed.findConflict(footprint)
     if (request !== undefined) return { kind: 'proposed', request }
-    const reservation = this.reservations.blocks(footprint.writes, waiter.priority) ? RESERVATION : null
+    const reservation = this.#isReserved(footprint.writes, waiter, nowMs) ? RESERVATION : null
     // Otherwise all writers of a reserved key would be compared with each other in every iteration.
     if (this.#waiters.get(waiter) === reservation) return reservation
     const matches = (other: Waiter) => mustFollow(waiter, other) && this.#behind(other) !== null
@@ -252,6 +270,15 @@ function mustFollow(waiter: Waiter, earlier: Waiter): boolean {
   // Only a new lock can delay others further. But a client's pipelined writes would be rejected out of order.
   if (waiter.kind !== 'prepare') return waiter.kind === 'write' && earlier.kind === 'write'
   return earlier.at === null && compareTurns(earlier, waiter) <= 0
+}
+
+/** The shortest TTL that a plain write renews, or infinity. An increment keeps the deadline of an existing key. */
+function shortestRenewalMs({ request, priority }: Waiter): number {
+  let shortestMs = Number.POSITIVE_INFINITY
+  if (request.kind !== 'write' || priority !== null) return shortestMs
+  for (const write of request.writes)
+    if (write.kind === 'put' || write.kind === 'expire') shortestMs = Math.min(shortestMs, write.ttlMs ?? shortestMs)
+  return shortestMs
 }
 
 function lockOf(blocker: Blocker): Lock | null {

@@ -1,7 +1,12 @@
 import type { Span } from '../../../../common/base/descriptor.js'
 import { mergeSpans } from '../../../../common/base/span.js'
 import { RESERVATION_MS, RESERVATION_MS_MAX } from '../../../../common/protocol/release.js'
-import { bytesOfSpans, comparePriorities, type Priority } from '../../../../common/protocol/transactions.js'
+import {
+  bytesOfSpans,
+  comparePriorities,
+  type Priority,
+  type TransactionRead,
+} from '../../../../common/protocol/transactions.js'
 import { anyOverlap } from '../../../kv/transactions/footprint.js'
 
 /** Reservations beyond this number are not made. */
@@ -13,6 +18,8 @@ const WIDENED_SPANS = 8
 interface Reservation {
   readonly priority: Priority
   readonly spans: readonly Span[]
+  /** Those of `spans` that the transaction's user may write. */
+  readonly writable: readonly Span[]
   /** These two are on the monotonic clock. */
   readonly sinceMs: number
   readonly untilMs: number
@@ -30,9 +37,11 @@ export class Reservations {
   }
 
   /** Whether an older transaction has reserved any of the keys. A plain write has no priority, and yields to all. */
-  blocks(spans: readonly Span[], priority: Priority | null): boolean {
+  blocks(spans: readonly Span[], priority: Priority | null, { onlyWritable }: { onlyWritable: boolean }): boolean {
     return this.#all.some(
-      (each) => (priority === null || comparePriorities(each.priority, priority) < 0) && anyOverlap(each.spans, spans),
+      (each) =>
+        (priority === null || comparePriorities(each.priority, priority) < 0) &&
+        anyOverlap(onlyWritable ? each.writable : each.spans, spans),
     )
   }
 
@@ -42,13 +51,18 @@ export class Reservations {
   }
 
   /** Further reads of the same attempt add keys, but no time. */
-  add(priority: Priority, added: readonly Span[], nowMs: number): void {
+  add(
+    priority: Priority,
+    added: readonly Span[],
+    { nowMs, mayWrite }: { nowMs: number; mayWrite: TransactionRead['mayWrite'] },
+  ): void {
     const extended = this.#all.find((each) => isSameAttempt(each.priority, priority))
     const others = this.#all.filter((each) => comparePriorities(each.priority, priority) !== 0)
     if (others.length >= RESERVATIONS_MAX) return
     const exact = mergeSpans([...(extended?.spans ?? []), ...added])
     const spans = bytesOfSpans(exact) > RESERVATION_BYTES_MAX ? widen(exact) : exact
-    this.#all = [...others, { sinceMs: nowMs, untilMs: nowMs + RESERVATION_MS, ...extended, priority, spans }]
+    const writable = mayWrite === undefined ? spans : spans.filter(mayWrite)
+    this.#all = [...others, { sinceMs: nowMs, untilMs: nowMs + RESERVATION_MS, ...extended, priority, spans, writable }]
   }
 
   /** Makes the attempt's reservation last for `forMs` from now, within the bounds. One that has ended stays so. */
