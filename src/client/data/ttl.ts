@@ -11,8 +11,8 @@ export interface TtlOptions {
    * expiry, so a put without `ttl` removes it. An increment sets it only when it creates the key. A number
    * large enough to be a timestamp, such as `Date.now() + 60_000`, is rejected.
    *
-   * No read or condition sees a key that had expired when it began. The key is usually deleted within 100 ms, and
-   * watchers receive that delete. {@link Holdfast.expire} changes the TTL of an existing key.
+   * Only a follower or stale read can see a key that had expired when it began. The key is usually deleted within
+   * 100 ms, and watchers receive that delete. {@link Holdfast.expire} changes the TTL of an existing key.
    *
    * @defaultValue no expiry
    */

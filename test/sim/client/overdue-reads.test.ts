@@ -17,6 +17,9 @@ async function writeOverdue({ db, sleep }: Fixture, keys = KEYS): Promise<void> 
   vi.spyOn(Expirer.prototype, 'poll').mockImplementation(() => {})
   await db.batch(keys.map((put) => ({ put, value: 1, ttl: LIVE.includes(put) ? '1h' : 50 })))
   await sleep(300)
+  // A follower judges deadlines by the version that it serves, so each range needs a newer one.
+  for (const key of ['a0', 'q0']) await db.delete(key)
+  await sleep(200)
 }
 
 async function keysOf(entries: AsyncIterable<Entry>): Promise<unknown[]> {
@@ -130,6 +133,29 @@ describe('a key that is renewed while a read is paused beyond its old deadline',
         }
       })
       expect(keys).toEqual(KEYS)
+    }, SMALL_PAGES)(),
+  )
+})
+
+describe('a key that is renewed while a replica is cut off stays in the stale reads of that replica', () => {
+  const STALE = { consistency: 'stale', maxStaleness: '1m' } as const
+
+  it.each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
+    ['get', (db) => db.get('a7', STALE), 1],
+    ['scan', (db) => keysOf(db.scan({ ...SPAN, ...STALE })), KEYS],
+    ['count', (db) => db.count({ ...SPAN, ...STALE }), KEYS.length],
+  ])('in %s', (_, read, expected) =>
+    onThreeRanges(async ({ cluster, db, sleep }) => {
+      await db.batch(KEYS.map((put) => ({ put, value: 1, ttl: put === 'a7' ? '2s' : '1h' })))
+      await sleep(300)
+      const readers = Array.from({ length: 6 }, () => cluster.client())
+      for (const reader of readers) await read(reader)
+      const cutOff = (cluster.leaderOf(2)! % 3) + 1
+      const others = [1, 2, 3].filter((node) => node !== cutOff)
+      for (const node of others) cluster.network.block(`node ${node}`, `node ${cutOff}`)
+      await db.expire('a7', '1h')
+      await sleep(2_500)
+      for (const reader of readers) expect(await read(reader)).toEqual(expected)
     }, SMALL_PAGES)(),
   )
 })

@@ -78,13 +78,16 @@ export class ExpiringKeys implements Workload {
     const { random } = this.#world
     const query = { prefix: random.pick(HOT_KEYS), limit: 1 }
     const checkScan = this.#beginCall('a scan')
-    const { entries } = await random.pick([
+    const followerScan = () => db.scanPage({ ...query, ...options, consistency: 'follower' })
+    const scan = random.pick([
       () => db.scanPage({ ...query, ...options }),
-      () => db.scanPage({ ...query, ...options, consistency: 'follower' }),
+      followerScan,
       () => db.snapshot({ prefix: query.prefix }, (view) => view.scanPage(query), options),
       () => db.transaction((tx) => tx.scanPage(query), options),
-    ])()
-    for (const entry of entries) if (entry.expiresAt !== undefined) checkScan(entry)
+    ])
+    const { entries } = await scan()
+    // A follower may serve a version from before the deadline.
+    if (scan !== followerScan) for (const entry of entries) if (entry.expiresAt !== undefined) checkScan(entry)
     await db.count({ ...options, prefix: random.pick(['a', 'b', 'c']) })
   }
 

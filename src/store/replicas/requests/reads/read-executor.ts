@@ -3,7 +3,7 @@ import { type Key, NO_VERSION, type Version } from '../../../../common/base/ids.
 import type { Limits } from '../../../../common/base/limits.js'
 import type { Buggify } from '../../../../common/base/ports.js'
 import { keySpan } from '../../../../common/base/span.js'
-import { maxVersion } from '../../../../common/base/version.js'
+import { maxVersion, versionMs } from '../../../../common/base/version.js'
 import { requestKeys } from '../../../../common/protocol/operations.js'
 import type {
   GetRequest,
@@ -57,7 +57,8 @@ interface ReadContext<T> {
   readonly sink: ReplySink
   /** Returns true if the replica still has the state that was read. Otherwise restarts the read and returns false. */
   validateOrRetry(): boolean
-  readonly logTimeMs: number
+  /** Rows whose deadline is at or before this time are overdue. */
+  readonly timeMs: number
   /** Returns true if some rows are overdue. The read is then restarted or rejected. */
   maybeExpire(rows: readonly (Row | null)[]): boolean
 }
@@ -127,8 +128,10 @@ export class ReadExecutor {
       return false
     }
     const maybeExpire = (rows: readonly (Row | null)[]) => this.#maybeExpire(replica, read, { rows, logTimeMs })
-    if (request.kind === 'get') this.#get(replica, { request, at, sink, validateOrRetry, logTimeMs, maybeExpire })
-    else this.#scan(replica, { request, at, sink, validateOrRetry, logTimeMs, maybeExpire })
+    // A replica that lags may have missed a renewal, so it judges deadlines by the time of the version that it serves.
+    const timeMs = isForAnyReplica(request.weak) ? Math.min(logTimeMs, versionMs(at)) : logTimeMs
+    if (request.kind === 'get') this.#get(replica, { request, at, sink, validateOrRetry, timeMs, maybeExpire })
+    else this.#scan(replica, { request, at, sink, validateOrRetry, timeMs, maybeExpire })
   }
 
   /**
@@ -158,7 +161,7 @@ export class ReadExecutor {
   }
 
   #get(replica: Replica, context: ReadContext<GetRequest>): void {
-    const { request, at: version, sink, validateOrRetry, logTimeMs, maybeExpire } = context
+    const { request, at: version, sink, validateOrRetry, timeMs, maybeExpire } = context
     const isHistorical = version < replica.clock
     const resolved = request.transaction && replica.machine.resolvedVersion()
     const records = request.keys.map((key) => ({ key, storage: replica.storageOf(key) }))
@@ -171,7 +174,7 @@ export class ReadExecutor {
       if (maybeExpire(stored)) return
       // A follower cannot delete overdue rows, so it hides them.
       const mustHide = request.at === undefined && isForAnyReplica(request.weak)
-      const rows = mustHide ? stored.map((row) => (row !== null && isOverdue(row, logTimeMs) ? null : row)) : stored
+      const rows = mustHide ? stored.map((row) => (row !== null && isOverdue(row, timeMs) ? null : row)) : stored
       const versions =
         resolved === undefined ? undefined : { resolved, newest: newestOf([...cached, ...found], replica) }
       this.#deps.outbox.reply(sink, { kind: 'rows', id: request.id, version, rows, versions })
@@ -241,7 +244,7 @@ export class ReadExecutor {
    * change.
    */
   #scan(replica: Replica, context: ReadContext<ScanRequest>, limit = this.#limitOf(context.request)): void {
-    const { request, at, sink, validateOrRetry, logTimeMs, maybeExpire } = context
+    const { request, at, sink, validateOrRetry, timeMs, maybeExpire } = context
     const resolved = request.transaction && replica.machine.resolvedVersion()
     const { start, end, reverse, keysOnly } = request
     const { limits } = this.#deps
@@ -263,7 +266,7 @@ export class ReadExecutor {
       if (rows === null) return this.#rejectCorrupt(replica, request, sink)
       if (this.#rejectIfCompacted(replica, { request, at, sink })) return
       if (next !== null && rows.length === limits.scanRowsMax) limits.hit('scanRowsMax')
-      const expiredByMs = request.at === null ? logTimeMs : request.expiredByMs
+      const expiredByMs = request.at === null ? timeMs : request.expiredByMs
       const live = rows.filter((row) => !isOverdue(row, expiredByMs))
       // Otherwise a small page would pass, or delete, only a few of many overdue rows.
       const isShort = live.length < rows.length && live.length < request.limit && next !== null && rows.length === limit
@@ -271,14 +274,13 @@ export class ReadExecutor {
         return this.#scan(replica, context, Math.min(limit * LIMIT_GROWTH, limits.scanRowsMax))
       if (maybeExpire(rows)) return
       const { gcThreshold, expiring } = replica.machine.bookkeeping
-      const timeMs = expiring === null ? undefined : logTimeMs
       const versions = resolved === undefined ? undefined : { resolved, newest: maxVersion(newest, gcThreshold) }
       this.#deps.outbox.reply(sink, {
         kind: 'page',
         id: request.id,
         version: at,
         ...contentOf(request, live, next),
-        timeMs,
+        timeMs: expiring === null ? undefined : timeMs,
         versions,
       })
       this.#deps.markActive(replica)

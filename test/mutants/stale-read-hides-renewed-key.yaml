@@ -1,0 +1,9 @@
+breaks: a follower judges deadlines by the version that it serves
+standsFor: a live session that a lagging replica reports as absent
+simulation: ttl
+edits:
+  - file: src/store/replicas/requests/reads/read-executor.ts
+    text: |-
+      Math.min(logTimeMs, versionMs(at))
+    replacement: |-
+      Math.max(logTimeMs, versionMs(at))
