@@ -10,8 +10,8 @@ export function statusWithoutKeys({ cluster, nodes, ranges }: ClusterStatus) {
   return {
     cluster,
     nodes,
-    ranges: ranges.map(({ id, generation, leader, members, historyHeldMs, states }) => ({
-      ...{ id, generation, leader, members, historyHeldMs },
+    ranges: ranges.map(({ id, generation, leader, members, historyHeldMs, isMerging, states }) => ({
+      ...{ id, generation, leader, members, historyHeldMs, isMerging },
       // A digest is a hash of user data. Report only which replicas agree.
       states: states.map(({ digest, ...state }) => ({
         ...state,

@@ -68,6 +68,7 @@ function lacksMajority({ leader, members, states }: ClusterStatus['ranges'][numb
   return leader === null && voters.length > 0 && 2 * present.length <= voters.length
 }
 
+const MERGING_LISTED_MAX = 10
 const UNLISTED =
   '\nRanges are missing below, because no reachable node has a replica of them. If a running node is not listed, query it with --endpoint.'
 
@@ -89,6 +90,14 @@ function replicationNote({ replication, nodes }: ClusterStatus): string {
   return `\nUnder-replicated: ${pluralize(underReplicated.length, 'range')} with fewer than ${pluralize(factor, 'live replica')}.${advice}`
 }
 
+function mergesNote({ ranges }: ClusterStatus): string {
+  const ids = ranges.filter(({ isMerging }) => isMerging).map(({ id }) => id)
+  if (ids.length === 0) return ''
+  const listed = ids.slice(0, MERGING_LISTED_MAX).join(', ') + (ids.length > MERGING_LISTED_MAX ? ', …' : '')
+  const advice = 'If this lasts, a neighbour has no leader: start its nodes, or see `holdfast recovery --help`.'
+  return `\nMerging, and taking no writes: ${pluralize(ids.length, 'empty range')} (${listed}). ${advice}`
+}
+
 function transactionsNote({ nodes }: ClusterStatus): string {
   const all = nodes.flatMap(({ transactions }) => transactions ?? [])
   const conflicts = all.reduce((sum, each) => sum + each.conflicts, 0)
@@ -106,5 +115,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${transactionsNote(status)}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${mergesNote(status)}${transactionsNote(status)}${warning}`
 }

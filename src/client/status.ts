@@ -106,6 +106,8 @@ export interface RangeReport extends RangeInfo {
    * answer.
    */
   readonly historyHeldMs: number
+  /** Whether its leader takes no writes, because of a merge. That lasts milliseconds unless the neighbour is unavailable. */
+  readonly isMerging: boolean
   /** Replicas on the nodes that answered. */
   readonly states: readonly ReplicaReport[]
 }
@@ -147,6 +149,7 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
       leaderTerm: number
       leader: NodeId | null
       historyHeldMs: number
+      isMerging: boolean
       states: ReplicaReport[]
     }
   >()
@@ -155,7 +158,7 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
       const { descriptor } = replica
       let seen = seenRanges.get(descriptor.range)
       if (seen === undefined) {
-        seen = { descriptor, leaderTerm: 0, leader: null, historyHeldMs: 0, states: [] }
+        seen = { descriptor, leaderTerm: 0, leader: null, historyHeldMs: 0, isMerging: false, states: [] }
         seenRanges.set(descriptor.range, seen)
       }
       if (isNewer(descriptor, seen.descriptor)) seen.descriptor = descriptor
@@ -163,6 +166,7 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
         seen.leaderTerm = replica.term
         seen.leader = info.node
         seen.historyHeldMs = replica.historyHeldMs
+        seen.isMerging = replica.isMerging
       }
       seen.states.push(replicaReport(info, replica))
     }
@@ -174,10 +178,11 @@ export function mergeStatus(cluster: string, answers: readonly StatusAnswer[]): 
     // its bounds.
     .filter(({ descriptor: { span } }) => span.start !== span.end)
     .sort((a, b) => (a.descriptor.span.start < b.descriptor.span.start ? -1 : 1))
-    .map(({ descriptor, leader, historyHeldMs, states }) => ({
+    .map(({ descriptor, leader, historyHeldMs, isMerging, states }) => ({
       ...rangeInfo({ descriptor, leader }),
       members: descriptor.replicas.map(({ node, replica, role }) => ({ node, replica, role })),
       historyHeldMs,
+      isMerging,
       states: states.sort((a, b) => a.node - b.node),
     }))
   const nodes = answers.map((answer) => nodeReport(answer, ranges)).sort((a, b) => a.id - b.id)

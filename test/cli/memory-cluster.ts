@@ -119,6 +119,7 @@ export class MemoryCluster implements Cluster {
       members: [],
       states: [],
       historyHeldMs: 0,
+      isMerging: false,
     }
     return {
       cluster: 'c0ffee',

@@ -14,6 +14,7 @@ test('the range table marks a replica that awaits a snapshot, and history that r
     replicas: [1, 2, 3],
     members: [],
     historyHeldMs: 90_000,
+    isMerging: false,
   }
   const states = [
     { ...state, node: 1, hasState: true },
@@ -25,7 +26,16 @@ test('the range table marks a replica that awaits a snapshot, and history that r
 })
 
 test('the summary warns if no replica of some range responded', () => {
-  const range = { id: 1, generation: 1, leader: 1, replicas: [], members: [], states: [], historyHeldMs: 0 }
+  const range = {
+    id: 1,
+    generation: 1,
+    leader: 1,
+    replicas: [],
+    members: [],
+    states: [],
+    historyHeldMs: 0,
+    isMerging: false,
+  }
   const warns = (...spans: [string | null, string | null][]) => {
     const ranges = spans.map(([start, end]) => ({ ...range, start, end }))
     return statusSummary({ cluster: 'c', nodes: [], ranges }, null).includes('Ranges are missing')

@@ -76,6 +76,7 @@ export function replicaStatus(of: Descriptor, role: ReplicaStatus['role'] = 'lea
     hasState: true,
     digest: 99,
     historyHeldMs: 0,
+    isMerging: false,
   }
 }
 

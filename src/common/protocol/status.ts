@@ -32,6 +32,8 @@ export interface ReplicaStatus {
   readonly digest: number
   /** On the leader, how far reads in progress hold back MVCC garbage collection. */
   readonly historyHeldMs: number
+  /** Whether the range takes no writes, because it is being merged with a neighbour. */
+  readonly isMerging: boolean
 }
 
 /**

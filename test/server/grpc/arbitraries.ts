@@ -247,6 +247,7 @@ const status = record<NodeStatus>({
       hasState: fc.boolean(),
       digest: count,
       historyHeldMs: count,
+      isMerging: fc.boolean(),
     }),
   ),
   uptimeMs: count,

@@ -1,4 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { statusSummary } from '../../../cli/output/status-tables.js'
 import { decodeCursor, encodeCursor } from '../../../src/client/changes/cursor.js'
 import type { ChangeBatch, Holdfast } from '../../../src/client/index.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
@@ -103,6 +104,15 @@ describe('a merge whose messages are delayed', () => {
     await expect(cluster.run(() => db.put('l', 1, { timeout: 2_000 }))).rejects.toThrow(
       `is being merged with range ${right}`,
     )
+  })
+
+  it('shows in the status until it has ended', async () => {
+    const { fixture, network, cluster, db, left, right } = await interruptMerge('retireAnswer')
+    const summary = async () => statusSummary(await cluster.run(() => db.cluster.status()), null)
+    expect(await summary()).toContain(`taking no writes: 2 empty ranges (${left}, ${right})`)
+    network.heal()
+    await fixture.expectSettled(2)
+    expect(await summary()).not.toContain('Merging')
   })
 
   it('serves not even a follower read from the retired range', async () => {

@@ -22,7 +22,9 @@ export async function clusterPage(request: ConsoleRequest): Promise<Page> {
       return state.applied < commit ? `${node} (${count(commit - state.applied)} behind)` : node
     }
     return [
-      rangeLink(id),
+      range.isMerging
+        ? html`${rangeLink(id)} (merging: takes no writes until its neighbour has a leader)`
+        : rangeLink(id),
       ...boundsOf(range),
       leader === null ? badge('no leader') : nodeLink(leader),
       replicas.map(replica).join(', '),

@@ -4,7 +4,7 @@ import { overlaps } from '../../../common/base/span.js'
 import type { ReplicaStatus } from '../../../common/protocol/status.js'
 import type { KnownRange } from '../../../common/range/absorbed.js'
 import { neededChangeLogs } from '../../kv/lineage.js'
-import { isRetired } from '../../kv/merge.js'
+import { isMerging, isRetired } from '../../kv/merge.js'
 import type { RangeStateMachine } from '../../kv/state-machine.js'
 import type { Command, Lineage, RangeMetadata, SplitPosition } from '../../kv/types.js'
 import type { Raft } from '../../raft/raft.js'
@@ -546,6 +546,7 @@ export class Replica implements WalClient, Schedulable {
       hasState: this.hasState,
       digest: this.machine.bookkeeping.digest,
       historyHeldMs: this.historyHeldMs,
+      isMerging: isMerging(this.machine.bookkeeping),
     }
   }
 
