@@ -33,6 +33,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/sim/disk-faults/single-replica.test.ts' },
   { file: 'test/sim/replication/joining.test.ts' },
   { file: 'test/sim/replication/placement.slow.test.ts' },
+  { file: 'test/sim/replication/leader-preference.slow.test.ts' },
   { file: 'test/sim/recovery/lost-majority.slow.test.ts' },
   { file: 'test/sim/replication/replacement.slow.test.ts' },
   { file: 'test/sim/ranges/splits.test.ts' },

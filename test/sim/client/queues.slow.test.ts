@@ -121,6 +121,16 @@ describe('taking a job reads few deleted records', { timeout: 60_000 }, () => {
     await queues.expectCheapJobs(take, () => 5)
   })
 
+  it('with a delete and a count below a bound that moves', async () => {
+    const queues = await Queues.start()
+    await queues.drain(jobAt)
+    const take = async (job: number) => {
+      const due = { start: 'q/', end: nextJob(job + 1) }
+      return [await queues.db.count(due), await queues.db.deleteRange(due)]
+    }
+    await queues.expectCheapJobs(take, () => [1, { deleted: 1 }])
+  })
+
   it('behind expired keys', async () => {
     const queues = await Queues.start()
     await queues.write(range(0, DELETED).map(jobAt), 'expiring')
