@@ -1,5 +1,5 @@
 import type { EntityTypeRow } from '../entity/rows.js'
-import { missingMigration } from '../host/register.js'
+import { adviceOnNewMembers, missingMigration } from '../host/register.js'
 import { LIMITER } from '../limit/protocol.js'
 import { SCHEDULER } from '../schedule/scheduler.js'
 import type { Manifest, ManifestType } from './manifest.js'
@@ -86,5 +86,5 @@ function versionProblem(
   const sameVersion = known.find((row) => row.schemaVersion === schemaVersion)
   const added = members.filter((member) => sameVersion?.members.includes(member) === false)
   if (added.length === 0) return null
-  return `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; set version: ${schemaVersion + 1}, and add new fields to stored states with migrations`
+  return `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}; ${adviceOnNewMembers(added, schemaVersion)}`
 }

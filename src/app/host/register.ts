@@ -4,6 +4,7 @@ import { isConsumer } from '../consumer/consumer.js'
 import type { EntityDefinition } from '../entity/definition.js'
 import { recordInitialState } from '../entity/isolation/shared-objects.js'
 import { type EntityTypeRow, keys } from '../entity/rows.js'
+import { cloneValue, expectSynchronous } from '../entity/values.js'
 import { scheduler } from '../schedule/scheduler.js'
 import { purgeDeletedConsumer } from './consumers/deletion.js'
 import { writeOrigins } from './consumers/source.js'
@@ -42,10 +43,10 @@ export async function registerEntityType(
   const isSameVersion = stored.schemaVersion === schemaVersion
   const added = current.members.filter((member) => !stored.members.includes(member))
   // A new event or timer leaves the stored states valid, and matters only while older hosts are running.
-  const hasNewField = isSameVersion && added.some((member) => member.startsWith('field '))
+  const hasNewField = isSameVersion && added.some((member) => /^(live )?field /.test(member))
   if (isSameVersion && added.length > 0) {
     const problem = `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}`
-    const advice = `set version: ${schemaVersion + 1}, and add new fields to stored states with migrations: { ${schemaVersion}: (old) => … }`
+    const advice = adviceOnNewMembers(added, schemaVersion)
     if (hasNewField && (await hasEntities(ports, { app, type, shards })))
       throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
     ports.logger.log('warn', `${problem}; ${advice}`)
@@ -76,6 +77,14 @@ export async function registerEntityType(
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     await registerEntityType(ports, app, definition)
   }
+}
+
+/** Tells what to do about members that were added under the same version. */
+export function adviceOnNewMembers(added: readonly string[], version: number): string {
+  const raise = `set version: ${version + 1}`
+  if (added.every((member) => member.startsWith('live field ')))
+    return `${raise}, so that live.initialState runs again, with the last live state as its second argument`
+  return `${raise}, and add new fields to stored states with migrations: { ${version}: (old) => … }`
 }
 
 /** Describes the state fields that a higher version adds without a migration. Returns null if there are none. */
@@ -148,11 +157,28 @@ function membersOf({ initialState, events, timers, presence, live }: EntityDefin
   try {
     const state = initialState('0')
     recordInitialState(state)
-    // A field that starts as undefined reads the same in a state that lacks it.
-    const fields = Object.entries(state as object).flatMap(([name, value]) => (value === undefined ? [] : [name]))
-    return [...named('field', fields), ...parts]
+    return [...named('field', fieldsOf(state)), ...parts, ...named('live field', liveFieldsOf(live, state))]
   } catch {
     // `initialState` may accept only ids of a certain form. The state's fields are then not compared.
     return parts
+  }
+}
+
+/** A field that starts as undefined is left out, because it reads the same in a state that lacks it. */
+function fieldsOf(state: unknown): string[] {
+  return Object.entries(state as object).flatMap(([name, value]) => (value === undefined ? [] : [name]))
+}
+
+/** Returns the fields that a tick of this code expects in a checkpoint. */
+function liveFieldsOf(live: EntityDefinition['live'], durableState: unknown): string[] {
+  if (live === undefined) return []
+  const create = () => expectSynchronous('initialState', live.initialState(cloneValue(durableState), undefined))
+  try {
+    const [first, second] = [create(), create()]
+    // Indexes and random ids are not fields.
+    return Array.isArray(first) ? [] : fieldsOf(first).filter((name) => fieldsOf(second).includes(name))
+  } catch {
+    // It may need an entity that has been set up. The fields are then not compared.
+    return []
   }
 }

@@ -316,11 +316,34 @@ describe('a deploy', () => {
       expect(await checkpoint()).toBeUndefined()
     }))
 
-  it('that adds a live state under the same version is refused', () => {
+  type InitialState = (() => object) | undefined
+  const withLiveState = (initialState: InitialState, version = 1) => {
+    const Room = liveRoom(new Probe(), version)
+    return { ...Room, live: initialState && { initialState, tick() {}, views: {} } }
+  }
+  const randomCoins = () => ({ [`coin ${Math.random()}`]: 1 })
+
+  it.each<[string, InitialState, InitialState, RegExp]>([
+    ['adds a live state', undefined, () => ({ x: 0 }), /a new option live/],
+    ['adds a field', () => ({ x: 0 }), () => ({ x: 0, y: 0 }), /a new live field y.*live.initialState runs again/],
+    ['renames a field', () => ({ x: 0 }), () => ({ y: 0 }), /a new live field y/],
+    ['removes a field', () => ({ x: 0, y: 0 }), () => ({ x: 0 }), /^$/],
+    ['adds an optional field', () => ({ x: 0 }), () => ({ x: 0, y: undefined }), /^$/],
+    ['starts with a longer list', () => [1], () => [1, 2], /^$/],
+    ['has random keys', randomCoins, randomCoins, /^$/],
+    ['needs an entity that was set up', () => ({ x: 0 }), () => JSON.parse(''), /^$/],
+  ])('under the same version is checked if it %s', (_, before, after, problem) => {
     const settings = { minHosts: 0, maxHosts: 1, idleTimeoutMs: 1_000, memoryMb: 128 }
-    const Room = liveRoom(new Probe())
-    const active = manifestOf([{ ...Room, live: undefined }], settings)
+    const active = manifestOf([withLiveState(before)], settings)
     const baseline = { registered: new Map(), active, schemaVersions: [], runners: [] }
-    expect(incompatibilities(manifestOf([Room], settings), baseline, {}).join()).toMatch('a new option live')
+    expect(incompatibilities(manifestOf([withLiveState(after)], settings), baseline, {}).join()).toMatch(problem)
   })
+
+  it('of a host whose live state has a new field fails, until the version is raised', () =>
+    inLiveRoom({}, async ({ cluster }) => {
+      const start = (version: number) =>
+        cluster.host({ name: 'test', modules: [withLiveState(() => ({ speed: 1 }), version)] })
+      expect(await errorOf(start(1))).toMatch('a new live field speed')
+      await start(2)
+    }))
 })
