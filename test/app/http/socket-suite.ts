@@ -10,9 +10,11 @@ import { PROTOCOL } from '../../../src/browser/protocol.js'
 export const LONG = { timeout: 30_000, interval: 10 }
 export const FRIEND = 'https://friend.example'
 
-/** Takes the caller's name from a bearer token, or else from a cookie. */
+/** Takes the caller's name from a bearer token, or else from a login proxy's header or a cookie. */
 export function authenticate({ headers }: Request): string | null {
-  return headers.get('authorization')?.replace('Bearer ', '') ?? headers.get('cookie')
+  return (
+    headers.get('authorization')?.replace('Bearer ', '') ?? headers.get('x-forwarded-user') ?? headers.get('cookie')
+  )
 }
 
 /** Connects the real client. `socket` has what a browser would add, such as headers or a certificate. */
@@ -66,6 +68,8 @@ export function socketSuite(name: string, urlOf: () => string): void {
     ['a token', 'own', { cookie: 'ann' }, 'b?>b+=', 'b?>b+='],
     ['no cookie from a site without credentials', FRIEND, { cookie: 'ann' }, undefined, null],
     ['no HTTP login from a site without credentials', FRIEND, { authorization: 'Basic ann' }, undefined, null],
+    ["a login proxy's header from its own page", 'own', { 'x-forwarded-user': 'ann' }, undefined, 'ann'],
+    ["no login proxy's header from a site without credentials", FRIEND, { 'X-Forwarded-User': 'ann' }, undefined, null],
     ['a token from a site without credentials', FRIEND, { cookie: 'ann' }, 'bob', 'bob'],
   ])('accepts %s', async (_, site, headers, token, caller) => {
     const origin = site === 'own' ? new URL(urlOf()).origin : site

@@ -272,6 +272,18 @@ describe('attach', () => {
     await expect(whoAmI('/closed')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
   })
 
+  it("hides a login proxy's headers in all of Node's copies, from a site without credentials", async () => {
+    const { api, server, url } = await serve(['/'])
+    api.attach(server)
+    const headers = { 'Cf-Access-Jwt-Assertion': 'secret', 'Remote-User': 'secret', 'X-Forwarded-For': '192.0.2.1' }
+    const [[request]] = await Promise.all([
+      once(server, 'request'),
+      connectPage(url, { origin: FRIEND, headers }).whoAmI(),
+    ])
+    for (const copy of [request.headers, request.headersDistinct, request.rawHeaders])
+      expect(JSON.stringify(copy).match(/secret|192\.0\.2\.1/g)).toEqual(['192.0.2.1'])
+  })
+
   it('lets Fastify have two handlers at one path', async () => {
     const fastify = Fastify()
     for (const options of [OPTIONS, { openapi: true }])

@@ -5,18 +5,32 @@ import { HoldfastError } from '../../../common/base/errors.js'
 
 const PROTOCOL_HEADER = 'sec-websocket-protocol'
 const VERSION_PREFIX = 'holdfast.v'
+/** The headers that are known not to identify a visitor: those of the handshake, the browser, the route and the trace. */
+const NEUTRAL_HEADERS = new Set([
+  ...['host', 'origin', 'connection', 'upgrade'],
+  ...['sec-websocket-key', 'sec-websocket-version', 'sec-websocket-extensions', PROTOCOL_HEADER],
+  ...['sec-fetch-site', 'sec-fetch-mode', 'sec-fetch-dest'],
+  ...['user-agent', 'accept', 'accept-encoding', 'accept-language', 'cache-control', 'pragma'],
+  ...['forwarded', 'via', 'x-real-ip', 'x-forwarded-for', 'x-forwarded-host', 'x-forwarded-port', 'x-forwarded-proto'],
+  ...['traceparent', 'tracestate', 'x-request-id'],
+])
 
-/** Removes a header if `value` is null. Node keeps three copies of the headers, and frameworks read different ones. */
+/** Removes a header if `value` is null. */
 export function setRequestHeader(request: IncomingMessage, name: string, value: string | null): void {
-  // Both objects are derived from the raw list on first use, which must come before the list changes.
-  const { headers, headersDistinct, rawHeaders } = request
-  request.rawHeaders = rawHeaders.filter((_, at) => rawHeaders[at - (at % 2)]!.toLowerCase() !== name)
-  delete headers[name]
-  delete headersDistinct[name]
+  removeHeaders(request, (each) => each === name)
   if (value === null) return
   request.rawHeaders.push(name, value)
-  headers[name] = value
-  headersDistinct[name] = [value]
+  request.headers[name] = value
+  request.headersDistinct[name] = [value]
+}
+
+/** Node keeps three copies of the headers, and frameworks read different ones. */
+function removeHeaders(request: IncomingMessage, isRemoved: (name: string) => boolean): void {
+  // Both objects are derived from the raw list on first use, which must come before the list changes.
+  const { headers, headersDistinct, rawHeaders } = request
+  request.rawHeaders = rawHeaders.filter((_, at) => !isRemoved(rawHeaders[at - (at % 2)]!.toLowerCase()))
+  for (const copy of [headers, headersDistinct])
+    for (const name of Object.keys(copy).filter(isRemoved)) delete copy[name]
 }
 
 /** Leaves one subprotocol in the request, so that the token is neither echoed nor logged as one. */
@@ -34,10 +48,12 @@ export function setBearerToken(request: IncomingMessage, token: string): void {
   setRequestHeader(request, 'authorization', `Bearer ${token}`)
 }
 
-/** Hides what a browser adds by itself: cookies, an HTTP login and a client certificate. */
+/**
+ * Hides what a browser adds by itself: cookies, an HTTP login and a client certificate. An authenticating proxy may have
+ * turned them into headers of any name, and removed the originals, so only known headers are kept.
+ */
 export function removeAmbientCredentials(request: IncomingMessage): void {
-  setRequestHeader(request, 'cookie', null)
-  setRequestHeader(request, 'authorization', null)
+  removeHeaders(request, (name) => !NEUTRAL_HEADERS.has(name))
   if (!('encrypted' in request.socket)) return
   // After a handshake, the connection carries no other request.
   Object.assign(request.socket, {
