@@ -88,10 +88,16 @@ export class Inputs {
       input.open = undefined
       if ((error as ClientError).code !== 'CANCELLED') notify(input.onError, error as ClientError)
     }
+    let isReported = false
     const spec: RequestSpec = {
       fields: () => ({ op: 'input', ...address, body: input.body }),
       onUpdate: ({ body }) => body && notify(input.onError, new ClientError(body as WireError)),
-      onInterrupted() {},
+      onInterrupted(error) {
+        // A deploy may yet expose the input, but it is more likely a mistake.
+        if (error?.code !== 'NOT_FOUND' || isReported) return
+        isReported = true
+        notify(input.onError, error)
+      },
       onReply() {},
       onError,
     }

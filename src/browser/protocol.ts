@@ -35,6 +35,8 @@ export interface RequestFields {
   /** The position after which output starts. */
   readonly position?: string | undefined
   readonly child?: string | undefined
+  /** The page still shows a value from an earlier attempt of this watch. */
+  readonly hasValue?: boolean
 }
 
 export interface RequestMessage extends RequestFields {

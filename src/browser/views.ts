@@ -98,12 +98,12 @@ export class Views {
     const onError = (error: unknown) => {
       watch.stop = undefined
       // Closing the client ends its watches, which is no news to the page.
-      if ((error as ClientError).code === 'CANCELLED' && !watch.state.error) publish({ ...watch.state, isStale: true })
+      if ((error as ClientError).code === 'CANCELLED') publish({ ...watch.state, isStale: true })
       else publish({ ...LOADING, error: error as ClientError })
     }
     try {
       watch.stop = this.#requests.add({
-        fields: () => watch.fields,
+        fields: () => (watch.state.value === undefined ? watch.fields : { ...watch.fields, hasValue: true }),
         onUpdate({ body, isReset }, isFirst) {
           const value = applyPatch(watch.state.value, body as Patch)
           publish({ value, error: undefined, isStale: false }, isFirst || isReset)

@@ -4,6 +4,7 @@ simulation: realtime
 edits:
   - file: src/browser/inputs.ts
     text: |-
-      onInterrupted() {},
+      onInterrupted(error) {
     replacement: |-
-      onInterrupted: () => input.open?.stop(),
+      onInterrupted(error) {
+        input.open?.stop()

@@ -150,6 +150,7 @@ export class EntityMachine {
   #unmigrated: { readonly schemaVersion: number; readonly packed: Uint8Array } | null = null
   /** The size of the commits since the last snapshot. Infinity forces the next step to write a snapshot. */
   #commitBytes = Number.POSITIVE_INFINITY
+  #hasDeletedCheckpoint = false
   /** The time of the last timer index entry that was deleted early because its message had been delivered. */
   #lastDeletedWakeAt: number | null = null
   /** See `Snapshot.activeAt`. */
@@ -627,9 +628,7 @@ export class EntityMachine {
     const refused = this.#gate && commit.sends?.find((each) => this.isOutboxExhausted || this.#gate!.isFull(each))
     if (refused) throw new ReceiverFullError(refused)
     const existed = this.exists
-    // Even a type without a live state may have a checkpoint, from an earlier release.
-    if ((commit.deleted || commit.presenceCleared) && this.definition.category === 'entity')
-      this.extraRows.push(checkpointRow(this.key, null))
+    this.#maybeDeleteCheckpoint(commit)
     if (commit.deleted) this.#applyDeletion(commit)
     else {
       this.createdRevision ??= this.nextRevision
@@ -642,6 +641,18 @@ export class EntityMachine {
     const { shard, id } = this.key
     step.rows.push({ key: keys.index(shard, 'all', id), value: this.exists ? NO_VALUE : null, dedupKey: `all ${id}` })
     return step
+  }
+
+  /**
+   * Even a type without a live state may have a checkpoint, from an earlier release. It would be stale if a later one
+   * added `live` again. Deleting it blindly, once per load, is cheaper than looking for it.
+   */
+  #maybeDeleteCheckpoint(commit: Commit): void {
+    const { category, presence, live } = this.definition
+    const mayBeLeftOver = presence !== undefined && live === undefined && this.exists && !this.#hasDeletedCheckpoint
+    if (category !== 'entity' || !(commit.deleted || commit.presenceCleared || mayBeLeftOver)) return
+    this.extraRows.push(checkpointRow(this.key, null))
+    this.#hasDeletedCheckpoint = true
   }
 
   #applyDeletion(commit: Commit): void {

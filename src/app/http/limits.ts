@@ -32,6 +32,8 @@ export const gatewayLimits = {
   socketMessagesPerSecondMax: 1_000,
   /** A socket without requests or watches is closed after this time, so that it does not keep a deployed app awake. */
   socketIdleMs: 30_000,
+  /** The sockets of all anonymous callers together. The rest of `connectionsMax` is for named callers and requests. */
+  anonymousSocketsMax: 8_000,
   /** The sockets of one named caller. */
   callerSocketsMax: 32,
   /** The distinct views and arguments with which one caller watches one entity. */

@@ -126,9 +126,11 @@ describe('the store', () => {
       await room.close()
       await sleep(3_000)
       expect(await checkpoint()).toBeUndefined()
+      expect(watcher.error).toMatchObject({ code: 'NOT_FOUND' })
+      const next = new Watcher(app)
       await room.open()
       await sleep(1_000)
-      expect(watcher.resets.map(({ ticks }) => ticks)).toEqual([1, 1])
+      expect(next.resets.map(({ ticks }) => ticks)).toEqual([1])
     }))
 })
 
@@ -312,6 +314,17 @@ describe('a deploy', () => {
       await sleep(3_000)
       const Plain = roomEntity({ hasPresence: false })
       await host!.restart({ modules: [{ ...Plain, initialState: () => ({ score: 0 }) }] })
+      await sleep(10_000)
+      expect(await checkpoint()).toBeUndefined()
+    }))
+
+  it('that keeps only presence deletes the checkpoint with the next commit', () =>
+    inLiveRoom({}, async ({ app, hosts: [host], sleep, checkpoint }) => {
+      join(app, 'ann')
+      await sleep(3_000)
+      expect(await checkpoint()).toBeDefined()
+      await host!.restart({ modules: [{ ...liveRoom(new Probe()), live: undefined, presence: {} }] })
+      join(app, 'bob')
       await sleep(10_000)
       expect(await checkpoint()).toBeUndefined()
     }))

@@ -109,6 +109,8 @@ export class SocketWorld {
   server!: HttpService
   serverApp!: SimHost
   isReachable = true
+  /** The address from which new sockets come. */
+  address: string | undefined
   /** Configures each new socket. */
   onSocket: (socket: MemorySocket) => void = () => {}
   readonly #options: WorldOptions
@@ -140,8 +142,8 @@ export class SocketWorld {
     return this.fixture.app.entity(Board, id)
   }
 
-  async startServer(): Promise<void> {
-    const { authorize, limits, deps: extraDeps, ...options } = this.#options
+  async startServer(changes: WorldOptions = {}): Promise<void> {
+    const { authorize, limits, deps: extraDeps, ...options } = { ...this.#options, ...changes }
     const app = await this.fixture.cluster.app({ name: 'test' })
     const deps = {
       ...extraDeps,
@@ -160,15 +162,16 @@ export class SocketWorld {
   }
 
   /** Starts a server, and then stops the one before. */
-  async deploy(): Promise<void> {
+  async deploy(changes: WorldOptions = {}): Promise<void> {
     const old = this.server
-    await this.startServer()
+    await this.startServer(changes)
     await old.close()
   }
 
   openSocket(protocols: readonly string[] = [PROTOCOL]): MemorySocket {
+    const { address } = this
     const accept: AcceptSocket = (port, handshake) =>
-      this.isReachable ? this.server.acceptSocket(port, handshake) : null
+      this.isReachable ? this.server.acceptSocket(port, { ...handshake, address }) : null
     const socket = new MemorySocket(this.#clock, protocols, accept)
     this.sockets.push(socket)
     this.onSocket(socket)

@@ -118,6 +118,67 @@ describe('a live view on a page', () => {
       expect([slow.last, slow.resets]).toEqual([fast.last, 1])
     }))
 
+  it('reports that its entity has been deleted, and continues when that is created again', () =>
+    inMatch(async ({ world, room, sleep }) => {
+      const pages = [new Page(world, 'ann'), new Page(world, null)]
+      await sleep(3_000)
+      await room.close()
+      await sleep(500)
+      expect(pages.map(({ errors }) => errors)).toEqual([['watch NOT_FOUND'], ['watch NOT_FOUND']])
+      await sleep(25_000)
+      await room.open()
+      await sleep(1_000)
+      for (const { errors, resets, last } of pages)
+        expect([errors.length, resets, last.ticks < 25]).toEqual([1, 2, true])
+    }))
+
+  it('reports a deletion that it has missed, even if the entity has moved since', () =>
+    inMatch(async ({ world, room, hosts: [host], sleep }) => {
+      const page = new Page(world, 'ann')
+      await sleep(1_000)
+      world.socket.down.isStalled = true
+      await sleep(1_000)
+      await room.close()
+      await host!.close()
+      await host!.restart()
+      world.socket.down.resume()
+      await sleep(5_000)
+      expect([page.errors, world.sockets.length]).toEqual([['watch NOT_FOUND'], 1])
+    }))
+
+  it('reports a deletion that happened while it was offline, unlike a page that has never had a value', () =>
+    inMatch(async ({ world, room, sleep }) => {
+      const page = new Page(world, 'ann')
+      await sleep(1_000)
+      world.isReachable = false
+      world.socket.cut()
+      await sleep(100)
+      await room.close()
+      world.isReachable = true
+      const late = new Page(world, 'bob')
+      await sleep(5_000)
+      expect([page.errors, late.errors]).toEqual([['watch NOT_FOUND'], []])
+    }))
+
+  it('starts by itself, like a view and an input, once a deploy exposes it', () =>
+    inMatch(async ({ world, sleep }) => {
+      await world.deploy({ expose: [] })
+      const page = new Page(world, 'ann')
+      const scores: unknown[] = []
+      page.client
+        .entity('room', 'a')
+        .watch('score', (score) => scores.push(score), { onError: ({ code }) => scores.push(code) })
+      page.setInput('up')
+      await sleep(20_000)
+      await world.deploy()
+      await sleep(4_000)
+      expect([page.errors.sort(), scores]).toEqual([
+        ['NOT_FOUND', 'watch NOT_FOUND'],
+        ['NOT_FOUND', 0],
+      ])
+      expect(page.last.inputs).toEqual({ ann: 'up' })
+    }))
+
   it('ends when its access is revoked', () =>
     inMatch(async (match) => {
       const page = new Page(match.world, 'ann')

@@ -7,9 +7,14 @@ import { type EntityAddress, LIVE_WATCHES_MAX, type LiveUpdate, type Success } f
 import type { PendingRequest } from './requests.js'
 import type { WatchContext } from './watch.js'
 
+/** No feed has this name, so the watcher gets the whole value. */
+const UNKNOWN_FEED = 'unknown'
+
 export interface LiveWatchOptions extends EntityAddress {
   readonly view: string
   readonly viewer: string | null
+  /** Whether the watcher shows a value from an earlier watch. If so, it is told if the entity has been deleted since. */
+  readonly hasValue?: boolean
   readonly signal: AbortSignal
 }
 
@@ -75,7 +80,8 @@ export class LivePoller {
         end()
       }
       const entity = `${type}/${id}`
-      const watch: Watch = { options, onPatch, entity, feed: null, sequence: 0, poll: null, hasEnded: false, fail }
+      const feed = options.hasValue ? UNKNOWN_FEED : null
+      const watch: Watch = { options, onPatch, entity, feed, sequence: 0, poll: null, hasEnded: false, fail }
       const unlisten = onAbort(signal, end)
       polls.add(end)
       this.#enqueue(watch)

@@ -888,7 +888,7 @@ export class Activation implements ActiveEntity {
       if (shard.definition.warningOf !== undefined) this.#logWarnings(step)
     })
     this.#watchers?.record(machine, step)
-    if (commit.deleted) this.#live?.onDeleted()
+    if (commit.deleted) this.#live?.onDeleted(revision)
     this.#live?.followPresence()
     if (!machine.isStale) shard.driver?.onChange(this, step)
   }

@@ -13,6 +13,7 @@ const PAST_ROWS_MAX = 1_000
 export class EntityWatchers {
   readonly #activation: ActiveEntity
   readonly #feeds = new Map<string, WatchFeed>()
+  readonly #anonymousKeys = new Set<string>()
 
   constructor(activation: ActiveEntity) {
     this.#activation = activation
@@ -63,7 +64,10 @@ export class EntityWatchers {
   sweep(nowMs: number, retained: { bytes: number }): boolean {
     for (const [key, feed] of this.#feeds) {
       if (feed.sweep(nowMs, retained)) this.#activation.shard.host.memory.feedBytes += key.length
-      else this.#feeds.delete(key)
+      else {
+        this.#feeds.delete(key)
+        this.#anonymousKeys.delete(key)
+      }
     }
     return this.#feeds.size > 0
   }
@@ -74,6 +78,9 @@ export class EntityWatchers {
     let feed = this.#feeds.get(key)
     if (feed === undefined) {
       if (machine.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
+      const isAnonymous = isChosenAnonymously(request)
+      // Anonymous clients get half of the feeds, so that they cannot lock out named callers, through however many servers.
+      if (isAnonymous && machine.limits.exceeds('entityFeedsMax', 2 * (this.#anonymousKeys.size + 1))) return null
       const { shard } = this.#activation
       // A feed outlives its polls, so the limit on waiting requests does not cover its arguments.
       if (machine.limits.exceeds('hostBytesMax', shard.host.memory.feedBytes)) return null
@@ -86,6 +93,7 @@ export class EntityWatchers {
         machine.limits,
       )
       this.#feeds.set(key, feed)
+      if (isAnonymous) this.#anonymousKeys.add(key)
     }
     return feed
   }
@@ -116,4 +124,16 @@ export class EntityWatchers {
 
 function encodeEvents({ events, deleted }: Commit): Uint8Array {
   return encode(deleted ? { events, deleted } : { events })
+}
+
+/** Whether an anonymous client has chosen a view's arguments. A view that is served over HTTP gets its caller first. */
+function isChosenAnonymously({ view, args }: PollRequest): boolean {
+  if (view === null) return false
+  try {
+    const [caller, ...chosen] = decode<unknown[]>(args)
+    return caller === null && chosen.length > 0
+  } catch {
+    // The evaluation of the view reports malformed arguments.
+    return false
+  }
 }

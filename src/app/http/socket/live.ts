@@ -31,7 +31,9 @@ export async function serveLiveWatch(request: SocketRequest): Promise<never> {
     return checked === undefined ? send(update) : checked.then(() => send(update))
   }
   const options = { ...address, view, viewer: access.caller, signal }
-  return followWithRetries(request, () => livePollerOf(app).watch(options, onPatch))
+  // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
+  const hasValue = () => message.hasValue === true && request.updates === 0
+  return followWithRetries(request, () => livePollerOf(app).watch({ ...options, hasValue: hasValue() }, onPatch))
 }
 
 /**

@@ -1,10 +1,12 @@
 import { makeRoom, type ServiceState, type Upload } from '../exchange.js'
 
-/** A socket that holds less than this is not closed to make room for other requests. */
+/** A named caller's socket that holds less than this is not closed to make room for other requests. */
 const DROPPABLE_BYTES_MIN = 64 * 1024
 
 /** Counts what one socket holds, toward its own limit and that of the service. */
 export class SocketMemory {
+  /** Such a socket may be closed however little it holds, because one client can open thousands. */
+  isAnonymous = false
   readonly #shared: ServiceState
   readonly #onDropped: () => void
   #bytes = 0
@@ -29,7 +31,7 @@ export class SocketMemory {
     const { uploads, clock } = this.#shared
     this.#shared.heldBytes += bytes - this.#bytes
     this.#bytes = bytes
-    if (bytes >= DROPPABLE_BYTES_MIN) {
+    if (bytes >= (this.isAnonymous ? 1 : DROPPABLE_BYTES_MIN)) {
       this.#upload ??= { startedMs: clock.monotonicMs(), bytes, drop: this.#onDropped }
       this.#upload.bytes = bytes
       uploads.add(this.#upload)

@@ -1,5 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { HttpHandlerOptions } from '../options.js'
+import { AnonymousSockets } from './anonymous-sockets.js'
 import { endpointKey, endpointsOf } from './endpoints.js'
 import { FeedQuota } from './feed-quota.js'
 import { FlushQueue } from './flush-queue.js'
@@ -28,8 +29,9 @@ export class SocketServer {
     const endpoints = new Map(expose.flatMap(endpointsOf).map((endpoint) => [endpointKey(endpoint), endpoint]))
     const feeds = new FeedQuota(shared)
     const flushes = new FlushQueue(shared.clock)
+    const anonymous = new AnonymousSockets(shared)
     const admitCaller = (caller: string) => this.#admitCaller(caller)
-    this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, flushes, admitCaller }
+    this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, flushes, anonymous, admitCaller }
     this.#graceMs = deps.graceMs
     if (authenticate === undefined && !guard) this.#warnOfAnonymousPresence()
   }

@@ -15,6 +15,7 @@ import type { Tracer } from '../../host/tracing.js'
 import type { App } from '../../host/types.js'
 import { Access, type AccessPolicy } from '../access.js'
 import { overloadedError } from '../exchange.js'
+import type { AnonymousSockets } from './anonymous-sockets.js'
 import { ChangeOrder } from './change-order.js'
 import { type Endpoint, endpointKey } from './endpoints.js'
 import type { FeedQuota } from './feed-quota.js'
@@ -34,6 +35,8 @@ const MOVE_MS = 10_000
 const MOVE_BEFORE_EXPIRY_MS = 30_000
 /** The time for the closing handshake. */
 const CLOSE_MS = 1_000
+/** The same for a refused socket while anonymous ones have used up their share, so that it does not take from the rest. */
+const CROWDED_CLOSE_MS = 50
 /** The estimated memory of a request, without its message. A reply below this size is sent even without room. */
 const REQUEST_BYTES = 1024
 
@@ -44,6 +47,7 @@ export interface SessionDeps extends WireDeps, Pick<AccessPolicy, 'guard' | 'aut
   readonly tracer: Tracer | undefined
   readonly endpoints: ReadonlyMap<string, Endpoint>
   readonly feeds: FeedQuota
+  readonly anonymous: AnonymousSockets
   /** Counts a socket of a named caller, until the returned function is called. It throws if there are too many. */
   admitCaller(caller: string): () => void
 }
@@ -150,10 +154,21 @@ export class SocketSession implements SocketEvents, RequestHost {
     const access = this.#newAccess()
     const caller = await access.identify()
     if (this.#isEnded) return
-    if (caller !== null) this.#cleanups.push(this.#deps.admitCaller(caller))
+    if (caller === null) this.#admitAnonymous()
+    else this.#cleanups.push(this.#deps.admitCaller(caller))
     this.caller = caller
     this.wire.send({ op: 'hello', caller })
     this.#scheduleMove(access.expiresAtMs)
+  }
+
+  /** The socket keeps its place while it is closing, because it still holds a connection. */
+  #admitAnonymous(): void {
+    const release = this.#deps.anonymous.admit({ evict: () => this.#drop() }, this.#handshake.address)
+    if (release === null)
+      throw new HoldfastError('OVERLOADED', 'the server has too many anonymous sockets; log in, or try again')
+    void this.closed.then(release)
+    this.#memory.isAnonymous = true
+    this.trackMemory(0)
   }
 
   /** A new handshake passes the server's own middleware again, and brings a fresh token. */
@@ -190,7 +205,7 @@ export class SocketSession implements SocketEvents, RequestHost {
       const endpoint = this.#admit(message)
       void this.#serve(new SocketRequest(this, message, this.#newAccess(endpoint)), endpoint, line.length)
     } catch (error) {
-      this.wire.send({ op: 'error', n, error: toWireError(this.#deps.shared, error) })
+      this.wire.send({ op: 'error', n, error: toWireError(this.#deps.shared, error, op) })
     }
   }
 
@@ -295,7 +310,8 @@ export class SocketSession implements SocketEvents, RequestHost {
     if (this.#isEnded) return
     this.#end(endReason)
     this.#port.close(code, reason)
-    const cancel = this.#deps.shared.clock.setTimer(CLOSE_MS, () => this.#port.destroy())
+    const isCrowded = this.caller === undefined && this.#deps.anonymous.isFull
+    const cancel = this.#deps.shared.clock.setTimer(isCrowded ? CROWDED_CLOSE_MS : CLOSE_MS, () => this.#port.destroy())
     void this.closed.then(cancel)
   }
 

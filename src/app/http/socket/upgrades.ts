@@ -202,7 +202,8 @@ class PendingUpgrade {
   #complete(handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>): void {
     this.#cancelTimer()
     for (const { pending } of this.#handlers) pending.delete(this.#id)
-    handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol }, this.#cookieLines())
+    const address = this.#upgrade[0].socket.remoteAddress
+    handler.open(this.#upgrade, { ...handshake, address, protocol: this.#protocol }, this.#cookieLines())
   }
 
   /** Middleware that has not seen the visitor's cookies would replace them with those of a new session. */

@@ -7,8 +7,11 @@ import type { SocketRequest } from './request.js'
 import { toWireError } from './wire-error.js'
 
 const BACKOFF = { initialMs: 100, maxMs: 1_000 }
-/** The view has thrown, its value is too large, or the entity's host runs a release that does not have it. */
-const VIEW_FAILURES = ['COMMAND_FAILED', 'TOO_LARGE', 'INVALID_ARGUMENT']
+/**
+ * The view has thrown, its value is too large, the entity's host runs a release that does not have it, or its live state
+ * has been deleted.
+ */
+const VIEW_FAILURES = ['COMMAND_FAILED', 'TOO_LARGE', 'INVALID_ARGUMENT', 'NOT_FOUND']
 
 /**
  * Keeps a watch open while its view rejects or fails, because the next change or deploy may end that. The server retries,

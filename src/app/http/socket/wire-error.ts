@@ -9,8 +9,14 @@ export function toWireError(shared: ServiceState, thrown: unknown, op?: string):
   const error = toKnownError(thrown, shared.logError)
   const { body } = toErrorResponse(error)
   if (error instanceof RejectedError) return { ...body, isRejection: true }
+  return { ...body, isRetryable: isRetryable(error.code, op) }
+}
+
+function isRetryable(code: keyof typeof errorCatalogue, op: string | undefined): boolean {
+  const isWatch = op === 'watch' || op === 'live'
   // A suspension lasts until an operator acts, which only a watch has the time for.
-  const isRetryable =
-    error.code === 'SUSPENDED' ? op === 'watch' || op === 'live' : errorCatalogue[error.code].retry !== 'never'
-  return { ...body, isRetryable }
+  if (code === 'SUSPENDED') return isWatch
+  // During a deploy, a page may be newer than its server.
+  if (code === 'NOT_FOUND' && (isWatch || op === 'input')) return true
+  return errorCatalogue[code].retry !== 'never'
 }

@@ -64,10 +64,10 @@ export class LiveLoop implements Ticking {
   }
 
   /** Forgets the live state. The step that deletes the entity also deletes its checkpoint. */
-  onDeleted(): void {
+  onDeleted(revision: number): void {
     this.#state = this.#stateFrom(undefined)
     this.#unpublished = []
-    this.watchers.clear()
+    this.watchers.clear(revision)
   }
 
   /** Shows watchers the newest state whose tick could see only committed steps. */
@@ -75,6 +75,7 @@ export class LiveLoop implements Ticking {
     const { committed } = this.#activation
     const count = this.#unpublished.findLastIndex(({ revision }) => revision <= committed) + 1
     if (count > 0) this.watchers.publish(this.#unpublished.splice(0, count).at(-1)!.value)
+    else this.watchers.reportDeletion()
   }
 
   tick(count: number): number {

@@ -20,6 +20,8 @@ export class LiveWatchers {
   #polls: Poll[] = []
   /** The newest state that watchers may see. */
   #state: object | null = null
+  /** The revision that has last deleted the entity, if this activation has seen one. */
+  #deletedRevision: number | null = null
 
   constructor(activation: LiveActivation) {
     this.#activation = activation
@@ -31,11 +33,17 @@ export class LiveWatchers {
 
   publish(state: object): void {
     this.#state = state
-    if (this.#polls.length > 0) this.#polls = this.#polls.filter((poll) => !this.#maybeRespond(poll))
+    this.#respondToPolls()
+  }
+
+  /** Tells the watchers that still show a value of a deleted entity, once the deletion is committed. */
+  reportDeletion(): void {
+    if (this.#isDeleted) this.#respondToPolls()
   }
 
   /** Withdraws the state of a deleted entity. The next value comes from new feeds, and so is marked as a reset. */
-  clear(): void {
+  clear(deletedRevision: number): void {
+    this.#deletedRevision = deletedRevision
     this.#state = null
     this.#feeds.clear()
   }
@@ -62,15 +70,33 @@ export class LiveWatchers {
     }
   }
 
+  get #isDeleted(): boolean {
+    const { committed, machine } = this.#activation
+    if (this.#state !== null) return false
+    return this.#deletedRevision === null ? machine?.exists === false : this.#deletedRevision <= committed
+  }
+
+  #respondToPolls(): void {
+    if (this.#polls.length > 0) this.#polls = this.#polls.filter((poll) => !this.#maybeRespond(poll))
+  }
+
   #maybeRespond({ request, respond }: Poll): boolean {
-    if (this.#state === null) return false
-    const updates = this.#updatesFor(request, this.#state)
+    const updates = this.#state === null ? this.#deletionFor(request) : this.#updatesFor(request, this.#state)
     if (updates.length === 0) return false
     const reply = { type: 'live', updates } as const
     // A new watcher may have seen a commit of a later owner, and must not be shown a state from before that.
     if (updates.some(({ isReset }) => isReset)) this.#activation.shard.confirmOwnership(() => respond(reply))
     else respond(reply)
     return true
+  }
+
+  /** Watchers without a value keep waiting, because a command may create the entity. */
+  #deletionFor(request: LivePollRequest): LiveUpdate[] {
+    const watches = this.#isDeleted ? request.watches.flatMap(([, , feed], at) => (feed === null ? [] : [at])) : []
+    if (watches.length === 0) return []
+    const message = `${entityName(this.#activation.key)} has been deleted`
+    const outcome = encode({ failed: 'NOT_FOUND', message } satisfies Outcome)
+    return [{ watches, feed: '', sequence: 0, isReset: true, outcome }]
   }
 
   /** Watchers at the same position of a feed share an update. Those that do not fit into the reply poll again. */
