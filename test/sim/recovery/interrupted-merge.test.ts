@@ -1,5 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest'
 import { type Descriptor, voterNodes } from '../../../src/common/base/descriptor.js'
+import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
 import { findGapOrOverlap } from '../../../src/testing/simulator/checkers/spans.js'
 import { descriptorsOf } from '../../../src/testing/simulator/health.js'
 import { MergeFixture, MergeNetwork } from '../ranges/merge-fixture.js'
@@ -21,7 +22,7 @@ function chooseVictims(fixture: MergeFixture, loss: Loss) {
     const lost = pairs.find(
       (each) => loses(left, each) === (loss !== 'right') && loses(right, each) === (loss !== 'left'),
     )
-    if (lost !== undefined) return { left, lost, keys: [key, KEYS[at + 1]!] }
+    if (lost !== undefined) return { left, right, lost, keys: [key, KEYS[at + 1]!] }
   }
   throw new Error('no two neighbours are placed as the test needs')
 }
@@ -55,3 +56,39 @@ it.each<Loss>(['left', 'right', 'both'])(
     expect(cluster.violations).toEqual([])
   },
 )
+
+it('a range that retires for a neighbour that a recovery has replaced shows in the status, and is recovered', async () => {
+  const network = new MergeNetwork(() => true)
+  const fixture = await MergeFixture.start({ nodes: 5, replicas: 3 })
+  const { cluster, db } = fixture
+  await fixture.drain(KEYS)
+  await cluster.runFor(30_000)
+  const { left, right, lost, keys } = chooseVictims(fixture, 'left')
+  network.holds = ({ type, range }) => type !== 'mergeOffer' || range !== left.range
+  await fixture.waitFor(() => network.has('retireRequest'), 120_000)
+  await cluster.runFor(1_000)
+  const requests = network.take('retireRequest')
+  network.holds = ({ type }) => type === 'mergeOffer'
+  for (const id of lost) cluster.crash(id)
+  await cluster.runFor(5_000)
+  await cluster.run(() => db.cluster.recover({ lost }), 120_000)
+  await cluster.run(() => db.put(keys[0]!, 'kept'))
+  await cluster.runFor(5_000)
+
+  // The requests reach nodes whose index still shows the replaced neighbour.
+  const outdated = vi.spyOn(MetaIndex.prototype, 'leftOf').mockReturnValue(left)
+  for (const { deliver } of requests) deliver()
+  await cluster.runFor(1_000)
+  outdated.mockRestore()
+  await cluster.runFor(5_000)
+  const merging = async () => (await db.cluster.status()).ranges.filter(({ isMerging }) => isMerging).map(({ id }) => id)
+  expect(await cluster.run(merging)).toEqual([right.range])
+
+  await cluster.run(() => db.cluster.recover({ lost }), 120_000)
+  await cluster.run(() => db.put(keys[1]!, 'served'))
+  await cluster.runFor(5_000)
+  expect(await cluster.run(() => cluster.client().getMany(['!', ...keys]))).toEqual(['stays', 'kept', 'served'])
+  expect(await cluster.run(merging)).toEqual([])
+  expect(findGapOrOverlap([...descriptorsOf(cluster.nodes).values()])).toBeNull()
+  expect(cluster.violations).toEqual([])
+})
