@@ -159,3 +159,40 @@ describe('a key that is renewed while a replica is cut off stays in the stale re
     }, SMALL_PAGES)(),
   )
 })
+
+describe.each<[string, (db: Holdfast) => Promise<unknown>]>([
+  ['expire', (db) => db.expire('a7', '1h')],
+  ['a put', (db) => db.put('a7', 1, { ttl: '1h' })],
+  ['a batch across ranges', (db) => db.batch(['a7', 'q1'].map((put) => ({ put, value: 1, ttl: '1h' })))],
+])('a key whose renewal by %s is in flight at its deadline', (_, renew) => {
+  const readTwice: Read = async (view) => [await view.getMany(KEYS).then(present), await keysOf(view.scan(SPAN))]
+
+  describe.each(['before the renewal', 'after the deadline'])('stays in a read that arrives %s', (arrival) => {
+    it.each<[string, (db: Holdfast) => Promise<unknown>, unknown]>([
+      ['scan', (db) => keysOf(db.scan(SPAN)), KEYS],
+      ['count', (db) => db.count(SPAN), KEYS.length],
+      ['snapshot', (db) => db.snapshot(SPAN, readTwice), [KEYS, KEYS]],
+      ['the initial rows of a watch', initialKeys, KEYS],
+    ])('%s', (_, read, expected) =>
+      onThreeRanges(async ({ cluster, db, other, sleep }) => {
+        await db.batch(KEYS.map((put) => ({ put, value: 1, ttl: '1h' })))
+        await read(other)
+        await db.expire('a7', 300)
+        await sleep(180)
+        // When the links open, followers confirm the read at once, but acknowledge the renewal only after a sync.
+        const leader = cluster.leaderOf(2)!
+        const followers = [1, 2, 3].filter((node) => node !== leader)
+        for (const node of followers) cluster.network.clog(`node ${leader}`, `node ${node}`)
+        const early = arrival === 'before the renewal' ? read(other) : null
+        await sleep(20)
+        const renewal = renew(db)
+        await sleep(150)
+        const result = early ?? read(other)
+        await sleep(20)
+        for (const node of followers) cluster.network.unclog(`node ${leader}`, `node ${node}`)
+        await renewal
+        expect([await result, await db.get('a7')]).toEqual([expected, 1])
+      }, SMALL_PAGES)(),
+    )
+  })
+})

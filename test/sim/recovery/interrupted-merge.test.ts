@@ -81,7 +81,8 @@ it('a range that retires for a neighbour that a recovery has replaced shows in t
   await cluster.runFor(1_000)
   outdated.mockRestore()
   await cluster.runFor(5_000)
-  const merging = async () => (await db.cluster.status()).ranges.filter(({ isMerging }) => isMerging).map(({ id }) => id)
+  const merging = async () =>
+    (await db.cluster.status()).ranges.filter(({ isMerging }) => isMerging).map(({ id }) => id)
   expect(await cluster.run(merging)).toEqual([right.range])
 
   await cluster.run(() => db.cluster.recover({ lost }), 120_000)

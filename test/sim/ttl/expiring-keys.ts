@@ -1,7 +1,7 @@
 import { ok } from 'node:assert'
 import { decodeValue } from '../../../src/client/data/values.js'
 import { type CallOptions, ConditionFailedError, type Entry, type Holdfast } from '../../../src/client/index.js'
-import { versionMs } from '../../../src/common/base/version.js'
+import { LAST_VERSION, versionMs } from '../../../src/common/base/version.js'
 import type { StateRecord } from '../../../src/store/kv/types.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { BackupWorkload } from '../store/backups.js'
@@ -78,6 +78,7 @@ export class ExpiringKeys implements Workload {
     const { random } = this.#world
     const query = { prefix: random.pick(HOT_KEYS), limit: 1 }
     const checkScan = this.#beginCall('a scan')
+    const applied = this.#world.cluster.records.newest(rawKey(query.prefix), LAST_VERSION)?.version ?? 0
     const followerScan = () => db.scanPage({ ...query, ...options, consistency: 'follower' })
     const scan = random.pick([
       () => db.scanPage({ ...query, ...options }),
@@ -87,7 +88,10 @@ export class ExpiringKeys implements Workload {
     ])
     const { entries } = await scan()
     // A follower may serve a version from before the deadline.
-    if (scan !== followerScan) for (const entry of entries) if (entry.expiresAt !== undefined) checkScan(entry)
+    if (scan !== followerScan) {
+      // A write that was still in flight is judged by the time at which it was proposed.
+      for (const entry of entries) if (entry.expiresAt !== undefined && entry.version <= applied) checkScan(entry)
+    }
     await db.count({ ...options, prefix: random.pick(['a', 'b', 'c']) })
   }
 

@@ -54,6 +54,7 @@ import { ReadExecutor } from './reads/read-executor.js'
 import type { LockWaits } from './transactions/lock-waits.js'
 import { type TransactionRequests, unknownLocksError } from './transactions/requests.js'
 import { proposeExpiry } from './ttl/propose-expiry.js'
+import { settledTimeMs } from './ttl/settled-time.js'
 
 export interface RequestHandlerDeps {
   readonly limits: Limits
@@ -284,7 +285,8 @@ export class RequestHandler {
     if (isForAnyReplica(weak)) return this.#followerRead(replica, read, weak)
     replica.load.add(request, read.bytes)
     const isFull = this.#deps.buggify('reads full')
-    if (!isFull && replica.reads.enqueue(read)) return this.#deps.markActive(replica)
+    const pending = { ...read, settledTimeMs: settledTimeMs(replica, request, this.#deps.logTimeMs()) }
+    if (!isFull && replica.reads.enqueue(pending)) return this.#deps.markActive(replica)
     this.#rejectOverloaded(request, sink, `too many reads are waiting for range ${replica.range}`)
   }
 

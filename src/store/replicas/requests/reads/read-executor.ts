@@ -128,8 +128,8 @@ export class ReadExecutor {
       return false
     }
     const maybeExpire = (rows: readonly (Row | null)[]) => this.#maybeExpire(replica, read, { rows, logTimeMs })
-    // A replica that lags may have missed a renewal, so it judges deadlines by the time of the version that it serves.
-    const timeMs = isForAnyReplica(request.weak) ? Math.min(logTimeMs, versionMs(at)) : logTimeMs
+    // A follower, or a read of an older version, may miss a renewal. It judges deadlines by the time of its version.
+    const timeMs = read.settledTimeMs ?? Math.min(logTimeMs, versionMs(at))
     if (request.kind === 'get') this.#get(replica, { request, at, sink, validateOrRetry, timeMs, maybeExpire })
     else this.#scan(replica, { request, at, sink, validateOrRetry, timeMs, maybeExpire })
   }
@@ -140,6 +140,7 @@ export class ReadExecutor {
    * keys that expire one after another cannot starve it.
    *
    * A scan outside a transaction tries this only once, and hides what is left, because there may be millions of such rows.
+   * If a delete has failed for a row that may yet be renewed, and so must not be hidden, the client retries.
    */
   #maybeExpire(
     replica: Replica,
@@ -153,7 +154,8 @@ export class ReadExecutor {
     const overdue = rows.filter((row): row is Row => row !== null && isOverdue(row, logTimeMs))
     if (overdue.length === 0) return false
     proposeExpiry(replica, overdue, (remaining) => {
-      if (remaining.length > 0 && !mayHide) this.#reject(request, sink, EXPIRY_PENDING)
+      const canHide = mayHide && overdue.every((row) => isOverdue(row, read.settledTimeMs))
+      if (remaining.length > 0 && !canHide) this.#reject(request, sink, EXPIRY_PENDING)
       else this.serve(replica, { ...read, followsExpiry: true }, logTimeMs)
     })
     this.#deps.markActive(replica)

@@ -1,0 +1,9 @@
+breaks: a scan does not hide a key whose renewal is in flight
+standsFor: a renewed session that vanishes from a listing and then comes back
+simulation: ttl
+edits:
+  - file: src/store/replicas/requests/reads/read-executor.ts
+    text: |-
+      read.settledTimeMs ?? Math.min(
+    replacement: |-
+      read.settledTimeMs !== undefined ? logTimeMs : Math.min(
