@@ -45,7 +45,7 @@ const quality = z.strictObject({
 const timing = {
   atMs: ms,
   forMs: ms,
-  during: z.enum(PHASES).exactOptional(),
+  during: z.enum([...PHASES, 'merge']).exactOptional(),
   waitMs: ms.exactOptional(),
 }
 
@@ -129,6 +129,7 @@ const planSchema: z.ZodType<FaultPlan> = z
     readers: nonNegativeInt.exactOptional(),
     watchers: nonNegativeInt.exactOptional(),
     backups: z.boolean().exactOptional(),
+    merges: z.boolean().exactOptional(),
     thinkMsMax: ms,
     registers: count.exactOptional(),
     paddingBytesMax: nonNegativeInt.exactOptional(),

@@ -18,7 +18,7 @@ function routesWith(replica: { hasState: boolean; descriptor: Partial<Descriptor
   const { voters = [1, 2, 3], ...rest } = replica
   const raft = { configuration: { voters, outgoing: [] }, isQuiescent: true }
   const replicas = new ReplicaMap().set(range, { range, id: 1, leaderNode, raft, ...rest } as unknown as Replica)
-  const index = { from: () => [indexed] } as unknown as MetaIndex
+  const index = { from: () => [indexed], isAbsorbed: () => false } as unknown as MetaIndex
   return new Routes({ replicas, index, nodes: new Map(), limits })
 }
 
