@@ -22,13 +22,15 @@ function withChat(handler: Handler, body: (fixture: ChatFixture) => Promise<void
     clock = cluster.clock
     const addWorker = () => cluster.host({ name: 'test', tasks: [answer], taskLivenessTimeout: '2s', limits })
     const worker = await addWorker()
-    await body({ ...fixture, worker, addWorker, start: () => app.start(chat, undefined, { id: 'c' }) })
+    const addHost = () => cluster.host({ name: 'test', modules: [chat, team, lead], limits })
+    await body({ ...fixture, worker, addWorker, addHost, start: () => app.start(chat, undefined, { id: 'c' }) })
   })
 }
 
 interface ChatFixture extends Fixture {
   readonly worker: Fixture['hosts'][number]
   addWorker(): Promise<unknown>
+  addHost(): Promise<Fixture['hosts'][number]>
   start(): Promise<Run>
 }
 
@@ -199,6 +201,29 @@ describe('a step that has written is reset', () => {
       await worker.restart()
       expect(shown(await readAll(run))).toEqual([1, 2, 'reset', 1, 2, 3, 4, 5])
     }))
+})
+
+describe('an owner that has been replaced without knowing it', () => {
+  // Only the host that the caller prefers gets its reads.
+  it.each([0, 1])('lets no reader skip the chunks that its successor stores (host %i)', (index) =>
+    withChat(counting(400, 20), async ({ start, addHost, hosts, app, cluster }) => {
+      const zombie = [hosts[0]!, await addHost()][index]!
+      await cluster.clock.sleep(5_000)
+      await errorOf(app.getRun('chat', 'other').result({ timeout: 500 }))
+      zombie.partition('hosts')
+      const reconnect = zombie.partition('callers')
+      const run = await start()
+      await take(1, run.output())
+      reconnect()
+      const readings = []
+      for (const _ of upTo(20)) {
+        readings.push(readAll(run))
+        await cluster.clock.sleep(200)
+      }
+      const stored = shown(await readAll(run))
+      for (const events of await Promise.all(readings)) expect(shown(events)).toEqual(stored)
+    }),
+  )
 })
 
 describe('a worker that was presumed lost', () => {

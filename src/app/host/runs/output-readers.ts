@@ -81,7 +81,9 @@ export class OutputReaders {
       this.#catchingUp.delete(group.after.join())
       respondAll(group.callers, reply)
     }
-    shard.commits.afterCommit(() =>
+    // The reply says that there are no other events up to `cachedAfter`. A replaced owner cannot know that, because it may
+    // have loaded a revision under which its successor is still writing.
+    shard.afterConfirmedCommit(() =>
       shard.readLast(() => readRows(shard.host.ports.db, this.#key, span), {
         done: ({ rows, upTo }) => finish(this.#replyOf(rows, upTo)),
         failed: (error) => finish(failureOf(error)),
