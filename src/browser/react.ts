@@ -21,7 +21,7 @@ export function useView<Views, Name extends keyof Views & string>(
   view: ViewSelector<NoInfer<Views>, Name>,
 ): ViewState<ViewValue<Views, Name>> {
   const latest = entity ? (entity as { [STORE_OF](view: unknown): ViewStore })[STORE_OF](view) : NO_VIEW
-  // biome-ignore lint/correctness/useExhaustiveDependencies: Stores with the same owner and key are interchangeable.
+  // Stores with the same owner and key are interchangeable.
   const { subscribe, getSnapshot } = useMemo(() => latest, [latest.owner, latest.key])
   return useSyncExternalStore(subscribe, getSnapshot, NO_VIEW.getSnapshot) as ViewState<ViewValue<Views, Name>>
 }

@@ -13,7 +13,6 @@ import { expectArgument } from '../common/base/arguments.js'
  *
  * @example
  * ```ts
- * declare const room: TestEntity<unknown, unknown, unknown, unknown>
  * room.connect('ann')
  * room.live.setInput('ann', { dx: 1 })
  * room.live.tick(3)

@@ -32,6 +32,7 @@ declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
 declare const w: import('holdfast/app').WorkflowBuilder
 declare const mail: { send(user: string, text: string): void }
 declare const amount: number, seed: number, password: string
+declare const room: import('holdfast-server/testing').TestEntity<unknown, unknown, unknown, unknown>
 declare const run: import('holdfast/app').Run
 declare const model: { complete(prompt: string, options: { onToken(token: string): void }): Promise<string> }
 declare const catalog: { priceOf(item: string): number }, bank: { charge(cents: number, key: string): void }

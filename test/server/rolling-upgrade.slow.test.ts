@@ -23,12 +23,12 @@ const PATCHES = [
   },
   {
     file: 'store/kv/state-machine.js',
-    from: 'return applyWriteWithLocks(command, context);',
-    to: `{
+    from: 'applyWriteWithLocks(command, context);',
+    to: `(() => {
       const other = (write) => ({ ...write, codec: 'utf8', value: Buffer.from('another') });
       const writes = context.descriptor.range > 1 && this.#bookkeeping.rangeVersion > ${RANGE_VERSION} ? command.writes.map(other) : command.writes;
       return applyWriteWithLocks({ ...command, writes }, context);
-    }`,
+    })();`,
   },
 ]
 
