@@ -78,6 +78,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/durable/transaction-faults.test.ts' },
   ],
   realtime: [
+    { file: 'test/app/entity/patch.test.ts' },
     { file: 'test/app/host/presence.test.ts' },
     { file: 'test/app/socket/presence.test.ts' },
     { file: 'test/app/socket/commands.test.ts' },

@@ -1,0 +1,9 @@
+breaks: a patch changes only the value that it is applied to
+standsFor: a path through __proto__, which gives a view an inherited property instead of an error
+simulation: realtime
+edits:
+  - file: src/app/entity/patch/apply.ts
+    text: |-
+      const child = Object.hasOwn(parent, name) ? parent[name] : undefined
+    replacement: |-
+      const child = parent[name]
