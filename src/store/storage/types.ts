@@ -217,7 +217,7 @@ export interface Checkpoint {
    * such snapshot.
    */
   readonly vacated?: VacatedSpan
-  /** For a voter that has never had a state: the generation of its range when it was created. */
+  /** Set while a voter still waits for its first snapshot: the range's generation when this replica was created. */
   readonly placedAt?: Generation
   /** The state is corrupt and must not be served. It is kept until it is repaired or replaced. */
   readonly isInvalidated?: true

@@ -13,7 +13,7 @@ interface UncheckedOptions {
   readonly checkpoint?: Duration
 }
 
-/** Matches the source of a function up to the end of its parameters, if that is at most one name or flat pattern. */
+/** Matches the source of a function that declares at most one parameter, such as `(world) =>` or `({ ball }) =>`. */
 const ONE_PARAMETER = /^(?:[\w$]+\s*=>|(?:function\s*)?[\w$]*\s*\(\s*(?:[\w$]*|\{[\w$\s,:]*\})\s*\))/
 
 /** Validates the option `live` of `entity()`, and applies its defaults. */

@@ -8,7 +8,7 @@ import type { Ticker } from './ticker.js'
 /** What the live state of an entity uses of its `Activation`. */
 export interface LiveActivation extends ActiveEntity {
   readonly shard: ShardServices & { readonly failures: FailureIndex; readonly ticker: Ticker }
-  /** Has the encoded inputs of the callers. A type with a live state always tracks presence. */
+  /** Provides each caller's encoded input. It is null only for entity types without presence and live state. */
   readonly presence: { inputs(): ReadonlyMap<string, Uint8Array> } | null
   /** Runs user code under the watchdog, or throws if it has blocked a host before. */
   runUnlessQuarantined<T>(action: () => T, invocation: Invocation): T
