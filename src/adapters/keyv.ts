@@ -41,12 +41,15 @@ export interface KeyvHoldfastOptions {
  * ```
  */
 export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
-  /** Keyv 5 offers `iterator()` only for the dialects on its own list, and uses the name for nothing else. */
-  readonly opts: Record<string, unknown> = { dialect: 'etcd' }
+  /** Keyv 4 and 5 offer `iterator()` only for the dialects on their own lists, and use the name for nothing else. */
+  readonly opts: Record<string, unknown> = { dialect: 'redis' }
   readonly #bucket: Bucket
   readonly #order = new CallOrder()
   #namespace: string | undefined
-  #isSharedByNamespaces = false
+  /** The namespaces of all Keyv instances that use this store. Each of them overwrites `namespace`. */
+  readonly #namespaces = new Set<string | undefined>()
+  /** The number of error listeners when the namespace was last set. Each Keyv instance adds one just before that. */
+  #knownListeners = 0
 
   /** Creates a store. This sends no request. */
   constructor(db: Holdfast, options: KeyvHoldfastOptions = {}) {
@@ -63,8 +66,11 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
 
   /** Changes the namespace of later calls. Stored entries stay in theirs. */
   set namespace(namespace: string | undefined) {
-    // Each Keyv instance subscribes to errors before it sets its namespace.
-    if (this.listenerCount('error') > 1 && namespace !== this.#namespace) this.#isSharedByNamespaces = true
+    const listeners = this.listenerCount('error')
+    const isNewInstance = listeners > this.#knownListeners
+    if (!isNewInstance) this.#namespaces.delete(this.#namespace)
+    this.#namespaces.add(namespace)
+    this.#knownListeners = listeners
     this.#namespace = namespace
   }
 
@@ -126,10 +132,7 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
    * @throws HoldfastError `FAILED_PRECONDITION` if Keyv instances with different namespaces share this store.
    */
   async clear(): Promise<void> {
-    if (this.#isSharedByNamespaces) {
-      const problem = 'Keyv instances with different namespaces share this store, so it cannot tell which one to clear'
-      throw new HoldfastError('FAILED_PRECONDITION', `${problem}; give each its own KeyvHoldfast`)
-    }
+    if (this.#namespaces.size > 1) throw unknownNamespace()
     const rows = []
     for await (const { key } of this.#bucket.scan({ prefix: this.#namespacePrefix(), keysOnly: true })) {
       rows.push(key)
@@ -150,8 +153,22 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
   }
 
   #row(key: string): Tuple {
-    return [...this.#namespacePrefix(), keyElement(String(key))]
+    const text = String(key)
+    return [keyElement(this.#namespaceOf(text) ?? ''), keyElement(text)]
   }
+
+  /** In a shared store, only the prefix that Keyv gives to a key tells which instance is calling. */
+  #namespaceOf(key: string): string | undefined {
+    if (this.#namespaces.size <= 1) return this.#namespace
+    const matches = [...this.#namespaces].filter((namespace) => namespace && key.startsWith(`${namespace}:`))
+    if (matches.length !== 1) throw unknownNamespace()
+    return matches[0]
+  }
+}
+
+function unknownNamespace(): HoldfastError {
+  const problem = 'Keyv instances with different namespaces share this store, and it cannot tell which one is calling'
+  return new HoldfastError('FAILED_PRECONDITION', `${problem}; give each its own KeyvHoldfast`)
 }
 
 /** Limits the requests in flight, so that a long list does not overflow the client's queue. */

@@ -92,15 +92,42 @@ describe('KeyvHoldfast', () => {
   )
 
   it(
-    'refuses to clear a store that two namespaces share',
+    'keeps the entries of two instances that share a store where their own stores would',
     simulated(async ({ db }) => {
       const store = new KeyvHoldfast(db)
-      const [first, second] = ['first', 'second'].map(
-        (namespace) => new Keyv({ store, namespace, throwOnErrors: true }),
-      )
-      await second!.set('key', 1)
-      await expect(first!.clear()).rejects.toThrow('give each its own KeyvHoldfast')
-      expect(await second!.get('key')).toBe(1)
+      const first = new Keyv({ store, namespace: 'first' })
+      await first.set('key', 1)
+      await new Keyv({ store, namespace: 'second' }).set('key', 2)
+      await first.set('later', 3)
+      expect(await first.get('key')).toBe(1)
+      expect([await open(db, 'second').get('key'), await open(db, 'first').get('later')]).toEqual([2, 3])
+    }),
+  )
+
+  it.each<[string, boolean, (keyv: Keyv) => Promise<unknown>]>([
+    ['clear', true, (keyv) => keyv.clear()],
+    ['set a key without a prefix in', false, (keyv) => keyv.set('key', 2)],
+  ])(
+    'refuses to %s a store that two namespaces share',
+    simulated(async ({ db }, _: string, useKeyPrefix: boolean, call: (keyv: Keyv) => Promise<unknown>) => {
+      const options = { useKeyPrefix, throwOnErrors: true }
+      const own = new Keyv({ ...options, store: new KeyvHoldfast(db), namespace: 'second' })
+      await own.set('key', 1)
+      const store = new KeyvHoldfast(db)
+      const [first] = ['first', 'second'].map((namespace) => new Keyv({ ...options, store, namespace }))
+      await expect(call(first!)).rejects.toThrow('give each its own KeyvHoldfast')
+      expect(await own.get('key')).toBe(1)
+    }),
+  )
+
+  it(
+    "does not take the user's own error listener for a second instance",
+    simulated(async ({ db }) => {
+      const keyv = new Keyv({ store: new KeyvHoldfast(db).on('error', () => {}), throwOnErrors: true })
+      keyv.namespace = 'renamed'
+      await keyv.set('key', 1)
+      await keyv.clear()
+      expect(await keyv.has('key')).toBe(false)
     }),
   )
 
