@@ -9,7 +9,7 @@ import { RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flex
 import UntypedStoreLimiter from 'rate-limiter-flexible/lib/RateLimiterStoreAbstract.js'
 import type { Holdfast, TupleElement } from '../client/index.js'
 import { keyElement } from './shared/key-element.js'
-import { expectClient, prefixOf, type Tuple, ttlOf } from './shared/options.js'
+import { expectClient, invalidArgument, prefixOf, type Tuple, ttlOf } from './shared/options.js'
 
 const StoreLimiter: typeof RateLimiterStoreAbstract = UntypedStoreLimiter
 
@@ -62,6 +62,7 @@ export class RateLimiterHoldfast extends StoreLimiter {
       await this.#db.put(row, Math.ceil(points), options)
       return { points }
     }
+    if (!Number.isSafeInteger(Number(points))) throw invalidArgument('the number of points', points, 'an integer')
     // The client keeps the order of calls on a key, so the read need not wait. It only finds the end of the window.
     const [total, entry] = await Promise.all([this.#db.increment(row, Number(points), options), this.#db.getEntry(row)])
     const hasEnded = entry === undefined

@@ -47,6 +47,13 @@ describe('RateLimiterHoldfast', () => {
   )
 
   it(
+    'refuses a fraction of a point',
+    simulated(async ({ db }) => {
+      await expect(open(db).consume('ann', 0.5)).rejects.toThrow('the number of points is 0.5; expected an integer')
+    }),
+  )
+
+  it(
     'never ends a window of 0 s',
     simulated(async ({ db }) => {
       expect((await open(db, { duration: 0 }).consume('ann')).msBeforeNext).toBe(-1)
