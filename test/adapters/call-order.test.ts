@@ -31,7 +31,9 @@ it.each([
     const start = cluster.clock.now()
     const outcomes = await Promise.allSettled([call(), call(), call()])
     expect(cluster.clock.now() - start).toBeLessThan(6_000)
-    expect(outcomes.slice(1)).toMatchObject(Array(2).fill({ reason: { code: 'UNAVAILABLE', mayHaveBeenApplied: false } }))
+    expect(outcomes.slice(1)).toMatchObject(
+      Array(2).fill({ reason: { code: 'UNAVAILABLE', mayHaveBeenApplied: false } }),
+    )
 
     for (const node of [1, 2, 3]) cluster.restart(node)
     await cluster.clock.sleep('5s')

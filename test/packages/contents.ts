@@ -145,6 +145,12 @@ export function contentsSuite(): void {
   })
 
   describe.each(['holdfast', 'holdfast-server'])('%s', (name) => {
+    it('accepts any version of its optional peers, so that npm installs it beside old ones', () => {
+      const { peerDependencies, peerDependenciesMeta } = readJson(join(folderOf(name), 'package.json'))
+      const ranges = Object.keys(peerDependenciesMeta).map((peer) => peerDependencies[peer])
+      expect(new Set(ranges)).toEqual(new Set(['*']))
+    })
+
     it('neither has nor refers to source maps', () => {
       const files = filesIn(join(folderOf(name), 'dist'))
       const isMapped = (file: string) => /^\/\/# sourceMappingURL/m.test(readFileSync(file, 'utf8'))

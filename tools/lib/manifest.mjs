@@ -40,12 +40,12 @@ function dependencies(spec, checkout, importedPackages) {
     fields[field] = { ...fields[field], [name]: value }
   }
   for (const name of [...importedPackages].sort()) {
-    const peerRange = spec.optionalPeers.includes(name) ? checkout.dependencies[name] : checkout.peerDependencies[name]
     if (name === SDK.name) {
       // The server imports the SDK's internals, so it needs exactly this version.
       add('peerDependencies', name, checkout.version)
-    } else if (peerRange !== undefined) {
-      add('peerDependencies', name, peerRange)
+    } else if (spec.optionalPeers.includes(name) || name in checkout.peerDependencies) {
+      // npm enforces the range of an optional peer even in a project that never uses the feature that needs it.
+      add('peerDependencies', name, '*')
       add('peerDependenciesMeta', name, { optional: true })
     } else {
       const field = ['dependencies', 'optionalDependencies'].find((each) => name in checkout[each])

@@ -1,12 +1,11 @@
+import { Buffer } from 'node:buffer'
 import {
   type Checkpoint,
   type CheckpointMetadata,
   type CheckpointPendingWrite,
   type CheckpointTuple,
-  compareWritesSortKeys,
   maxChannelVersion,
   TASKS,
-  writesSortKey,
 } from '@langchain/langgraph-checkpoint'
 import { type Entry, HoldfastError } from '../../client/index.js'
 import type { CheckpointAddress, CheckpointRow, StoredValue, StoredWrite, TaskRow } from './layout.js'
@@ -86,8 +85,10 @@ class TupleReader {
     for await (const { value: task } of db.scan<TaskRow>({ prefix: layout.writes(address) })) {
       for (const write of task.writes) writes.push({ ...write, taskId: task.taskId })
     }
-    const sortKey = ({ taskPath, taskId, index }: (typeof writes)[number]) => writesSortKey(taskPath, taskId, index)
-    writes.sort((a, b) => compareWritesSortKeys(sortKey(a), sortKey(b)))
+    // LangGraph exports this order only in recent versions.
+    writes.sort(
+      (a, b) => compareCodePoints(a.taskPath, b.taskPath) || compareCodePoints(a.taskId, b.taskId) || a.index - b.index,
+    )
     const values = await this.#load(writes.map(({ value }) => value))
     return writes.map(({ taskId, channel }, at) => [taskId, channel, values[at]])
   }
@@ -111,6 +112,11 @@ class TupleReader {
       "rows under the checkpointer's prefix were deleted or lost; call deleteThread to start the thread again"
     throw new HoldfastError('DATA_LOSS', `${problem}: ${cause}`, { mayHaveBeenApplied: false })
   }
+}
+
+/** The order of UTF-8 bytes is that of code points, unlike the order of `<`. */
+function compareCodePoints(a: string, b: string): number {
+  return a === b ? 0 : Buffer.compare(Buffer.from(a), Buffer.from(b))
 }
 
 function addSends(checkpoint: Checkpoint, parentWrites: readonly CheckpointPendingWrite[]): void {

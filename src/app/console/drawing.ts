@@ -102,14 +102,15 @@ async function layOut(widths: readonly number[], edges: readonly { from: number;
     })
     return { boxes, bends: () => [] }
   }
-  const { graphlib, layout } = await import('@dagrejs/dagre').catch((cause: unknown) => {
+  // Only the default export is complete in old versions, which are CommonJS.
+  const { default: dagre } = await import('@dagrejs/dagre').catch((cause: unknown) => {
     throw new HoldfastError('INVALID_ARGUMENT', 'toSvg needs a package: npm install @dagrejs/dagre', { cause })
   })
-  const placed = new graphlib.Graph()
+  const placed = new dagre.graphlib.Graph()
   placed.setGraph({ rankdir: 'LR', ranksep: GAP.x, nodesep: GAP.y, marginx: GAP.margin, marginy: GAP.margin })
   for (const [at, width] of widths.entries()) placed.setNode(`${at}`, { width, height: BOX.height })
   for (const { from, to } of edges) placed.setEdge(`${from}`, `${to}`, {})
-  layout(placed)
+  dagre.layout(placed)
   const bends = (from: number, to: number): Point[] => {
     const inner = placed.edge(`${from}`, `${to}`).points.slice(1, -1)
     return inner.length > 1 ? inner : []

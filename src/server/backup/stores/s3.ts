@@ -33,6 +33,11 @@ export function s3Store(location: string): BackupStore {
     maxAttempts: ATTEMPTS,
     requestHandler: { connectionTimeout: TIMEOUT_MS, socketTimeout: TIMEOUT_MS },
   })
+  // The SDK is a peer of any version. An old one takes the handler's options for the handler itself.
+  if (typeof client.config.requestHandler.handle !== 'function') {
+    const message = 's3:// locations need a newer AWS SDK. Run `npm install @aws-sdk/client-s3@latest`'
+    throw new HoldfastError('INVALID_ARGUMENT', message)
+  }
   const keyOf = (folder: string, name: string) => `${path === '' ? '' : `${path}/`}${folder}/${name}`
   let hasWritten = false
   const rethrow = (error: Error & { $metadata?: { httpStatusCode?: number } }): never => {
