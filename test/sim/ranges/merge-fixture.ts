@@ -7,6 +7,7 @@ import { LAST_VERSION } from '../../../src/common/base/version.js'
 import { DESCRIPTOR_SPAN } from '../../../src/store/kv/meta.js'
 import { RangeMerger } from '../../../src/store/replicas/background/merges/range-merger.js'
 import type { MergeMessage } from '../../../src/store/replicas/base/merge-messages.js'
+import { MetaPublisher } from '../../../src/store/replicas/node/index/meta-publisher.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { descriptorsOf } from '../../../src/testing/simulator/health.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
@@ -70,6 +71,17 @@ export class MergeFixture {
     cluster.checkConverged()
     expect(cluster.violations).toEqual([])
   }
+}
+
+/** Keeps these descriptors out of the meta index, until the returned function is called. */
+export function dropReports(drops: (descriptor: Descriptor) => boolean): () => void {
+  const { onReport } = MetaPublisher.prototype
+  const spy = vi.spyOn(MetaPublisher.prototype, 'onReport')
+  spy.mockImplementation(function (this: MetaPublisher, descriptors, nodes) {
+    const kept = descriptors.filter((each) => !drops(each))
+    onReport.call(this, kept, nodes)
+  })
+  return () => spy.mockRestore()
 }
 
 interface HeldMessage {

@@ -2,11 +2,16 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { statusSummary } from '../../../cli/output/status-tables.js'
 import { decodeCursor, encodeCursor } from '../../../src/client/changes/cursor.js'
 import type { ChangeBatch, Holdfast } from '../../../src/client/index.js'
-import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
-import { MetaPublisher } from '../../../src/store/replicas/node/index/meta-publisher.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
-import { expectQueueToCollapse, LONG_MS, MergeFixture, MergeNetwork, RETENTION_MS } from './merge-fixture.js'
+import {
+  dropReports,
+  expectQueueToCollapse,
+  LONG_MS,
+  MergeFixture,
+  MergeNetwork,
+  RETENTION_MS,
+} from './merge-fixture.js'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -22,17 +27,6 @@ async function interruptMerge(type: 'mergeOffer' | 'retireRequest' | 'retireAnsw
   network.held.length = 0
   await fixture.waitFor(() => network.has(type))
   return { fixture, network, left, right, cluster: fixture.cluster, db: fixture.db }
-}
-
-/** Keeps these descriptors out of the meta index, until the returned function is called. */
-function dropReports(drops: (descriptor: Descriptor) => boolean): () => void {
-  const { onReport } = MetaPublisher.prototype
-  const spy = vi.spyOn(MetaPublisher.prototype, 'onReport')
-  spy.mockImplementation(function (this: MetaPublisher, descriptors, nodes) {
-    const kept = descriptors.filter((each) => !drops(each))
-    onReport.call(this, kept, nodes)
-  })
-  return () => spy.mockRestore()
 }
 
 describe('which ranges merge', () => {

@@ -52,7 +52,8 @@ describe('the ranges of a cluster whose keys are long', () => {
     const [first, ...others] = publishes(harness)
     expect(first!.ranges).toEqual([1, 2, 3, 4])
     expect(Math.max(...others.map(({ bytes }) => bytes))).toBeLessThan(reportBytesMax + 100)
-    expect(others.flatMap(({ ranges }) => ranges)).toEqual(reported.map(({ range }) => range))
+    const published = others.flatMap(({ ranges }) => ranges).sort((a, b) => a - b)
+    expect(published).toEqual(reported.map(({ range }) => range))
   })
 
   it('are returned to clients in pages that fit into a reply', async () => {

@@ -25,9 +25,24 @@ export class MergeCleaner {
   }
 
   poll(replicas: Iterable<Replica>): void {
-    if (!this.#deps.index.hasMerges) return
-    for (const replica of [...replicas]) if (this.#isDisposable(replica)) this.#deps.remove(replica)
+    const { index, remove } = this.#deps
+    if (!index.hasMerges) return
+    for (const replica of [...replicas]) {
+      if (this.#isDisposable(replica)) remove(replica)
+      else if (replica.hasState && index.hasNewerPartOf(replica.descriptor)) this.#applyIndexedSplits(replica)
+    }
     this.#cleanIndex()
+  }
+
+  /**
+   * Commits the splits in the replica's log whose child the index lists, and returns whether it has entries to apply.
+   *
+   * Live ranges need this too. If only the child of a split is indexed, other nodes keep their absorbed replicas until
+   * the parent is. Those block the parent's snapshots and voters, so it may have no quorum to learn of its own split.
+   */
+  #applyIndexedSplits(replica: Replica): boolean {
+    const { index } = this.#deps
+    return replica.catchUpTo(replica.uncommittedSplits().filter(({ child }) => index.descriptorOf(child) !== undefined))
   }
 
   /**
@@ -40,8 +55,7 @@ export class MergeCleaner {
     const known = lastKnownRangeOf(replica)
     if (known === null || !index.isAbsorbed(known)) return false
     if (!replica.hasState || replica.isRetired) return true
-    const committed = replica.uncommittedSplits().filter(({ child }) => index.descriptorOf(child) !== undefined)
-    return !replica.catchUpTo(committed) && index.supersedes(known)
+    return !this.#applyIndexedSplits(replica) && index.supersedes(known)
   }
 
   #cleanIndex(): void {

@@ -1,5 +1,5 @@
 import { type Descriptor, isJoint } from '../../../../common/base/descriptor.js'
-import { NO_INDEX, type NodeId, type Version } from '../../../../common/base/ids.js'
+import { NO_INDEX, type NodeId, type RangeId, type Version } from '../../../../common/base/ids.js'
 import { decisionOn, describeRetired, isMerging, isPresplit, lastWrittenOf } from '../../../kv/merge.js'
 import type { StateStore } from '../../../storage/types.js'
 import type { MergeMessage, MergeOfferMessage, RetireRequestMessage } from '../../base/merge-messages.js'
@@ -46,6 +46,8 @@ export class RangeMerger {
   readonly #sealed: SealedRanges
   readonly #preparing = new Map<Replica, Preparation>()
   readonly #offers = new WeakMap<Replica, Offers>()
+  /** The ranges that have merged and then split off a local range that is not indexed. Null until a round needs them. */
+  #unindexedMergers: ReadonlySet<RangeId> | null = null
 
   constructor(deps: MergeDeps & { readonly state: Pick<StateStore, 'scan'> }) {
     const send: MergeDeps['send'] = (to, message) =>
@@ -76,6 +78,7 @@ export class RangeMerger {
 
   /** Makes this round's offers, and picks up the merges that former leaders have begun. */
   startRound(replicas: Iterable<Replica>): void {
+    this.#unindexedMergers = null
     for (const replica of replicas) {
       if (!replica.isLeader) continue
       this.#sealed.discover(replica)
@@ -106,6 +109,7 @@ export class RangeMerger {
     const offers = this.#offersOf(replica)
     offers.rounds++
     if (random.next() >= (offers.rounds <= OFFER_CHANCE.firstRounds ? OFFER_CHANCE.atFirst : OFFER_CHANCE.later)) return
+    if (this.#hasUnindexedDescendant(right)) return
     offers.lastMs = monotonicMs()
     for (const { node } of left.replicas) send(node, { type: 'mergeOffer', range: left.range, right, gcThreshold })
   }
@@ -118,6 +122,26 @@ export class RangeMerger {
     if (lastMerge?.range !== range || lastMerge.generation === generation || span.end === null) return false
     const next = this.#deps.index.ownerOf(span.end)
     return next === null || next.generation <= lastMerge.generation
+  }
+
+  /**
+   * Like `#hasUnindexedChild`, for the ranges beyond the neighbour. The index cannot tell how far they reach, so this goes
+   * by the local replicas, and visits all of them once per round.
+   */
+  #hasUnindexedDescendant({ range, lastMerge }: Descriptor): boolean {
+    if (lastMerge?.range !== range) return false
+    this.#unindexedMergers ??= this.#findUnindexedMergers()
+    return this.#unindexedMergers.has(range)
+  }
+
+  #findUnindexedMergers(): ReadonlySet<RangeId> {
+    const { index, replicas } = this.#deps
+    const mergers = new Set<RangeId>()
+    for (const { descriptor } of replicas.values()) {
+      const merger = descriptor.lastMerge?.range
+      if (merger !== undefined && merger !== descriptor.range && !index.has(descriptor)) mergers.add(merger)
+    }
+    return mergers
   }
 
   #offersOf(replica: Replica): Offers {

@@ -134,6 +134,11 @@ export class MetaIndex {
     )
   }
 
+  /** Whether the index has a newer descriptor for any key of the range. */
+  hasNewerPartOf({ span, generation }: KnownRange): boolean {
+    return this.#ranges.overlapping(span).some((each) => each.generation > generation)
+  }
+
   /** The start of the last span that has no descriptor, or null if all keys have one. It visits all ranges. */
   get lastGapStart(): Key | null {
     return this.#ranges.gaps({ start: '' as Key, end: null }).at(-1)?.start ?? null

@@ -2,6 +2,7 @@ import { type Descriptor, descriptorBytes, type NodeInfo } from '../../../../com
 import type { NodeId, RangeId, Version } from '../../../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
+import { compareEnds } from '../../../../common/base/span.js'
 import type { Command } from '../../../kv/types.js'
 import type { BootstrapConfig } from '../../base/bootstrap-config.js'
 import type { PeerMessage } from '../../base/ports.js'
@@ -204,12 +205,18 @@ export class MetaPublisher {
   }
 }
 
-/** Returns as many descriptors as fit into one message, and at least one. Their boundary keys can be long. */
+/**
+ * Returns as many descriptors as fit into one message, and at least one. Their boundary keys can be long.
+ *
+ * If not all fit, those on the right go first, so that the child of a split is never indexed after its parent. Only the
+ * child proves the split to the other replicas if the reporting node fails (see `MergeCleaner`).
+ */
 export function limitToOneMessage(descriptors: readonly Descriptor[], limits: Limits): readonly Descriptor[] {
+  const fromRight = descriptors.toSorted((a, b) => compareEnds(b.span.start, a.span.start))
   let bytes = 0
-  const end = descriptors.findIndex((descriptor, index) => {
+  const end = fromRight.findIndex((descriptor, index) => {
     bytes += descriptorBytes(descriptor)
     return index > 0 && limits.exceeds('reportBytesMax', bytes)
   })
-  return end < 0 ? descriptors : descriptors.slice(0, end)
+  return end < 0 ? descriptors : fromRight.slice(0, end)
 }
