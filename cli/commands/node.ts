@@ -109,8 +109,8 @@ start the node as before. It then receives new replicas from the other nodes.
 The old data is moved to a subdirectory of the data directory, which you can delete once the
 cluster is healthy.
 
-New replicas can only be created while each range has a majority. If a majority is permanently
-lost, do not run this on a surviving node: see "holdfast recovery --help".`,
+The command refuses to discard data unless the running nodes have a majority of every range. If a
+majority is permanently lost, see "holdfast recovery --help".`,
     examples: [
       'holdfast node rejoin --data-dir /var/lib/holdfast',
       'holdfast node rejoin --data-dir /var/lib/holdfast --node 2 --join 10.0.0.1:7500',

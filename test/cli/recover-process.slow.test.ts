@@ -33,6 +33,7 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
     return running.at(-1)!
   }
   const recover = (...argv: string[]) => runHoldfast('recovery', ...argv, '-e', client(0))
+  const rejoin = (at: number) => runHoldfast('node', 'rejoin', '--data-dir', join(folder, `${at}`))
 
   await Promise.all([0, 1, 2].map((at) => start(at).until(/"msg":"ready"/)))
   await initCluster([client(0)], {})
@@ -49,15 +50,22 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   expect(applied).toMatchObject({ code: 0, out: expect.stringContaining('range 2 on node 1') })
   expect(await db.get('a')).toBe('kept')
 
+  // The survivor has the only copy, and an operator mistakes it for a node that must rejoin.
+  await running[0]!.stop('SIGKILL')
+  expect(await rejoin(0)).toMatchObject({ code: 5, err: expect.stringContaining('node 1 may have the only copy') })
+  const survivor = start(0)
+  expect(await db.get('a')).toBe('kept')
+
   // The second disk turns up again.
   const found = start(1)
   start(3)
   start(4)
   expect((await found.ended).code).toBe(5)
   expect(found.out).toContain('was declared lost')
+  expect(await rejoin(1)).toMatchObject({ code: 0 })
   const hasThreeVoters = ({ members }: RangeReport) => members.filter(({ role }) => role === 'voter').length === 3
   await eventually(async () => (await db.cluster.status()).ranges.every(hasThreeVoters))
-  await running[0]!.stop('SIGKILL')
+  await survivor.stop('SIGKILL')
   expect(await db.get('a')).toBe('kept')
   expect((await runHoldfast('recovery', 'history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
 }, 120_000)

@@ -100,12 +100,20 @@ describe('a node that joins after init', () => {
     })
   })
 
-  test('may hold replicas, so the only initial member is allowed to rejoin', async () => {
+  test('does not allow the initial member to rejoin while it is needed for a majority', async () => {
     const [member] = await fixture.cluster(1)
-    await (await fixture.node([member!.peer])).start()
+    const joiner = await fixture.node([member!.peer])
+    await joiner.start()
+    await waitUntilServing(await fixture.connect([member!]), { nodes: 2, ranges: 2 })
     await eventually(async () => ((await readdir(member!.directory)).includes('peers.json') ? true : null))
     await member!.stop()
-    expect(await rejoinNode({ dataDir: member!.directory })).toMatchObject({ node: 1 })
+    const dataDir = member!.directory
+    // Its identity names only the nodes that it was initialised with.
+    await expect(rejoinNode({ dataDir })).rejects.toThrow('add --node 1 --join PEER')
+    await expect(rejoinNode({ dataDir, from: { node: 1, join: joiner.peer } })).rejects.toThrow(
+      'node 1 may have the only copy of some keys, because a range has no majority without it',
+    )
+    expect(await readdir(dataDir)).not.toContain('aside-1')
   })
 
   test('is the same node after a restart, even at another address', async () => {

@@ -160,7 +160,7 @@ describe('files that do not belong together', () => {
   })
 
   test('a WAL from before a rejoin is rejected', async () => {
-    const [, node] = await fixture.cluster(2)
+    const [, node] = await fixture.cluster(3)
     await node!.stop()
     const { backupDirectory } = await rejoinNode({ dataDir: node!.directory })
     await rename(inside(node!, backupDirectory!, 'wal'), inside(node!, 'wal'))

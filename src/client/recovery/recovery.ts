@@ -60,6 +60,18 @@ export class RecoveryCoordinator {
   }
 
   /**
+   * Whether every range has a majority among the nodes that answer. Unlike `plan`, it does not wait for leaders, or for a
+   * node that has just stopped to fall silent. A loss counts only if a second poll shows one too (see `#stableView`).
+   */
+  async hasMajorities(): Promise<boolean> {
+    const first = await this.#readView()
+    if (first.plan.losses.length === 0) return true
+    await this.#settle()
+    const second = await this.#readView()
+    return second.plan.losses.length === 0
+  }
+
+  /**
    * Runs the recovery. Before any step, every survivor must persist a recovery record, which lists the writes that may
    * be lost and fences off the lost nodes, so that the survivors reject them. Even if the recovery is then interrupted,
    * the data loss is documented, and a returning node cannot revive a range that is being replaced.
@@ -121,8 +133,12 @@ export class RecoveryCoordinator {
       if (isStable && rejection === null) return view
       if (clock.monotonicMs() > untilMs) throw rejection ?? stalledError(view.plan)
       before = rejection?.message ?? fingerprintOf(view)
-      await new Promise<void>((resolve) => clock.setTimer(SETTLE_MS, resolve))
+      await this.#settle()
     }
+  }
+
+  #settle(): Promise<void> {
+    return new Promise((resolve) => this.#deps.clock.setTimer(SETTLE_MS, resolve))
   }
 
   async #readView(): Promise<RecoveryView> {

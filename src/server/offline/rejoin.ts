@@ -16,8 +16,10 @@ import {
 } from '../../store/storage/identity.js'
 import { PeerIncarnations } from '../../store/storage/peer-incarnations.js'
 import { rejoinMark } from '../../store/storage/rejoin-mark.js'
+import { WAL_DIRECTORY } from '../../store/storage/wal/segments.js'
 import { newIncarnationId, newToken, realClock } from '../node/real-ports.js'
 import { callIdentify } from '../peers/peer-calls.js'
+import { checkDispensable, IDENTIFY_TIMEOUT_MS } from './check-dispensable.js'
 
 /** Options of `rejoinNode`. */
 export interface RejoinOptions {
@@ -25,7 +27,7 @@ export interface RejoinOptions {
   readonly dataDir: string
   /**
    * The node's former id, and the peer address (host:port) of any running member. Required if the directory has lost
-   * its identity, for example on a replaced disk.
+   * its identity, for example on a replaced disk, or if no node that it knew when it joined is still at its address.
    */
   readonly from?: { readonly node: number; readonly join: string }
   /**
@@ -46,17 +48,14 @@ export interface RejoinResult {
   readonly backupDirectory: string | null
 }
 
-/** A running node answers well within this time. */
-const IDENTIFY_TIMEOUT_MS = 2_000
-
 /**
  * Prepares a stopped node that may have forgotten votes or acknowledged writes to start again, like `holdfast node
  * rejoin`. The node keeps its id but not its replicas. Its WAL and state are moved to a subdirectory, and on its next
  * start it tells the other nodes, which give it new replicas.
  *
  * @throws HoldfastError FAILED_PRECONDITION if the directory is in use, if neither it nor the options identify the
- * node, or if the node is running elsewhere or holds the only replicas of its cluster; NOT_FOUND if the directory or
- * the node does not exist; UNAVAILABLE if no member answers at `from.join`.
+ * node, if the node is running elsewhere, or if it has data and the running nodes lack a majority of some range;
+ * NOT_FOUND if the directory or the node does not exist; UNAVAILABLE if no member answers at `from.join`.
  * @example
  * ```ts
  * // Node 3 has a new, empty disk.
@@ -88,6 +87,8 @@ export async function rejoinNode(options: RejoinOptions): Promise<RejoinResult> 
       await checkNotRunning({ node: node!, peerAddress: identity.address }, cluster!, dialer)
     const { hasKnownPeers: hasPeers } = await PeerIncarnations.open(files, { clock: realClock, logger: silentLogger })
     if (holdsOnlyCopy({ identity, hasPeers })) throw onlyReplicasError(identity, { dataDir, isFormatNew })
+    const hasData = (await files.list(WAL_DIRECTORY)).length > 0
+    if (hasData) await checkDispensable(identity, { join: from?.join, dialer })
     // The rejoin mark tells peers that this node has given up its old replicas, so write it last. If a crash left both
     // the mark and the old WAL, peers would accept a node that may have forgotten votes.
     const backupDirectory = await directory.moveAside(['wal', 'state', ...(stored === null ? ['node.json'] : [])])
