@@ -160,11 +160,12 @@ export class HandlerContext {
     return this.#commit.traceparent
   }
 
-  readonly emit = (name: string, data?: unknown): void => {
+  readonly emit = (name: string, data?: unknown, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
     if (this.#reducerError !== null) throw this.#reducerError
     const { definition, limits } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
+    expectNoneDropped(extra, 'emit', name, 'an event has one value, so pass an object with several fields')
     // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
     const bytes =
       data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
@@ -185,9 +186,10 @@ export class HandlerContext {
     }
   }
 
-  readonly setTimer = (name: string, delay: Duration): void => {
+  readonly setTimer = (name: string, delay: Duration, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
     timerHandlerOf(this.#entity.definition, name)
+    expectNoneDropped(extra, 'setTimer', name, "a timer has no data, but its handler gets the key of 'name:key'")
     // A delay computed from a time that has already passed is negative. The timer is then due immediately.
     const clamped = typeof delay === 'number' ? Math.max(0, delay) : delay
     const dueMs = commit.timeMs + durationMs(`the delay of the timer ${name}`, clamped)
@@ -228,6 +230,12 @@ export class HandlerContext {
       'the context was used after its handler returned; handlers must be synchronous',
     )
   }
+}
+
+/** The compiler rejects extra arguments, but `holdfast dev` and most test runners do not check types. */
+function expectNoneDropped(extra: readonly unknown[], method: string, name: string, advice: string): void {
+  if (extra.every((value) => value === undefined)) return
+  throw new HoldfastError('INVALID_ARGUMENT', `ctx.${method}('${name}') got more than two arguments; ${advice}`)
 }
 
 /** Calls a reducer, and throws if it is asynchronous or returns a new state. */

@@ -328,6 +328,8 @@ export function exportedBy<T>(
   return found
 }
 
+type HandlerSection = 'events' | 'commands' | 'timers' | 'views'
+
 /**
  * Looks up a reducer, command, timer handler or view by name.
  *
@@ -335,17 +337,22 @@ export function exportedBy<T>(
  */
 export function handlerOf(
   definition: EntityDefinition,
-  section: 'events' | 'commands' | 'timers' | 'views',
+  section: HandlerSection,
   name: string,
 ): Handler {
   const handler = definition[section].get(name)
   if (handler !== undefined) return handler
-  const known =
-    definition[section].size === 0 ? `it has no ${section}` : `expected ${[...definition[section].keys()].join(', ')}`
   throw new HoldfastError(
     'INVALID_ARGUMENT',
-    `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${known}`,
+    `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${adviceFor(definition, section, name)}`,
   )
+}
+
+function adviceFor(definition: EntityDefinition, section: HandlerSection, name: string): string {
+  if (section === 'commands' && definition.views.has(name)) return `it is a view, which query('${name}') reads`
+  if (section === 'views' && definition.commands.has(name)) return 'it is a command'
+  const names = [...definition[section].keys()]
+  return names.length === 0 ? `it has no ${section}` : `expected ${names.join(', ')}`
 }
 
 /**

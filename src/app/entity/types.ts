@@ -54,7 +54,7 @@ export interface Context<S, E> {
    * `onConnect`, but not that of `onDisconnect`. Reading it throws if the entity has no option `presence`.
    */
   readonly present: ReadonlySet<string>
-  /** Records an event and applies its reducer immediately. The data is copied. */
+  /** Records an event and applies its reducer immediately. The data is one value, such as an object, and is copied. */
   emit<Name extends keyof E & string>(name: Name, ...data: Immutable<Arguments<E[Name]>>): void
   /**
    * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name

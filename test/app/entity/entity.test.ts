@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { shardNumber } from '../../../src/app/entity/rows.js'
-import { entity } from '../../../src/app/index.js'
+import { entity, expose } from '../../../src/app/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { List } from '../host/fixtures.js'
 
@@ -29,6 +29,25 @@ describe('an entity definition', () => {
     // @ts-expect-error: no such event
     const Odd = entity('odd', model, { commands: { go: (ctx) => ctx.emit('went') } })
     expect(() => testEntity(Odd).call.go()).toThrow(/no event "went"/)
+  })
+
+  it.each([
+    ['emit', ['held', 'A1', 'ann'], /ctx.emit\('held'\) got more than two arguments.*pass an object/],
+    ['emit', ['held', undefined, undefined, 'ann'], /got more than two arguments/],
+    ['setTimer', ['expire', '1m', 'A1'], /ctx.setTimer\('expire'\) got more than two arguments.*'name:key'/],
+  ] as const)('fails a command instead of dropping an argument of %s(%j)', (method, args, expected) => {
+    const Show = entity(
+      'show',
+      { ...model, events: { held() {} } },
+      { commands: { hold: (ctx) => void Reflect.apply(ctx[method], ctx, args) }, timers: { expire() {} } },
+    )
+    expect(() => testEntity(Show).call.hold()).toThrow(expected)
+  })
+
+  it('says so if a view is used as a command, or a command as a view', () => {
+    const Show = entity('show', model, { commands: { hold() {} }, views: { free: () => 1 } })
+    expect(() => expose(Show, { commands: ['free' as never] })).toThrow("it is a view, which query('free') reads")
+    expect(() => testEntity(Show).query('hold' as 'free')).toThrow('no view "hold"; it is a command')
   })
 
   it('maps ids to the same shards as the stored format', () => {
