@@ -9,7 +9,7 @@ const RUNS_SHOWN = 3
 const PREVENTION =
   "Guard the change with ctx.patched, or raise the function's version, which keeps open runs on their release"
 const REPAIR =
-  'runs that diverge become stuck: roll back or fix the code and use `holdfast workflow retry`, or else `restart` or `cancel` them'
+  'runs that diverge become stuck: roll back or fix the code and use `holdfast workflow retry`, `restart` them from the first recorded step that differs, or `cancel` them'
 
 /**
  * Returns warnings about the runs that the release may leave stuck.

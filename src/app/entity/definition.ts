@@ -335,11 +335,7 @@ type HandlerSection = 'events' | 'commands' | 'timers' | 'views'
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if there is none. The message lists the names that exist.
  */
-export function handlerOf(
-  definition: EntityDefinition,
-  section: HandlerSection,
-  name: string,
-): Handler {
+export function handlerOf(definition: EntityDefinition, section: HandlerSection, name: string): Handler {
   const handler = definition[section].get(name)
   if (handler !== undefined) return handler
   throw new HoldfastError(

@@ -12,7 +12,10 @@ import { FetchTransport, type NodeRequest, NodeTransport } from './transport.js'
 export interface HttpHandler {
   /** A standard fetch handler. It responds with 404 to a request for a route that is not exposed. */
   readonly fetch: (request: Request, native?: unknown) => Promise<Response>
-  /** A `node:http` listener and Express middleware: `server.use(api.node)`. It also works behind `express.json()`. */
+  /**
+   * A `node:http` listener and Express middleware: `server.use(api.node)`. Mount it before `express.json()`, which by
+   * default refuses an input or signal that is not an object or array.
+   */
   readonly node: (request: IncomingMessage, response: ServerResponse, next?: () => void) => void
   /** A Fastify plugin: `server.register(api.fastify)`. Closing the server closes the handler. */
   readonly fastify: (instance: unknown) => Promise<void>

@@ -108,7 +108,10 @@ export class TableLayout {
   /** Checks that the table exists, and has the primary key of this definition. */
   expectStored<Stored extends TableDescriptor>(stored: Stored | undefined): Stored {
     if (stored === undefined)
-      throw new HoldfastError('FAILED_PRECONDITION', `table ${this.name} does not exist; call its migrate() first`)
+      throw new HoldfastError(
+        'FAILED_PRECONDITION',
+        `table ${this.name} does not exist; call its migrate() first, at startup or in the migrate hook of defineApp`,
+      )
     if (isSameTuple(stored.key, this.key)) return stored
     throw differsFromStored(
       `the key of table ${this.name}`,

@@ -3,6 +3,7 @@ import {
   type DurableContext,
   durable,
   NonRetryableError,
+  RejectedError,
   type StepOutcome,
   task,
   workflow,
@@ -22,6 +23,14 @@ function breakable() {
   }
   return { body, heal }
 }
+
+it('points to NonRetryableError if a function throws RejectedError', () => {
+  const order = durable('order', () => Promise.reject(new RejectedError('DECLINED')))
+  return withHost([order], async ({ app }) => {
+    const run = await app.start(order)
+    expect(await errorOf(run.result())).toMatch(/^STUCK.*DECLINED; to fail the run, throw NonRetryableError/)
+  })
+})
 
 describe('an uncaught failure of a step', () => {
   type Flaky = () => Promise<string>

@@ -193,7 +193,9 @@ describe('a table', () => {
     'explains bad input, and writes nothing',
     simulated(async ({ db }) => {
       const t = users.in(db)
-      await expect(t.insert({ id: 1 })).rejects.toThrow('table users does not exist; call its migrate() first')
+      await expect(t.insert({ id: 1 })).rejects.toThrow(
+        /table users does not exist; call its migrate.. first.*defineApp/,
+      )
       await users.migrate(db)
       await t.insert({ id: 1 })
       await expect(t.put({ id: 'x' } as never)).rejects.toThrow('a row of table users is invalid: id: ')

@@ -1,4 +1,4 @@
-import { messageOf } from '../../entity/outcome.js'
+import { messageOf, RejectedError } from '../../entity/outcome.js'
 import { decode, encode } from '../../entity/values.js'
 import { describeFailure } from '../../workflow/failure.js'
 import type {
@@ -256,7 +256,7 @@ export class FunctionJob implements WorkerJob {
     const { attempt, task, type: workflow, id } = this.job
     const repair =
       uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
-    const cause = type === 'threw' ? messageOf(error) : (error as Error).message
+    const cause = type === 'threw' ? describeThrown(error) : (error as Error).message
     // Another attempt may run on other code, which is no help against an uncaught failure, or in development.
     const maxAttempts = uncaughtStep !== undefined || checksReplay ? 1 : this.#task.maxAttempts
     if (uncaughtStep === undefined) {
@@ -319,4 +319,10 @@ export class FunctionJob implements WorkerJob {
       return undefined
     }
   }
+}
+
+/** An entity refuses a call with `RejectedError`, so it is easy to expect that it also fails a run. */
+function describeThrown(error: unknown): string {
+  const advice = error instanceof RejectedError ? '; to fail the run, throw NonRetryableError instead' : ''
+  return messageOf(error) + advice
 }
