@@ -51,7 +51,10 @@ const SEEDS_MS_MAX = 3_600_000
 const SUITE_MS_MAX = 900_000
 const SOAK_MS_MAX = 900_000
 
-/** Searches for a test that fails with the mutant applied, trying the cheapest and most effective ones first. */
+/**
+ * Searches for a test that fails with the mutant applied, trying the cheapest and most effective ones first.
+ * Reaching a time limit is never a detection, because a busy machine can cause it without any bug.
+ */
 export async function findDetection(options: SearchOptions): Promise<DetectionSearch> {
   const { simulation, firstSeed } = options
   const startMs = performance.now()
@@ -88,7 +91,7 @@ async function runSeeds(
   const args = [program, '--jobs', String(jobs), '--seeds', seeds.join(',')]
   if (simulation) args.push('--suite', simulation)
   const { code, output } = await runNode(args, { cwd: folder, timeoutMs: SEEDS_MS_MAX })
-  if (code === null) return { count: 0, detection: { by: 'seed', where: 'all', message: 'timed out' } }
+  if (code === null) return { count: 0, detection: null }
   const last = output.trim().split('\n').at(-1)!
   if (code !== 0 || !last.startsWith('{')) throw new Error(`the seeds could not be run:\n${output}`)
   const { count, failed } = JSON.parse(last) as SeedsRun
@@ -120,10 +123,8 @@ async function runSuite(folder: string, suite: Suite): Promise<{ where: string; 
       [vitest, 'run', '--bail=1', '--testTimeout=0', '--reporter=json', `--outputFile=${report}`, ...titleFilter, file],
       { cwd: folder, timeoutMs: SUITE_MS_MAX, env: { HOLDFAST_TIER: 'full', HOLDFAST_FIRST_FAILURE: '1' } },
     )
-    if (code === 0) return null
-    if (code === null) return { where: suite.file, message: 'timed out' }
+    if (code === 0 || code === null) return null
     const failure = readFirstFailure(report) ?? { where: suite.file, message: firstLine(output) }
-    // A test that is only slow does not count as a detection.
     return failure.message.includes(TIMED_OUT) ? null : failure
   } finally {
     rmSync(reports, { recursive: true, force: true })
@@ -161,10 +162,8 @@ async function runSoak({ folder, soak }: SearchOptions): Promise<Detection | nul
   for (const [program, ...args] of soak) {
     const path = join(folder, 'dist', program!)
     const { code, output } = await runNode([path, ...args], { cwd: folder, timeoutMs: SOAK_MS_MAX })
-    if (code !== 0) {
-      const message = code === null ? 'timed out' : output.trim().split('\n').at(-1)!
-      return { by: 'black box', where: [program, ...args].join(' '), message }
-    }
+    if (code === 0 || code === null) continue
+    return { by: 'black box', where: [program, ...args].join(' '), message: output.trim().split('\n').at(-1)! }
   }
   return null
 }
