@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs'
+import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
@@ -53,6 +53,19 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   // The survivor has the only copy, and an operator mistakes it for a node that must rejoin.
   await running[0]!.stop('SIGKILL')
   expect(await rejoin(0)).toMatchObject({ code: 5, err: expect.stringContaining('node 1 may have the only copy') })
+
+  // It is started without its WAL, and the operator follows the advice in its log.
+  const inSurvivor = (name: string) => join(folder, '0', name)
+  renameSync(inSurvivor('wal'), join(folder, 'wal'))
+  const emptied = start(0)
+  await emptied.until(/state\/ and node\.json from aside-1\//)
+  await eventually(async () => existsSync(inSurvivor('state')))
+  await emptied.stop('SIGKILL')
+  const originals = { wal: '../wal', state: 'aside-1/state', 'node.json': 'aside-1/node.json' }
+  for (const [name, original] of Object.entries(originals)) {
+    rmSync(inSurvivor(name), { recursive: true, force: true })
+    renameSync(inSurvivor(original), inSurvivor(name))
+  }
   const survivor = start(0)
   expect(await db.get('a')).toBe('kept')
 

@@ -80,7 +80,7 @@ describe('a data directory restored from an older copy', () => {
       0,
       expect.stringMatching(/^node 3 of cluster \w+ can be started again; .*moved to aside-1 in the data directory\n$/),
     ])
-    expect((await readdir(inside(old, 'aside-1'))).sort()).toEqual(['state', 'wal'])
+    expect((await readdir(inside(old, 'aside-1'))).sort()).toEqual(['node.json', 'state', 'wal'])
     await old.start()
     const db = await waitUntilReplaced(nodes, 3)
     await db.put('a', 1)
@@ -364,9 +364,7 @@ describe('a lost disk', () => {
       expect(message).toContain(`run \`holdfast node rejoin --data-dir ${rejoinArgs}\``)
       const from = needsPeer ? { from: { node: 3, join: one!.peer } } : {}
       const { backupDirectory } = await rejoinNode({ dataDir: node!.directory, ...from })
-      expect((await readdir(inside(node!, backupDirectory!))).sort()).toEqual(
-        needsPeer ? ['node.json', 'state', 'wal'] : ['state', 'wal'],
-      )
+      expect((await readdir(inside(node!, backupDirectory!))).sort()).toEqual(['node.json', 'state', 'wal'])
       await node!.start()
       expect(node!.id).toBe(3)
       await waitUntilReplaced(nodes, 3)

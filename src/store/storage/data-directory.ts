@@ -4,7 +4,7 @@ import { codeForUnusablePath, HoldfastError } from '../../common/base/errors.js'
 import type { Metrics } from '../../common/base/ports.js'
 import type { Files } from './files.js'
 import { openNodeFiles } from './files-node.js'
-import { CorruptIdentityError, DIRECTORY_FORMAT, readIdentity } from './identity.js'
+import { CorruptIdentityError, DIRECTORY_FORMAT, IDENTITY_FILE, readIdentity } from './identity.js'
 import { takeLock } from './lock.js'
 
 // Opens a node's data directory: creates it, locks it, and checks its FORMAT file. That file holds one line, such as
@@ -30,7 +30,8 @@ export interface DataDirectory {
   readonly isFormatNew: boolean
   /**
    * Durably moves the named files and directories, which must not be open, into a new directory `aside-<n>/`. Resolves
-   * to that directory's name, or to null if none of them exists.
+   * to that directory's name, or to null if none of them exists. It also gets a copy of node.json, because a rejoin
+   * replaces the token in that file, and no node could start on the old data without it.
    */
   moveAside(names: readonly string[]): Promise<string | null>
   /** Unlocks the directory and closes `files`. Close all WAL files first. */
@@ -126,6 +127,8 @@ async function moveAside(directory: string, files: Files, names: readonly string
   const numbers = existing.map((name) => Number(/^aside-(\d+)$/.exec(name)?.[1] ?? 0))
   const aside = `aside-${Math.max(0, ...numbers) + 1}`
   await files.makeDirectory(aside)
+  const identity = moving.includes(IDENTITY_FILE) ? null : await files.read(IDENTITY_FILE)
+  if (identity !== null) await files.replace(`${aside}/${IDENTITY_FILE}`, identity)
   for (const name of moving) await rename(join(directory, name), join(directory, aside, name))
   await files.syncDirectory(aside)
   await files.syncDirectory('.')

@@ -58,7 +58,7 @@ export interface NodeIdentity {
   readonly token: string
 }
 
-const FILE = 'node.json'
+export const IDENTITY_FILE = 'node.json'
 
 /**
  * The version of everything stored in a data directory (docs/internals/decisions/0001-disk-layout.md). It is written to
@@ -73,7 +73,7 @@ export const DIRECTORY_FORMAT = 4
  * identity is never guessed, because a node that has forgotten it could vote twice.
  */
 export async function readIdentity(files: Files): Promise<NodeIdentity | null> {
-  const bytes = await files.read(FILE)
+  const bytes = await files.read(IDENTITY_FILE)
   if (bytes === null) {
     if ((await files.list(WAL_DIRECTORY)).length > 0)
       throw corruptIdentity(`it is missing, but ${WAL_DIRECTORY}/ is not empty`)
@@ -101,7 +101,7 @@ export async function writeIdentity(files: Files, identity: NodeIdentity): Promi
     'node id and cluster id must be set together',
     identity.node,
   )
-  await files.replace(FILE, encodeChecksummedJson(toJson(identity)))
+  await files.replace(IDENTITY_FILE, encodeChecksummedJson(toJson(identity)))
 }
 
 /** The identity of a new data directory, which belongs to no cluster yet. */
@@ -211,7 +211,7 @@ export class CorruptIdentityError extends HoldfastError {
   constructor(reason: string, rejoinArguments: string) {
     super(
       'FAILED_PRECONDITION',
-      `${FILE} in the data directory is corrupt, missing or unsupported: ${reason}. ` +
+      `${IDENTITY_FILE} in the data directory is corrupt, missing or unsupported: ${reason}. ` +
         'It contains the identity of this node, so the node does not start without it: restore the file, or run ' +
         `\`holdfast node rejoin --data-dir ${rejoinArguments}\` with the id of the node and the peer address of another one`,
     )

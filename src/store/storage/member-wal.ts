@@ -155,6 +155,11 @@ async function discardAndRejoin(deps: MemberWalDeps, reason: string): Promise<{ 
   const problem =
     'this node may have forgotten votes and acknowledged writes, so it discards its replicas and gets new ones'
   logger.log('error', `${problem}: ${reason}`, { aside })
+  logger.log(
+    'warn',
+    'if no other node has the data of this one, and its latest wal/ still exists, stop this node. Then put back that ' +
+      `wal/, and state/ and node.json from ${aside}/`,
+  )
   // The new WAL numbers its batches from 1 again, so peers would mistake it for a stale copy. The rejoin mark tells
   // them that the node has deliberately started over.
   const identity = withRejoin(deps.identity, {
