@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
-import type { RangeId } from '../../../src/common/base/ids.js'
+import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { PeerDispatcher } from '../../../src/store/replicas/loop/peer-dispatcher.js'
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
@@ -19,11 +19,11 @@ function rangeOf(message: PeerMessage): RangeId | null {
 }
 
 /** Drops the messages of this range, until the returned function is called. */
-function dropMessagesOf(range: RangeId): () => void {
+function dropMessagesOf(range: RangeId, drops: (message: PeerMessage) => boolean = () => true): () => void {
   const { dispatch } = PeerDispatcher.prototype
   const spy = vi.spyOn(PeerDispatcher.prototype, 'dispatch')
   spy.mockImplementation(function (this: PeerDispatcher, from, message) {
-    if (rangeOf(message) !== range) dispatch.call(this, from, message)
+    if (rangeOf(message) !== range || !drops(message)) dispatch.call(this, from, message)
   })
   return () => spy.mockRestore()
 }
@@ -77,6 +77,47 @@ describe('a merged range splits, and the only node that has applied the split st
 
     expect(await cluster.run(() => db.getMany(['m', 't'], { timeout: 30_000 }))).toEqual(['kept', 'kept'])
     await cluster.run(() => db.batch([...'mt'].map((key) => ({ put: key, value: 'written' }))))
+    await cluster.run(() => split)
+    expect(cluster.violations).toEqual([])
+  })
+})
+
+describe('a leader proposes a split, and is deposed without noticing', () => {
+  it.each([
+    { outcome: 'applies it once the child is indexed', isReplicated: true },
+    { outcome: 'does not mistake the splits of its successor for it', isReplicated: false },
+  ])('it $outcome', async ({ isReplicated }) => {
+    const fixture = await MergeFixture.start()
+    const { cluster, db } = fixture
+    await fixture.drain(['l', 'r'])
+    await fixture.waitFor(() => fixture.ranges === 2)
+    await cluster.run(() => db.put('m', 'kept'))
+    const { range, generation } = fixture.rangeOf('t')
+    // The meta range must keep its leader.
+    const deposed = (cluster.leaderOf(META_RANGE)! % 3) + 1
+    await cluster.run(() => db.cluster.transferLeader({ range, to: deposed }))
+    await cluster.run(() => db.put('t', 'older'))
+    const replica = cluster.node(deposed).store!.replica(range)!
+    const deliverAll = dropMessagesOf(
+      range,
+      (message) => !isReplicated || ('to' in message && message.to === replica.id),
+    )
+    const split = db.cluster.split('s').catch(() => {})
+    expect(await cluster.runWhile(() => replica.uncommittedSplits().length === 0, LONG_MS)).toBe(true)
+    await cluster.runFor(5)
+    cluster.pause(deposed, { suspended: true })
+    deliverAll()
+    await cluster.runFor(5_000)
+    if (!isReplicated) await cluster.run(() => cluster.client().cluster.split('q'))
+    await cluster.run(() => cluster.client().put('t', 'newer'))
+
+    const deliverAgain = dropMessagesOf(range, (message) => 'to' in message && message.to === replica.id)
+    cluster.resume(deposed)
+    const read = db.get('t', { timeout: 30_000 })
+    await cluster.runFor(3_000)
+    expect(replica.descriptor.generation).toBe(isReplicated ? generation + 1 : generation)
+    deliverAgain()
+    expect(await cluster.run(() => read)).toBe('newer')
     await cluster.run(() => split)
     expect(cluster.violations).toEqual([])
   })
