@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type DurableContext, durable, task } from '../../../src/app/index.js'
 import { errorOf } from '../host/fixtures.js'
-import { withHost } from './fixtures.js'
+import { stepsOf, withHost } from './fixtures.js'
 
 type Part = (ctx: DurableContext) => Promise<unknown>
 
@@ -64,6 +64,17 @@ describe('a signal that comes after its wait has lost a race', () => {
     ['was part of Promise.all', thenSleep((ctx) => Promise.all([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))],
   ])('is no error if the wait %s', (_, first) => run(first, async (outcome) => expect(await outcome).toBe('second')))
 
+  it('is reported in the log if the function returns without waiting again', () => {
+    const returns = durable('returns', (ctx) => loses(ctx))
+    return withHost([returns], async ({ app, cluster, hosts }) => {
+      const started = await app.start(returns)
+      await cluster.clock.sleep('5s')
+      await started.signal('go')
+      await started.result()
+      expect(hosts[0]!.logs).toContainEqual(expect.stringContaining('has returned, but the signal go went to'))
+    })
+  })
+
   it('goes to the next wait if the loser has timed out', () =>
     run(
       thenSleep((ctx) => Promise.race([ctx.waitForSignal('go', { timeout: '2s' }), ctx.sleep('limit', '1s')])),
@@ -110,7 +121,40 @@ describe('a function that returns before its branch has ended', () => {
       },
     ))
 
+  it('completes, and shows the failure, if a step fails that nothing awaits', () => {
+    const returns = durable('returns', async (ctx) => void ctx.run(fail))
+    return withHost([returns, fail], async ({ app }) => {
+      const started = await app.start(returns)
+      await started.result()
+      expect(await stepsOf(started)).toContain('fail failed')
+    })
+  })
+
+  const sleepsFirst: Part = async (ctx) => {
+    await ctx.sleep('pause', '1h')
+    await branch(ctx)
+  }
+
   it.each<[string, Part]>([
+    ['has just started to sleep', async (ctx) => void sleepsFirst(ctx)],
+    [
+      'is still sleeping',
+      async (ctx) => {
+        void sleepsFirst(ctx)
+        await ctx.run(echo, 1)
+      },
+    ],
+    ['continues in a callback', async (ctx) => void ctx.run(echo, 1).then(() => branch(ctx))],
+    ['waits for several steps', async (ctx) => void Promise.all([ctx.run(echo, 1)]).then(() => branch(ctx))],
+  ])('completes with a warning if the branch %s', (_, body) =>
+    run(body, async (outcome, warnings) => {
+      await outcome
+      expect(warnings()).toEqual([expect.stringContaining('and will not continue')])
+    }),
+  )
+
+  it.each<[string, Part]>([
+    ['a timer has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.sleep('limit', '1h').then(() => 0)])],
     ['nothing awaits the step', async (ctx) => void ctx.run(echo, 1)],
     ['the step itself has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.run(echo, 2)])],
     [

@@ -214,7 +214,7 @@ export class Execution implements ContextTarget {
             'the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)',
           )
         this.#expectProgress()
-        this.#checkBranches(turn)
+        this.#checkEnding(turn)
         this.#turn = null
         this.#recorded = null
         resolve(turn)
@@ -288,16 +288,28 @@ export class Execution implements ContextTarget {
       this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
   }
 
-  /**
-   * A branch that awaits a step never continues once the function has returned. If it has asked for the step in this very
-   * turn, the function has forgotten to await it. An older step may belong to the loser of a race, so that is only logged.
-   */
-  #checkBranches({ steps, ending }: TurnActions): void {
+  #checkEnding({ steps, ending }: TurnActions): void {
     if (ending === undefined || ending.type === 'failed' || this.#recorded !== null) return
-    const awaited = [...this.#open].filter(([, open]) => open.isAction && open.promise.isAwaited).map(([name]) => name)
-    if (awaited.length === 0) return
-    const forgotten = steps.find(({ name }) => awaited.includes(name))
-    const problem = `the function has returned while a branch of it awaits the step ${forgotten?.name ?? awaited[0]}`
+    this.#checkBranches(new Set(steps.map(({ name }) => name)))
+    for (const [name, wait] of this.#servedWaits) {
+      if (wait.isIgnored) this.log.warn(`the function has returned, but ${ignoredSignal(name)}`)
+    }
+  }
+
+  /**
+   * A branch that waits for a step never continues once the function has returned. If it has asked for work in this very
+   * turn and awaits it, the function has forgotten the branch. An older step may belong to the loser of a race, and a
+   * timer or a callback to a timeout, so those are only logged.
+   */
+  #checkBranches(newSteps: ReadonlySet<string>): void {
+    const waiting = [...this.#open].filter(
+      ([name, { signal, promise }]) =>
+        signal === undefined && (newSteps.has(name) ? promise.isObserved : promise.isAwaited),
+    )
+    if (waiting.length === 0) return
+    const forgotten = waiting.find(([name, open]) => newSteps.has(name) && open.isAction && open.promise.isAwaited)
+    const [step] = forgotten ?? waiting[0]!
+    const problem = `the function has returned while a branch of it awaits the step ${step}`
     if (forgotten !== undefined) return this.#misuse(`${problem}, and would never continue; ${BRANCH_ADVICE}`)
     this.log.warn(`${problem}, and will not continue; unless it has lost a race, ${BRANCH_ADVICE}`)
   }
@@ -350,9 +362,12 @@ export class Execution implements ContextTarget {
   /** The function would otherwise go on to wait for a signal that has already come. */
   #expectSignalSeen(name: string): void {
     if (!this.#servedWaits.get(name)?.isIgnored) return
-    const problem = `the signal ${name} went to an earlier wait that had lost a race, so the function has not seen it`
-    throw invalid(`${problem}; give that wait a timeout instead, or keep its promise and await it again`)
+    throw invalid(`${ignoredSignal(name)}; give that wait a timeout instead, or keep its promise and await it again`)
   }
+}
+
+function ignoredSignal(name: string): string {
+  return `the signal ${name} went to an earlier wait that had lost a race, so the function has not seen it`
 }
 
 /** Unlike a task or child, an entity cannot load a large value, because its commands are synchronous. */

@@ -46,6 +46,11 @@ export class StepPromise extends Promise<unknown> {
     return this.#constructorReads > this.#reactions.length
   }
 
+  /** Whether any code would run with the step's result, after `await`, `then` or a combinator. */
+  get isObserved(): boolean {
+    return this.isAwaited || this.#reactions.some(({ fulfilled }) => typeof fulfilled === 'function')
+  }
+
   /** Whether the step's result went unused: it was only passed to races, which other promises had already won. */
   get isIgnored(): boolean {
     const lost = this.#lostRaces
