@@ -1,5 +1,5 @@
 import { parseDuration } from '../common/base/parse-duration.js'
-import { clientError } from './errors.js'
+import { clientError, expectOnlyOptions } from './errors.js'
 import { Inputs } from './inputs.js'
 import { readOutput } from './output.js'
 import type { ClientPorts } from './ports.js'
@@ -50,10 +50,17 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       connection.statusListeners.add(listener)
       return () => void connection.statusListeners.delete(listener)
     },
-    entity: (type: string, id: string) => entityHandle(context, { type, id }),
-    getRun: (type: string, id: string) => runHandle(context, { type, id }),
-    async start(type: string, input?: unknown, { id }: { id?: string } = {}) {
-      const startedId = await change(context, { op: 'start', type, id, body: input })
+    entity(type: string, id: string, ...extra: unknown[]) {
+      expectOnlyOptions('entity(type, id)', extra)
+      return entityHandle(context, { type, id })
+    },
+    getRun(type: string, id: string, ...extra: unknown[]) {
+      expectOnlyOptions('getRun(workflow, id)', extra)
+      return runHandle(context, { type, id })
+    },
+    async start(type: string, input?: unknown, ...rest: [{ id?: string }?]) {
+      expectOnlyOptions('start(workflow, input)', rest, 'id')
+      const startedId = await change(context, { op: 'start', type, id: rest[0]?.id, body: input })
       return runHandle(context, { type, id: startedId as string })
     },
     reconnect() {
@@ -78,7 +85,10 @@ function entityHandle(context: ClientContext, address: Address): object {
     // An entity may also have a command of this name.
     live: Object.assign(command('live'), {
       ...watchMethods(context, { op: 'live', ...address }),
-      setInput: (value: unknown, options?: RemoteWatchOptions) => context.inputs.set(address, value, options),
+      setInput(value: unknown, ...rest: [RemoteWatchOptions?]) {
+        expectOnlyOptions('setInput(value)', rest, 'onError')
+        context.inputs.set(address, value, ...rest)
+      },
     }),
   }
   return new Proxy(methods, {
@@ -95,8 +105,10 @@ function watchMethods({ views }: ClientContext, target: RequestFields): object {
     return { ...target, name: name as string, body: toJson(args) }
   }
   return {
-    watch: (view: string, onValue: () => void, options?: RemoteWatchOptions) =>
-      views.watch(fieldsOf(view), onValue, options),
+    watch(view: string, onValue: () => void, ...rest: [RemoteWatchOptions?]) {
+      expectOnlyOptions('watch([view, ...args], onValue)', rest, 'onError')
+      return views.watch(fieldsOf(view), onValue, ...rest)
+    },
     [STORE_OF]: (view: string) => views.storeOf(fieldsOf(view)),
   }
 }
@@ -107,7 +119,10 @@ function runHandle(context: ClientContext, address: Address): object {
     id: address.id,
     result: ({ signal }: { signal?: AbortSignal } = {}) => ask(context, { op: 'result', ...address }, { signal }),
     output: (options?: RemoteOutputOptions) => readOutput(context.requests, address, options),
-    signal: (name: string, body: unknown) => change(context, { op: 'signal', ...address, name, body }),
+    async signal(name: string, body: unknown, ...extra: unknown[]) {
+      expectOnlyOptions('signal(name, data)', extra)
+      return change(context, { op: 'signal', ...address, name, body })
+    },
     cancel: () => change(context, { op: 'cancel', ...address }),
   }
 }

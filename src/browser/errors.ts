@@ -29,6 +29,18 @@ export function clientError(code: string, message: string): ClientError {
 }
 
 /**
+ * Rejects the arguments after a call's data, unless they are one object with some of the given options. They would be
+ * dropped, and a page is often not type-checked.
+ */
+export function expectOnlyOptions(call: string, rest: readonly unknown[], ...names: string[]): void {
+  const isOptions = (value: unknown) =>
+    value?.constructor === Object && Object.keys(value).every((name) => names.includes(name))
+  if (rest.every((value, at) => value === undefined || (at === 0 && isOptions(value)))) return
+  const options = names.length === 0 ? '' : `; its options are { ${names.join(', ')} }`
+  throw clientError('INVALID_ARGUMENT', `${call} got an extra argument${options}`)
+}
+
+/**
  * Calls a page's listener in a microtask. It may thus call the client, and its exception is reported as an unhandled
  * rejection without disturbing the client.
  */

@@ -4,6 +4,7 @@
  * @packageDocumentation
  */
 import { useMemo, useSyncExternalStore } from 'react'
+import { expectOnlyOptions } from './errors.js'
 import type { ViewSelector, ViewState, ViewValue } from './types.js'
 import { LOADING, STORE_OF, type ViewStore } from './view-store.js'
 
@@ -19,9 +20,11 @@ const NO_VIEW: ViewStore = { owner: LOADING, key: '', subscribe: () => () => {},
 export function useView<Views, Name extends keyof Views & string>(
   entity: { readonly '~views'?: Views } | null | undefined,
   view: ViewSelector<NoInfer<Views>, Name>,
-): ViewState<ViewValue<Views, Name>> {
+): ViewState<ViewValue<Views, Name>>
+export function useView(entity: object | null | undefined, view: unknown, ...extra: unknown[]): ViewState<unknown> {
+  expectOnlyOptions('useView(entity, [view, ...args])', extra)
   const latest = entity ? (entity as { [STORE_OF](view: unknown): ViewStore })[STORE_OF](view) : NO_VIEW
   // Stores with the same owner and key are interchangeable.
   const { subscribe, getSnapshot } = useMemo(() => latest, [latest.owner, latest.key])
-  return useSyncExternalStore(subscribe, getSnapshot, NO_VIEW.getSnapshot) as ViewState<ViewValue<Views, Name>>
+  return useSyncExternalStore(subscribe, getSnapshot, NO_VIEW.getSnapshot)
 }

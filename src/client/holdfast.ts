@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions } from '../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments, expectOptions } from '../common/base/arguments.js'
 import { brandInternalClass } from '../common/base/brand.js'
 import { type Duration, durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
@@ -27,7 +27,7 @@ import { RawConditionError } from './errors.js'
 import { tryLock, waitForLock } from './locks/acquire.js'
 import { ElectionClient } from './locks/election.js'
 import type { Election, Lock, LockOptions } from './locks/types.js'
-import { checkOptions } from './options.js'
+import { checkOptions, ONE_QUERY } from './options.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { countRows } from './scans/count.js'
 import { deleteRange } from './scans/delete-range.js'
@@ -263,29 +263,32 @@ export class HoldfastClient implements Holdfast {
     return { updated: result.results[0] === true, version: result.version }
   }
 
-  async count(options: CountOptions = {}): Promise<number> {
+  async count(options: CountOptions = {}, ...extra: unknown[]): Promise<number> {
+    expectNoExtraArguments('db.count', extra, ONE_QUERY)
     expectOutsideTransaction('db.count')
     checkOptions('count', options)
     const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
     return countRows(this.#core, rowScanOf(options), call)
   }
 
-  scan<T = unknown>(options: ScanOptions = {}): AsyncIterable<Entry<T>> {
-    return scanEntries<T>(options, () => this.#openScan(options))
+  scan<T = unknown>(options: ScanOptions = {}, ...extra: unknown[]): AsyncIterable<Entry<T>> {
+    return scanEntries<T>(options, () => this.#openScan(options, extra))
   }
 
-  async scanPage<T = unknown>(options: ScanOptions = {}): Promise<EntryPage<T>> {
-    return scanEntryPage<T>(options, this.#openScan(options))
+  async scanPage<T = unknown>(options: ScanOptions = {}, ...extra: unknown[]): Promise<EntryPage<T>> {
+    return scanEntryPage<T>(options, this.#openScan(options, extra))
   }
 
-  #openScan(options: ScanOptions): FetchRows {
+  #openScan(options: ScanOptions, extra: readonly unknown[]): FetchRows {
+    expectNoExtraArguments('db.scan', extra, ONE_QUERY)
     expectOutsideTransaction('db.scan')
     checkOptions('scan', options)
     const call = { timeout: options.timeout, signal: options.signal, weak: weakReadOf(options) }
     return (scan) => scanRows(this.#core, scan, call)
   }
 
-  async deleteRange(options: SpanOptions & CallOptions): Promise<{ deleted: number }> {
+  async deleteRange(options: SpanOptions & CallOptions, ...extra: unknown[]): Promise<{ deleted: number }> {
+    expectNoExtraArguments('db.deleteRange', extra, ONE_QUERY)
     expectOutsideTransaction('db.deleteRange')
     checkOptions('deleteRange', options)
     const { timeout, signal, ...span } = options
@@ -315,12 +318,14 @@ export class HoldfastClient implements Holdfast {
     return openSnapshot(this.#core, { spans: list.map(storedSpan), call: options })
   }
 
-  bucket(prefix: readonly TupleElement[]): Bucket {
+  bucket(prefix: readonly TupleElement[], ...extra: unknown[]): Bucket {
+    expectNoExtraArguments('db.bucket', extra, 'it takes one prefix, and its methods take the options')
     const layout = new BucketLayout(prefix)
     return new BucketClient({ db: this, core: this.#core, layout, settings: BUCKET_SETTINGS }, this.#codec)
   }
 
-  watch<T = unknown>(options: WatchOptions = {}): AsyncIterable<ChangeBatch<T>> {
+  watch<T = unknown>(options: WatchOptions = {}, ...extra: unknown[]): AsyncIterable<ChangeBatch<T>> {
+    expectNoExtraArguments('db.watch', extra, `${ONE_QUERY}, and read the changes with for await`)
     return changeBatches<T>(this.#core, options)
   }
 
@@ -383,7 +388,8 @@ export class HoldfastClient implements Holdfast {
     return tryLock(this.#core, encodeKey(key), options)
   }
 
-  election<T = unknown>(key: KeyInput): Election<T> {
+  election<T = unknown>(key: KeyInput, ...extra: unknown[]): Election<T> {
+    expectNoExtraArguments('db.election', extra, 'it takes one key, and campaign takes the value and the options')
     return new ElectionClient(this.#core, encodeKey(key))
   }
 

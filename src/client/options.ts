@@ -1,4 +1,4 @@
-import { expectArgument, formatArgument } from '../common/base/arguments.js'
+import { canBeOptions, expectArgument, formatArgument } from '../common/base/arguments.js'
 import { durationMs } from '../common/base/duration.js'
 import { HoldfastError } from '../common/base/errors.js'
 import { limits } from '../common/base/limits.js'
@@ -135,14 +135,8 @@ const SHAPES: Partial<Record<keyof typeof known, string>> = {
   'check in a batch': "a condition, such as { check: key, ifVersion } or a lock's guard",
 }
 
-/**
- * Rejects options in a call that takes none, but resembles one that does. Ignoring them would drop a condition or a TTL.
- * Other surplus arguments, such as the index that `Array.map` passes, are harmless.
- */
-export function checkNoOptions(call: string, options: unknown, advice: string): void {
-  if (typeof options !== 'object' || options === null) return
-  throw invalid(`${call} takes no options, but got ${formatArgument(options)}; ${advice}`)
-}
+/** The advice for a second argument of a call whose span and options are one object. */
+export const ONE_QUERY = 'put the span and the options into one object'
 
 /**
  * Rejects unknown option names, and an explicit undefined for options that change what a call does. Such an undefined
@@ -152,7 +146,7 @@ export function checkNoOptions(call: string, options: unknown, advice: string): 
  * @throws HoldfastError `INVALID_ARGUMENT`, saying what to write instead.
  */
 export function checkOptions(call: keyof typeof known, options: object): void {
-  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+  if (!canBeOptions(options)) {
     const given = formatArgument(options)
     const shape = SHAPES[call]
     throw invalid(

@@ -6,7 +6,7 @@ import type { EntityMachine, Step } from '../app/entity/machine.js'
 import type { EntityKey } from '../app/entity/rows.js'
 import type { LiveTypes, Result } from '../app/entity/types.js'
 import { cloneValue } from '../app/entity/values.js'
-import { expectArgument } from '../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments, ONE_VALUE } from '../common/base/arguments.js'
 
 /**
  * The live state of a `TestEntity`.
@@ -66,7 +66,8 @@ export class InMemoryLive {
     return cloneValue(this.#value())
   }
 
-  setInput(caller: string, input: unknown): void {
+  setInput(caller: string, input: unknown, ...extra: unknown[]): void {
+    expectNoExtraArguments('setInput', extra, ONE_VALUE)
     if (!this.#entity.present.has(caller)) throw new Error(`${caller} is not present; create the entity, and connect`)
     this.#encodedInputs.set(caller, encodeInput(this.#definition, input))
   }

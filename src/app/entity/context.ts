@@ -1,6 +1,15 @@
+import { expectNoExtraArguments, ONE_VALUE } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import { definitionOf, type EntityDefinition, expectId, type Handler, handlerOf, timerHandlerOf } from './definition.js'
+import {
+  definitionOf,
+  type EntityCategory,
+  type EntityDefinition,
+  expectId,
+  type Handler,
+  handlerOf,
+  timerHandlerOf,
+} from './definition.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
 import { expectUnshared, type Owner } from './isolation/shared-objects.js'
@@ -165,7 +174,7 @@ export class HandlerContext {
     if (this.#reducerError !== null) throw this.#reducerError
     const { definition, limits } = this.#entity
     const reducer = handlerOf(definition, 'events', name)
-    expectNoneDropped(extra, 'emit', name, 'an event has one value, so pass an object with several fields')
+    expectNoExtraArguments('ctx.emit', extra, ONE_VALUE)
     // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
     const bytes =
       data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
@@ -189,7 +198,7 @@ export class HandlerContext {
   readonly setTimer = (name: string, delay: Duration, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
     timerHandlerOf(this.#entity.definition, name)
-    expectNoneDropped(extra, 'setTimer', name, "a timer has no data, but its handler gets the key of 'name:key'")
+    expectNoExtraArguments('ctx.setTimer', extra, "a timer has no data, but its handler gets the key of 'name:key'")
     // A delay computed from a time that has already passed is negative. The timer is then due immediately.
     const clamped = typeof delay === 'number' ? Math.max(0, delay) : delay
     const dueMs = commit.timeMs + durationMs(`the delay of the timer ${name}`, clamped)
@@ -197,24 +206,30 @@ export class HandlerContext {
     commit.timers.push([name, dueMs])
   }
 
-  readonly cancelTimer = (name: string): void => {
+  readonly cancelTimer = (name: string, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
     expectId('the name of the timer', name)
+    expectNoExtraArguments('ctx.cancelTimer', extra, "a key is part of the name, as in 'name:key'")
     commit.timers ??= []
     commit.timers.push([name, null])
   }
 
-  readonly delete = (): void => {
+  readonly delete = (...extra: unknown[]): void => {
+    expectNoExtraArguments('ctx.delete', extra, 'it deletes the whole entity, so emit an event to remove a part')
     this.#currentCommit().deleted = true
   }
 
-  readonly send = (receiver: unknown, to: string): Record<string, (...args: unknown[]) => void> => {
-    const { type, commands } = definitionOf(receiver, 'the receiver')
-    expectId("the receiver's id", to)
+  readonly send = (
+    receiver: unknown,
+    to: string,
+    ...extra: unknown[]
+  ): Record<string, (...args: unknown[]) => void> => {
+    const { type, category, commands } = receiverOf(receiver, to, extra)
     const sender = (name: string) => {
       return (...values: unknown[]) => {
         const commit = this.#currentCommit()
         const { limits } = this.#entity
+        expectMessageArguments(category, name, values)
         const args = decode<unknown[]>(encodeChecked('a message', values, limits))
         if (this.#access !== null) expectUnshared('a message', values, this.#owner)
         addMessage(this.#entity, commit, { type, to, name, args })
@@ -232,10 +247,18 @@ export class HandlerContext {
   }
 }
 
-/** The compiler rejects extra arguments, but `holdfast dev` and most test runners do not check types. */
-function expectNoneDropped(extra: readonly unknown[], method: string, name: string, advice: string): void {
-  if (extra.every((value) => value === undefined)) return
-  throw new HoldfastError('INVALID_ARGUMENT', `ctx.${method}('${name}') got more than two arguments; ${advice}`)
+/** Validates the arguments of `ctx.send`, and returns the definition of the receiver. */
+export function receiverOf(receiver: unknown, id: string, extra: readonly unknown[]): EntityDefinition {
+  const definition = definitionOf(receiver, 'the receiver')
+  expectId("the receiver's id", id)
+  expectNoExtraArguments('ctx.send', extra, 'write ctx.send(Type, id).command(...args)')
+  return definition
+}
+
+/** The commands of a run have further parameters for the SDK's own use, which would swallow a second value. */
+export function expectMessageArguments(receiver: EntityCategory, command: string, args: readonly unknown[]): void {
+  if (receiver === 'workflow' && (command === 'start' || command === 'signal'))
+    expectNoExtraArguments(`ctx.send(…).${command}`, args.slice(2), ONE_VALUE)
 }
 
 /** Calls a reducer, and throws if it is asynchronous or returns a new state. */

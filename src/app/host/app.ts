@@ -1,4 +1,4 @@
-import { expectOptions } from '../../common/base/arguments.js'
+import { expectNoExtraArguments, expectOptions, ONE_ID } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
 import type { ConsumerHandle } from '../consumer/types.js'
@@ -250,7 +250,8 @@ class AppImpl implements App {
       await registerSchedules(this.#context, ports.logger, ports.generation ?? 0, schedules)
   }
 
-  entity(definition: unknown, id: string): never {
+  entity(definition: unknown, id: string, ...extra: unknown[]): never {
+    expectNoExtraArguments('app.entity', extra, ONE_ID)
     return new EntityHandle(this.#context, targetOf(definition, id), this.#settings) as never
   }
 
@@ -262,7 +263,8 @@ class AppImpl implements App {
     return invokeRun(this.#context, workflow, input, options) as never
   }
 
-  getRun(workflow: unknown, id: string): never {
+  getRun(workflow: unknown, id: string, ...extra: unknown[]): never {
+    expectNoExtraArguments('app.getRun', extra, ONE_ID)
     return new RunHandle(this.#context, workflow, id) as never
   }
 
@@ -286,7 +288,8 @@ class AppImpl implements App {
     return listEntities(this.#context, typeNameOf(definition), options)
   }
 
-  async deleteEntity(definition: unknown, id: string): Promise<boolean> {
+  async deleteEntity(definition: unknown, id: string, ...extra: unknown[]): Promise<boolean> {
+    expectNoExtraArguments('app.deleteEntity', extra, ONE_ID)
     return deleteEntity(this.#context, targetOf(definition, id))
   }
 

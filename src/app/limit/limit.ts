@@ -1,4 +1,4 @@
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectNoExtraArguments, expectOptions, invalidArgument, ONE_ID } from '../../common/base/arguments.js'
 import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -50,7 +50,8 @@ function settingsOf(options: LimitOptions): LimitSettings {
 }
 
 function limitOf(spec: LimitSpec): LimitDefinition {
-  const key = (id: string) => {
+  const key = (id: string, ...extra: unknown[]) => {
+    expectNoExtraArguments('key', extra, ONE_ID)
     if (spec.key === undefined)
       throw new HoldfastError('INVALID_ARGUMENT', `the limit ${spec.name} has no keys; define it with perKey: true`)
     expectId(`the key of the limit ${spec.name}`, id)

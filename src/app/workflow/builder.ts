@@ -1,6 +1,6 @@
 /** The builder with which a workflow function creates the graph of a run. */
 
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectNoExtraArguments, expectOptions, invalidArgument, ONE_VALUE } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
 import { protectBuiltIns } from '../entity/isolation/built-ins.js'
@@ -85,8 +85,14 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
     rerunInput,
     // A release that 0.2.0 has deployed runs with the runner's SDK, and uses this name. The public type lacks it.
     replay: rerunInput,
-    optional: (ref: unknown) => new Ref(nodes, { ...edgeOf(ref), optional: true }),
-    catch: (ref: unknown) => add({ type: 'catch', target: 'catch' }, new Ref(nodes, { node: edgeOf(ref).node })),
+    optional(ref: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments('w.optional', extra, 'it takes one Ref, and the task gets undefined if that is skipped')
+      return new Ref(nodes, { ...edgeOf(ref), optional: true })
+    },
+    catch(ref: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments('w.catch', extra, 'write w.run(handler, w.catch(step))')
+      return add({ type: 'catch', target: 'catch' }, new Ref(nodes, { node: edgeOf(ref).node }))
+    },
     after(...refs: unknown[]) {
       const awaited = refs.map((ref) => new Ref(nodes, { ...edgeOf(ref), after: true }))
       return stepBuilder((spec, ...inputs) => add(spec, ...inputs, ...awaited))
@@ -139,7 +145,8 @@ export function stepBuilder(add: AddNode, self = 'w') {
       if (task.isDurable) throw invalid(`${self}.run was given a durable function; start it with ${self}.child`)
       return add({ type: 'task', target: task.id, ...(task.limits && { limits: task.limits }) }, ...inputs)
     },
-    call(entity: unknown, id: unknown) {
+    call(entity: unknown, id: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments(`${self}.call`, extra, `write ${self}.call(Type, id).command(...args)`)
       const { category, type: target, commands } = definitionOf(entity, `the first argument of ${self}.call`)
       if (category !== 'entity')
         throw invalid(`${self}.call was given the ${category} ${target}; expected an entity type`)
@@ -150,7 +157,10 @@ export function stepBuilder(add: AddNode, self = 'w') {
           add({ type: 'command', target, command }, id, ...inputs)
       return Object.fromEntries([...commands.keys()].map((command) => [command, method(command)]))
     },
-    child: (workflow: unknown, input: unknown) => add({ type: 'child', ...childWorkflow(workflow) }, input),
+    child(workflow: unknown, input: unknown, ...extra: unknown[]) {
+      expectNoExtraArguments(`${self}.child`, extra, ONE_VALUE)
+      return add({ type: 'child', ...childWorkflow(workflow) }, input)
+    },
     map(workflow: unknown, items: unknown, options: MapOptions & { collect?: boolean } = {}) {
       expectOptions(options, { concurrency: 'a positive integer or undefined', collect: 'true or false or undefined' })
       const { concurrency = MAP_CONCURRENCY.default, collect = true } = options
@@ -191,7 +201,8 @@ export function compensationBuilder(
   const add: AddNode = (spec, ...inputs) =>
     void addNode({ ...spec, compensates, ...(onUnknown && { onUnknown }) }, ...inputs)
   const { run, call, child } = stepBuilder(add, self)
-  const each = (workflow: unknown) => {
+  const each = (workflow: unknown, ...extra: unknown[]) => {
+    expectNoExtraArguments('each', extra, 'the input of each child is an item of the map')
     if (step.type !== 'map')
       throw invalid(`each() compensates a map, but ${step.target} is a ${step.type}; use run, call or child`)
     add({ type: 'map', ...childWorkflow(workflow), concurrency: step.concurrency!, collect: false })

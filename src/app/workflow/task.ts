@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { brandClass, COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { type Duration, durationMs, timeoutMs } from '../../common/base/duration.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
@@ -156,8 +156,10 @@ export function task(name: string, ...rest: unknown[]): Task {
 }
 
 function taskOf(definition: TaskDefinition & AnyTask): Task {
-  const withLimit = (limit: unknown) =>
-    taskOf({ ...definition, limits: limitSpecsOf(limit ?? null, definition.limits) })
+  const withLimit = (limit: unknown, ...extra: unknown[]) => {
+    expectNoExtraArguments('withLimit', extra, 'pass several limits as an array')
+    return taskOf({ ...definition, limits: limitSpecsOf(limit ?? null, definition.limits) })
+  }
   return Object.assign(definition, { withLimit, [TASK_BRAND]: COPY_VERSION })
 }
 

@@ -1,8 +1,8 @@
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectNoExtraArguments, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import type { Schema } from '../../common/base/schema.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
-import { checkNoOptions } from '../options.js'
+import { ONE_QUERY } from '../options.js'
 import type { SpanOptions } from '../scans/spans.js'
 import { TransactionAttempt } from '../transactions/attempt.js'
 import { expectOutsideTransaction } from '../transactions/callback-scope.js'
@@ -115,31 +115,38 @@ class UntypedTable {
   }
 
   #reads(readerOf: (index: DefinedIndex | null) => AnyIndex) {
-    const primary = readerOf(null)
     return {
-      get: (key: readonly unknown[]) => primary.get(key),
-      scan: (query?: AnyQuery) => primary.scan(query),
-      scanPage: (query?: AnyQuery) => primary.scanPage(query),
-      index: Object.fromEntries(this.#layout.indexes.map((index) => [index.name, readerOf(index)])),
+      ...publicReads(readerOf(null)),
+      index: Object.fromEntries(this.#layout.indexes.map((index) => [index.name, publicReads(readerOf(index))])),
     }
   }
 }
 
 function writes(transact: Transact) {
-  const write = <T>(options: unknown, call: (table: TableTransaction) => Promise<T>) => {
-    checkNoOptions(
-      'a write to a table',
-      options,
-      'rows have no TTL or conditions, and in(db, options) takes the timeout',
-    )
+  const write = <T>(extra: readonly unknown[], call: (table: TableTransaction) => Promise<T>) => {
+    const advice = 'rows have no TTL or conditions, and in(db, options) takes the timeout'
+    // These methods make good callbacks, and `Array.from` and `p-map` pass an index without the array.
+    if (typeof extra[0] !== 'number') expectNoExtraArguments('a write to a table', extra, advice)
     return transact(call)
   }
   return {
-    insert: (row: unknown, options?: never) => write(options, (table) => table.put(row, { mustBeNew: true })),
-    put: (row: unknown, options?: never) => write(options, (table) => table.put(row, { mustBeNew: false })),
-    update: (key: unknown, change: (row: AnyRow) => unknown, options?: never) =>
-      write(options, (table) => table.update(key, change)),
-    delete: (key: unknown, options?: never) => write(options, (table) => table.delete(key)),
+    insert: (row: unknown, ...extra: unknown[]) => write(extra, (table) => table.put(row, { mustBeNew: true })),
+    put: (row: unknown, ...extra: unknown[]) => write(extra, (table) => table.put(row, { mustBeNew: false })),
+    update: (key: unknown, change: (row: AnyRow) => unknown, ...extra: unknown[]) =>
+      write(extra, (table) => table.update(key, change)),
+    delete: (key: unknown, ...extra: unknown[]) => write(extra, (table) => table.delete(key)),
+  }
+}
+
+function publicReads(reader: AnyIndex): AnyIndex {
+  const checked = (query: AnyQuery | undefined, extra: readonly unknown[]) => {
+    expectNoExtraArguments('a scan of a table', extra, ONE_QUERY)
+    return query
+  }
+  return {
+    get: (key) => reader.get(key),
+    scan: (query, ...extra: unknown[]) => reader.scan(checked(query, extra)),
+    scanPage: (query, ...extra: unknown[]) => reader.scanPage(checked(query, extra)),
   }
 }
 

@@ -1,3 +1,4 @@
+import { expectNoExtraArguments } from '../../common/base/arguments.js'
 import { brandInternalClass } from '../../common/base/brand.js'
 import type { Span } from '../../common/base/descriptor.js'
 import type { Duration } from '../../common/base/duration.js'
@@ -18,7 +19,7 @@ import type { RawOptions } from '../data/entries.js'
 import type { KeyInput } from '../data/keys.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from '../data/writes.js'
 import { ConflictError, conflictOn, RawConditionError } from '../errors.js'
-import { checkNoOptions, checkOptions } from '../options.js'
+import { checkOptions } from '../options.js'
 import { deletionScanOf } from '../scans/delete-range.js'
 import type { RowScan } from '../scans/scan.js'
 import { type SpanOptions, visibleSpans } from '../scans/spans.js'
@@ -84,8 +85,8 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#buffer([putWrite(key, value, options, this.#deps.codec)])
   }
 
-  delete(key: KeyInput, options?: never): void {
-    checkNoOptions('delete in a transaction', options, 'pass a condition to tx.check')
+  delete(key: KeyInput, ...extra: unknown[]): void {
+    expectNoExtraArguments('tx.delete', extra, 'it takes one key, so pass a condition to tx.check')
     this.#buffer([deleteWrite(key)])
   }
 
@@ -95,9 +96,9 @@ export class TransactionAttempt extends RowReader implements Transaction {
     this.#buffer([incrementWrite(key, more.length === 0 ? 1 : by, options, this.#deps.codec)])
   }
 
-  expire(key: KeyInput, ttl: Duration | null, options?: never): Promise<boolean> {
+  expire(key: KeyInput, ttl: Duration | null, ...extra: unknown[]): Promise<boolean> {
     return this.#trackWrite(async () => {
-      checkNoOptions('expire in a transaction', options, 'pass a condition to tx.check')
+      expectNoExtraArguments('tx.expire', extra, 'pass a condition to tx.check')
       const { key: stored, ttlMs } = expireWrite(key, ttl)
       const earlier = this.#writes.get(stored)
       const [row] = await this.getRows([stored])
@@ -111,8 +112,9 @@ export class TransactionAttempt extends RowReader implements Transaction {
     })
   }
 
-  deleteRange(span: SpanOptions): Promise<number> {
+  deleteRange(span: SpanOptions, ...extra: unknown[]): Promise<number> {
     const run = async (): Promise<number> => {
+      expectNoExtraArguments('tx.deleteRange', extra, 'it takes one span, and no options')
       checkOptions('a span', span)
       const scan = deletionScanOf(span)
       this.#deleting.add(scan)
@@ -133,8 +135,9 @@ export class TransactionAttempt extends RowReader implements Transaction {
     return this.#trackWrite(run)
   }
 
-  check(guard: Guard): void {
+  check(guard: Guard, ...extra: unknown[]): void {
     this.#checkOpen()
+    expectNoExtraArguments('tx.check', extra, 'call it once for each condition')
     checkOptions('check in a batch', guard)
     this.#guards.push(...checkOf(guard, guard.codec ?? this.#deps.codec))
   }

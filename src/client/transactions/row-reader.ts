@@ -1,9 +1,9 @@
-import { expectArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments } from '../../common/base/arguments.js'
 import type { Key } from '../../common/base/ids.js'
 import type { Row } from '../../common/protocol/rows.js'
 import { type Entry, entryOf, type RawOptions, valueOfRow } from '../data/entries.js'
 import { encodeKey, type KeyInput } from '../data/keys.js'
-import { checkOptions } from '../options.js'
+import { checkOptions, ONE_QUERY } from '../options.js'
 import { type FetchRows, type RowScan, rowScanOf, scanEntries, scanEntryPage } from '../scans/scan.js'
 import type { SpanOptions } from '../scans/spans.js'
 import type { EntryPage, ScanQuery } from '../scans/types.js'
@@ -28,17 +28,18 @@ export abstract class RowReader implements Reader {
     return awaitedLater(this.#rows(keys, options).then((rows) => rows.map(decode)))
   }
 
-  scan<T>(query: ScanQuery = {}): AsyncIterable<Entry<T>> {
-    return scanEntries(query, () => this.#openScan(query))
+  scan<T>(query: ScanQuery = {}, ...extra: unknown[]): AsyncIterable<Entry<T>> {
+    return scanEntries(query, () => this.#openScan(query, extra))
   }
 
-  scanPage<T>(query: ScanQuery = {}): Promise<EntryPage<T>> {
-    const read = async () => scanEntryPage<T>(query, this.#openScan(query))
+  scanPage<T>(query: ScanQuery = {}, ...extra: unknown[]): Promise<EntryPage<T>> {
+    const read = async () => scanEntryPage<T>(query, this.#openScan(query, extra))
     return awaitedLater(read())
   }
 
-  count(span: SpanOptions = {}): Promise<number> {
+  count(span: SpanOptions = {}, ...extra: unknown[]): Promise<number> {
     const read = async () => {
+      expectNoExtraArguments('count', extra, 'it takes one span, and no options')
       checkOptions('a span', span)
       return this.countRows(rowScanOf({ ...span, keysOnly: true }))
     }
@@ -51,7 +52,8 @@ export abstract class RowReader implements Reader {
     return this.getRows(keys.map(encodeKey))
   }
 
-  #openScan(query: ScanQuery): FetchRows {
+  #openScan(query: ScanQuery, extra: readonly unknown[]): FetchRows {
+    expectNoExtraArguments('scan', extra, ONE_QUERY)
     checkOptions('a scan in a transaction or snapshot', query)
     return (scan) => this.scanRows(scan)
   }

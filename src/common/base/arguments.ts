@@ -51,7 +51,7 @@ export function expectArgument(name: string, value: unknown, expected: ExpectedT
 
 /** Validates the type of each option. Unknown names are rejected, so that a typo is never silently ignored. */
 export function expectOptions(options: unknown, expected: Readonly<Record<string, ExpectedType>>): void {
-  expectArgument('the options', options, 'an object')
+  if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
   const values = options as Readonly<Record<string, unknown>>
   const unknown = Object.keys(values).find((name) => !Object.hasOwn(expected, name))
   if (unknown !== undefined) {
@@ -59,6 +59,35 @@ export function expectOptions(options: unknown, expected: Readonly<Record<string
     throw new HoldfastError('INVALID_ARGUMENT', `there is no option ${JSON.stringify(unknown)}; expected ${names}`)
   }
   for (const [name, each] of Object.entries(expected)) expectArgument(name, values[name], each)
+}
+
+/** A date, collection or byte array in place of the options is misplaced data, although it may have no unknown field. */
+export function canBeOptions(value: unknown): value is object {
+  if (!isObject(value)) return false
+  return !(value instanceof Date || value instanceof Map || value instanceof Set || ArrayBuffer.isView(value))
+}
+
+/** The advice of {@link expectNoExtraArguments} for the two most common mistakes. */
+export const ONE_VALUE = 'it takes one value, so pass an object with several fields'
+export const ONE_ID = 'it takes one id, so join several parts into one string'
+
+/**
+ * Rejects the arguments that follow a call's last parameter, because they would be dropped. The compiler does so too, but
+ * `holdfast dev` and most test runners do not check types. What `map` and `forEach` pass to a callback is allowed.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the first such argument.
+ */
+export function expectNoExtraArguments(call: string, extra: readonly unknown[], advice: string): void {
+  if (extra.length === 0) return
+  const dropped = extra.find((value) => value !== undefined)
+  if (dropped === undefined || isKeyAndCollection(extra)) return
+  throw new HoldfastError('INVALID_ARGUMENT', `${call} got the extra argument ${formatArgument(dropped)}; ${advice}`)
+}
+
+function isKeyAndCollection([key, collection, ...others]: readonly unknown[]): boolean {
+  if (others.length > 0) return false
+  if (Array.isArray(collection)) return typeof key === 'number' && key in collection
+  return (collection instanceof Map || collection instanceof Set) && collection.has(key)
 }
 
 /** Creates the error "NAME is VALUE; expected EXPECTED". */

@@ -1,3 +1,4 @@
+import { canBeOptions } from './arguments.js'
 import { type Logger, type LogLevel, silentLogger } from './ports.js'
 
 /**
@@ -37,6 +38,18 @@ export function fromLeveledLogger(logger: LeveledLogger | undefined): Logger {
 
 /** Adapts an internal logger so that it can be passed as a `logger` option. */
 export function toLeveledLogger(logger: Logger): LeveledLogger {
-  const method = (level: LogLevel) => (message: string, fields?: object) => logger.log(level, message, { ...fields })
+  const method =
+    (level: LogLevel) =>
+    (message: string, ...rest: unknown[]) =>
+      logger.log(level, message, fieldsOf(rest))
   return { debug: method('debug'), info: method('info'), warn: method('warn'), error: method('error') }
+}
+
+/** Keeps the arguments of a call in the style of `console.log`. A log line is no reason to fail a handler. */
+function fieldsOf(args: readonly unknown[]): Record<string, unknown> {
+  const [first] = args
+  const fields = first instanceof Error ? { error: first } : first
+  const hasFields = canBeOptions(fields)
+  const values = args.slice(hasFields ? 1 : 0).filter((value) => value !== undefined)
+  return { ...(hasFields && fields), ...(values.length > 0 && { values }) }
 }

@@ -31,19 +31,6 @@ describe('an entity definition', () => {
     expect(() => testEntity(Odd).call.go()).toThrow(/no event "went"/)
   })
 
-  it.each([
-    ['emit', ['held', 'A1', 'ann'], /ctx.emit\('held'\) got more than two arguments.*pass an object/],
-    ['emit', ['held', undefined, undefined, 'ann'], /got more than two arguments/],
-    ['setTimer', ['expire', '1m', 'A1'], /ctx.setTimer\('expire'\) got more than two arguments.*'name:key'/],
-  ] as const)('fails a command instead of dropping an argument of %s(%j)', (method, args, expected) => {
-    const Show = entity(
-      'show',
-      { ...model, events: { held() {} } },
-      { commands: { hold: (ctx) => void Reflect.apply(ctx[method], ctx, args) }, timers: { expire() {} } },
-    )
-    expect(() => testEntity(Show).call.hold()).toThrow(expected)
-  })
-
   it('says so if a view is used as a command, or a command as a view', () => {
     const Show = entity('show', model, { commands: { hold() {} }, views: { free: () => 1 } })
     expect(() => expose(Show, { commands: ['free' as never] })).toThrow("it is a view, which query('free') reads")

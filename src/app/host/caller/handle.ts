@@ -1,5 +1,10 @@
 import { createHash } from 'node:crypto'
-import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+} from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../entity/definition.js'
@@ -101,7 +106,8 @@ export class EntityHandle {
     return this.#context.requests.query(request, this.#settings.timeoutMs).promise
   }
 
-  watch(options: AnyWatchOptions): AsyncIterable<object> {
+  watch(options: AnyWatchOptions, ...extra: unknown[]): AsyncIterable<object> {
+    expectNoExtraArguments('watch', extra, 'read the updates with for await')
     return watch(this.#context, this.#target, options, this.#settings.timeoutMs)
   }
 

@@ -1,4 +1,11 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import {
+  canBeOptions,
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../entity/definition.js'
@@ -62,7 +69,7 @@ export async function invokeRun(
   input: unknown,
   options: InvokeOptions = {},
 ): Promise<unknown> {
-  expectArgument('the options', options, 'an object')
+  if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
   const { timeout, ...startOptions } = options
   // An invalid timeout must be reported before the run is started.
   resultTimeoutMs(context, { timeout })
@@ -150,11 +157,13 @@ export class RunHandle implements Run {
     await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(at))), idempotencyKey)
   }
 
-  async override(name: string, data: unknown): Promise<void> {
+  async override(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('run.override', extra, ONE_VALUE)
     await this.#call('override', name, data)
   }
 
-  async rerun(name: string, data: unknown): Promise<void> {
+  async rerun(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('run.rerun', extra, ONE_VALUE)
     await this.#call(RERUN_COMMAND, name, data)
   }
 
@@ -185,7 +194,8 @@ export class RunHandle implements Run {
     }
   }
 
-  async complete(task: string, result?: unknown): Promise<void> {
+  async complete(task: string, result?: unknown, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('run.complete', extra, ONE_VALUE)
     await this.#call('complete', task, result)
   }
 

@@ -1,11 +1,12 @@
 import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
-import { expectArgument, invalidArgument } from '../../../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { decodeTuple, encodeTuple } from '../../../common/base/tuple.js'
 import type { ConsumerDefinition } from '../../consumer/consumer.js'
 import type { PartitionContext } from '../../consumer/partition.js'
 import type { ConsumerContext } from '../../consumer/types.js'
-import { definitionOf, expectId, type Handler } from '../../entity/definition.js'
+import { expectMessageArguments, receiverOf } from '../../entity/context.js'
+import type { Handler } from '../../entity/definition.js'
 import { expectUnshared } from '../../entity/isolation/shared-objects.js'
 import type { Receiver } from '../../entity/message-queues.js'
 import { type Commit, keys, type RowKey, type RowWrite } from '../../entity/rows.js'
@@ -131,23 +132,27 @@ function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: 
   return {
     partition: shard.key[2],
     signal,
-    put(key, value) {
+    put(key, value, ...extra: unknown[]) {
+      expectNoExtraArguments('ctx.put', extra, 'it takes a key and one value, and no options')
       const bytes = encodeChecked('a row', value, limits)
       activeEffects().expectUnshared('a row', value)
       write(key, bytes)
     },
-    delete: (key) => write(key, null),
+    delete(key, ...extra: unknown[]) {
+      expectNoExtraArguments('ctx.delete', extra, 'it takes one key, and no options')
+      write(key, null)
+    },
     async get<T>(userKey: RowKey) {
       const { slot: encodedKey, key } = locate(userKey)
       const value = activeEffects().rows.get(encodedKey)?.value
       if (value === undefined) return db.get<T>(key)
       return value === null ? undefined : decode<T>(value)
     },
-    send(receiver, id) {
-      const { type, commands } = definitionOf(receiver, 'the receiver')
-      expectId("the receiver's id", id)
+    send(receiver, id, ...extra: unknown[]) {
+      const { type, category, commands } = receiverOf(receiver, id, extra)
       const sender = (name: string, ...args: unknown[]) => {
         const effects = activeEffects()
+        expectMessageArguments(category, name, args)
         // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
         // committing.
         const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)

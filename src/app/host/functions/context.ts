@@ -1,6 +1,12 @@
 /** The `ctx` of a durable function. It validates each call, and describes the step in the terms of a graph. */
 
-import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../common/base/logger.js'
 import { reserveForMsOf } from '../../../common/protocol/release.js'
@@ -17,6 +23,10 @@ const { heartbeatTimeout, ...SHARED_OPTION_TYPES } = STEP_OPTION_TYPES
 const TRANSACTION_OPTION_TYPES = { ...SHARED_OPTION_TYPES, reserveFor: 'a duration or undefined' } as const
 /** These are the default and the limit of `db.transaction`. */
 const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
+/** Without a type check, these parts of a step's context would be undefined, and `idempotencyKey` silently so. */
+const STEP_ONLY_PROPERTIES = Object.fromEntries(
+  ['db', 'app', 'idempotencyKey', 'signal', 'write'].map((name) => [name, { get: () => refuseStepProperty(name) }]),
+)
 
 /** A step that the function has just asked for. */
 export interface AskedStep {
@@ -66,16 +76,18 @@ export function createContext(target: ContextTarget): DurableContext {
       step(`transaction(${quoted(name)})`, () => addInlineStep(target, transactionBodyOf(name, rest))),
     run: (task: { name?: string } | undefined, ...args: unknown[]) =>
       step(`run(${task?.name ?? ''})`, () => builder.run(task, ...args)),
-    call(entity: unknown, id: string) {
-      const commands = target.guard('call', () => builder.call(entity, id))
+    call(entity: unknown, id: string, ...extra: unknown[]) {
+      const commands = target.guard('call', () => builder.call(entity, id, ...extra))
       if (commands === undefined) return new Proxy({}, { get: () => () => stepOf(target, undefined) })
       const methods = Object.entries(commands).map(([name, command]) => [
         name,
         (...args: unknown[]) => step(`call(…).${name}`, () => command(...args)),
       ])
-      return Object.fromEntries(methods)
+      const query = () => step('call(…).query', refuseQuery)
+      return { query, ...Object.fromEntries(methods) }
     },
-    child: (workflow: unknown, input: unknown) => step('child', () => builder.child(workflow, input)),
+    child: (workflow: unknown, input: unknown, ...extra: unknown[]) =>
+      step('child', () => builder.child(workflow, input, ...extra)),
     map: (workflow: unknown, items: unknown, options?: object) =>
       step('map', () => {
         if (Array.isArray(items) && items.length <= CHILDREN_MAX) return builder.map(workflow, items, options)
@@ -97,9 +109,21 @@ export function createContext(target: ContextTarget): DurableContext {
         expectStepName(name)
         return target.patched(name)
       }) ?? false,
-    continueAsNew: (input: unknown) => target.guard('continueAsNew', () => target.continueAsNew(input)),
+    continueAsNew: (input: unknown, ...extra: unknown[]) =>
+      target.guard('continueAsNew', () => {
+        expectNoExtraArguments('it', extra, ONE_VALUE)
+        return target.continueAsNew(input)
+      }),
   }
-  return context as unknown as DurableContext
+  return Object.defineProperties(context, STEP_ONLY_PROPERTIES) as unknown as DurableContext
+}
+
+function refuseQuery(): never {
+  throw invalid('read a view in a step, as in ctx.step(name, ({ app }) => app.entity(Type, id).query(view))')
+}
+
+function refuseStepProperty(name: string): never {
+  throw invalid(`a durable function has no ctx.${name}, but its steps do: write ctx.step(name, ({ ${name} }) => …)`)
 }
 
 function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<unknown> {
@@ -140,8 +164,14 @@ function addInlineStep(target: ContextTarget, body: TaskDefinition): AskedStep {
   return target.addStep(spec, [], body)
 }
 
+function optionsAndBody<Options>(rest: readonly unknown[]): [Options, Handler] {
+  const count = typeof rest[0] === 'function' ? 1 : 2
+  expectNoExtraArguments('it', rest.slice(count), "the body comes last, and can use the function's variables")
+  return optionsAndFunction(rest.slice(0, count))
+}
+
 function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
-  const [options, body] = optionsAndFunction<TransactionStepOptions>(rest)
+  const [options, body] = optionsAndBody<TransactionStepOptions>(rest)
   expectOptions(options, TRANSACTION_OPTION_TYPES)
   const { timeout = TRANSACTION_TIMEOUT_MS.default, reserveFor, ...shared } = options
   const definition = bodyOf(name, [{ ...shared, timeout }, body])
@@ -150,7 +180,7 @@ function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefiniti
 }
 
 function bodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
-  const [options, body] = optionsAndFunction<StepOptions>(rest)
+  const [options, body] = optionsAndBody<StepOptions>(rest)
   expectStepName(name)
   expectOptions(options, STEP_OPTION_TYPES)
   expectArgument('the body', body, 'a function')

@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions } from '../../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { copyIntoRun } from '../builder.js'
 import { functionTask, optionsAndFunction } from '../task.js'
 import type { AnySignals, Workflow } from '../types.js'
@@ -40,6 +40,8 @@ export function durable(name: string, ...rest: unknown[]): Workflow {
   const { concurrency = CONCURRENCY_DEFAULT, ...workflowOptions } = options
   expectOptions({ concurrency }, { concurrency: 'a positive integer' })
   expectArgument('the durable function', handler, 'a function')
+  if (handler.length > 2)
+    throw invalidArgument(`the number of parameters of ${name}`, handler.length, 'ctx and one input, such as an object')
   const definition = defineWorkflow(name, workflowOptions, (settings, input) => {
     // A schema may transform the input or add a random default, so the run stores what it has made of it.
     const inputs = options.input === undefined ? [] : [{ value: copyIntoRun('the input', input) }]

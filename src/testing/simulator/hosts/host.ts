@@ -70,20 +70,20 @@ export class SimHost implements SimulatedHost {
     return livePollerOf(this.#app)
   }
 
-  readonly entity: App['entity'] = (of: unknown, id: string) => this.#app.entity(of as string, id) as never
+  readonly entity: App['entity'] = (...args: unknown[]) => this.#app.entity(...(args as [string, string])) as never
 
   readonly start: App['start'] = (of: unknown, input?: unknown, options?: object) =>
     this.#app.start(of as string, input, options) as never
   readonly invoke: App['invoke'] = (of: unknown, input?: unknown, options?: object) =>
     this.#app.invoke(of as string, input, options) as never
-  readonly getRun: App['getRun'] = (of: unknown, id: string) => this.#app.getRun(of as string, id) as never
+  readonly getRun: App['getRun'] = (...args: unknown[]) => this.#app.getRun(...(args as [string, string])) as never
   readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
   readonly schedule: App['schedule'] = (of) => this.#app.schedule(of)
   readonly listSchedules: App['listSchedules'] = () => this.#app.listSchedules()
   readonly listEntities: App['listEntities'] = (of, options) => this.#app.listEntities(of, options)
   readonly rebuildEntity: App['rebuildEntity'] = (of, id, options) => this.#app.rebuildEntity(of, id, options)
-  readonly deleteEntity: App['deleteEntity'] = (of, id) => this.#app.deleteEntity(of, id)
+  readonly deleteEntity: App['deleteEntity'] = (...args) => this.#app.deleteEntity(...args)
   readonly listDeadLetters: App['listDeadLetters'] = (of, options) => this.#app.listDeadLetters(of, options)
   readonly resendDeadLetter: App['resendDeadLetter'] = (id, options) => this.#app.resendDeadLetter(id, options)
   readonly discardDeadLetter: App['discardDeadLetter'] = (id) => this.#app.discardDeadLetter(id)

@@ -12,6 +12,7 @@ import { compileEarly } from '../../../../common/process/compile-early.js'
 import { startApp } from '../../../create-app.js'
 import { PlanFollower } from '../../../deploy/assignment.js'
 import { type AppLimits, appLimits } from '../../../entity/limits.js'
+import { ownTextOf } from '../../../entity/outcome.js'
 import { hostLoadOf, stopHostingOf } from '../../../host/app.js'
 import type { HostMetrics } from '../../../host/metrics.js'
 import { onlyTasks } from '../../../workflow/task.js'
@@ -122,8 +123,14 @@ function hostLogger(send: Send): Logger {
       // The log record already identifies the workflow, run and task, so the message leaves them out.
       const { error, workflow, runId, task, ...others } = fields
       const details = Object.keys(others).length === 0 ? '' : ` ${inspect(others, { breakLength: Infinity })}`
-      const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
-      writeRecord(level, message + details + stack)
+      writeRecord(level, message + details + errorSuffix(error, message))
     },
   }
+}
+
+/** Holdfast's own lines quote their error, whereas those of `ctx.log` may have it only in the field. */
+function errorSuffix(error: unknown, line: string): string {
+  if (error instanceof Error && !(error instanceof HoldfastError)) return `\n${error.stack}`
+  const text = error === undefined ? '' : ownTextOf(error)
+  return String(line).includes(text) ? '' : `: ${text}`
 }
