@@ -133,7 +133,8 @@ export function entity<
 >(
   type: Type,
   // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
-  model: EntityModel<S, E> & { readonly events: Reducers<S> },
+  // They come first, so that the compiler's message about a wrong reducer names them before it truncates `E`.
+  model: { readonly events: Reducers<S> } & EntityModel<S, E>,
   behavior: EntityBehavior<S, E, C, V, W, I, LV>,
 ): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type }
 export function entity<
