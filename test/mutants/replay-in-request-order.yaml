@@ -1,6 +1,6 @@
 breaks: a replay delivers outcomes in the order of the journal
 standsFor: a Promise.race that has another winner after a crash
-quickSeed: 1
+quickSeed: 2
 edits:
   - file: src/app/host/functions/journaled-execution.ts
     text: |-

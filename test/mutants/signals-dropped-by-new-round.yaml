@@ -7,4 +7,4 @@ edits:
       state.entries = 0
     replacement: |-
       state.entries = 0
-      state.signals = []
+      state.signals.length = 0

@@ -6,7 +6,7 @@ edits:
       isOpen(step: string): boolean {
     replacement: |-
       suspend(): void {
-        for (const { reject } of this.#open.values()) reject(new Error('suspended'))
+        for (const { promise } of this.#open.values()) promise.settle('rejected', new Error('suspended'))
       }
 
       isOpen(step: string): boolean {

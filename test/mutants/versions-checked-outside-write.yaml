@@ -5,7 +5,9 @@ edits:
     text: |-
       return updateSpec(context, change, () => markers)
     replacement: |-
-      const checked = readSpec(context).then(change)
-        const apply = async ({ generation }: AppSpec) => ({ ...(await checked), generation: generation + 1 })
-        checked.catch(() => {})
+      let checked: Promise<Partial<AppSpec>> | undefined
+        const apply = async (spec: AppSpec, plan: Plan) => {
+          checked ??= change(spec, plan)
+          return { ...(await checked), generation: spec.generation + 1 }
+        }
         return updateSpec(context, apply, () => markers)
