@@ -48,6 +48,7 @@ export const scenarios: readonly Suite[] = [
   { file: 'test/store/replicas/dropped-tombstones.test.ts' },
   { file: 'test/store/storage/wal/merges.test.ts' },
   { file: 'test/sim/ranges/merge-rounds.test.ts' },
+  { file: 'test/sim/ranges/merge-leftovers.test.ts' },
   { file: 'test/sim/ranges/merge-successors.test.ts' },
   { file: 'test/client/change-merger.test.ts' },
 ]

@@ -200,6 +200,28 @@ describe('a replica that is removed', () => {
   })
 })
 
+describe.each([
+  ['a merge', 'onAbsorbed'],
+  ['a recovery', 'add'],
+] as const)('a storage id from %s that no cleanup has seen yet', (_, event) => {
+  it.each([
+    { when: 'the replica merges', next: { storages: [6] }, dropped: ['drop 5'] },
+    {
+      when: 'a split creates no child on this node',
+      next: { storages: [5], span: { start: k('a'), end: k('m') } },
+      dropped: ['drop 5 from m to z'],
+    },
+    { when: 'the replica keeps it', next: { storages: [5] }, dropped: [] },
+  ])('loses exactly its unreferenced records if $when', ({ next, dropped }) => {
+    const { lifecycle, replicas, calls } = createFixture()
+    const span = { start: k('a'), end: k('z') }
+    lifecycle[event](replicaOf({ storages: [5], span }) as unknown as Replica)
+    replicas.set(range, replicaOf({ span, ...next }) as unknown as Replica)
+    lifecycle.deleteOrphanedData()
+    expect(calls).toEqual(dropped)
+  })
+})
+
 describe('an installed snapshot', () => {
   function installing(...others: ReturnType<typeof replicaOf>[]) {
     const replica = replicaOf()

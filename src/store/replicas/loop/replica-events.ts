@@ -38,6 +38,7 @@ export function replicaEventHandlers(deps: ReplicaEventDeps): ReplicaEvents {
   const onAbsorbed = (replica: Replica): void => {
     const { range, generation } = replica.descriptor
     logger.log('info', 'merged', { range, generation })
+    background().lifecycle.onAbsorbed(replica)
     background().splitter.measureSoon(replica)
     if (replica.isLeader) deps.onLeading(replica)
     metaPublisher().reportSoon()

@@ -492,6 +492,12 @@ export class ReplicaLifecycle {
   add(replica: Replica): void {
     this.#deps.replicas.set(replica.range, replica)
     this.#addedCount++
+    this.#orphanedData.track(replica.storages)
+  }
+
+  /** Call this when the replica has applied a merge, which moves it to a new storage id. */
+  onAbsorbed(replica: Replica): void {
+    this.#orphanedData.track(replica.storages)
   }
 
   /**

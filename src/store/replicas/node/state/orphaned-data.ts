@@ -6,8 +6,6 @@ import type { Replica } from '../../replica/replica.js'
 
 const EVERYTHING: Span = { start: '' as Key, end: null }
 
-type SpansByStorage = ReadonlyMap<StorageId, readonly Span[]>
-
 /**
  * Deletes data that no replica references any more (see `Replica.referencedStorages`): replaced states, and partial
  * snapshots left by a crash.
@@ -22,8 +20,8 @@ type SpansByStorage = ReadonlyMap<StorageId, readonly Span[]>
 export class OrphanedData {
   readonly #state: Pick<StateStore, 'dropStorage'>
   readonly #replicas: () => Iterable<Pick<Replica, 'referencedStorages'>>
-  /** The spans that were referenced at the last call of `deleteUnreferenced`. */
-  #referenced: SpansByStorage = new Map()
+  /** The spans that were referenced at the last call of `deleteUnreferenced`, or have been tracked since. */
+  #referenced = new Map<StorageId, readonly Span[]>()
   /** The same references as the replicas listed them, ungrouped, to detect cheaply that nothing has changed. */
   #listed: Replica['referencedStorages'] | null = null
 
@@ -37,6 +35,18 @@ export class OrphanedData {
     this.#referenced = new Map(storages.map((storage) => [storage, [EVERYTHING]]))
     this.#listed = null
     this.deleteUnreferenced()
+  }
+
+  /**
+   * Call this when a replica starts to use a storage id. It may give up the id, or a part of its span, before the next
+   * call of `deleteUnreferenced`, which would then not know that there is anything to delete.
+   */
+  track(storages: Replica['referencedStorages']): void {
+    for (const [storage, spans] of groupByStorage(storages)) {
+      if (this.#referenced.has(storage)) continue
+      this.#referenced.set(storage, spans)
+      this.#listed = null
+    }
   }
 
   deleteUnreferenced(): void {
@@ -54,7 +64,7 @@ export class OrphanedData {
   }
 }
 
-function groupByStorage(listed: Replica['referencedStorages']): SpansByStorage {
+function groupByStorage(listed: Replica['referencedStorages']): Map<StorageId, readonly Span[]> {
   const slices = new Map<StorageId, Span[]>()
   for (const { storage, span } of listed) {
     const spans = slices.get(storage)
