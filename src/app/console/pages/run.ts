@@ -3,7 +3,7 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { entityName } from '../../entity/rows.js'
 import { readEntityTypes, readHosts } from '../../host/inspect/lists.js'
 import { readRecentOutput } from '../../host/inspect/output.js'
-import { readGraph, readHistory, readRun } from '../../host/inspect/runs.js'
+import { readGraph, readHistory, readWithRun } from '../../host/inspect/runs.js'
 import { readStepPage } from '../../host/inspect/step-pages.js'
 import type { Run } from '../../host/run-types.js'
 import { isFinished } from '../../workflow/run.js'
@@ -73,10 +73,12 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const key = await request.entityKey('workflow')
   const [app, type] = key.shard
   const params = { app, type, id: key.id }
-  const run = await readRun(request.db, key)
-  const graph = graphOf(type, key.id, run)
-  const [page, output, history, hosts, deployment] = await Promise.all([
-    run.function && readStepPage(request.db, { key, run, graph }, request.number('steps')),
+  const { run, graph, page } = await readWithRun(request.db, key, async (run) => {
+    const graph = graphOf(type, key.id, run)
+    const page = run.function && (await readStepPage(request.db, { key, run, graph }, request.number('steps')))
+    return { run, graph, page }
+  })
+  const [output, history, hosts, deployment] = await Promise.all([
     run.hasOutput && readRecentOutput(request.db, key),
     readHistory(request.db, key),
     readHosts(request.db, [app], Date.now()),

@@ -17,7 +17,7 @@ import { checkGraph, RERUN_COMMAND } from '../../workflow/graph.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
 import { workflowOf } from '../../workflow/workflow.js'
 import { readRestartPlan } from '../inspect/functions.js'
-import { readGraph, readHistory, readJournal, readRun } from '../inspect/runs.js'
+import { readGraph, readHistory, readJournal, readRun, readWithRun } from '../inspect/runs.js'
 import type { InvokeOptions, OutputEvent, OutputOptions, RetryRunOptions, Run, StartOptions } from '../run-types.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
@@ -184,7 +184,7 @@ export class RunHandle implements Run {
     const { db } = this.#context
     const key = await this.#key()
     for (let attempt = 1; ; attempt++) {
-      const plan = await readRestartPlan(db, key, await readRun(db, key), step)
+      const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, run, step))
       try {
         await this.#call('restart', plan, options.force)
         return

@@ -91,6 +91,6 @@ export function isMissingRow(error: unknown): boolean {
   return error instanceof HoldfastError && error.code === 'DATA_LOSS'
 }
 
-function missingRow({ run }: JournalId, what: string): HoldfastError {
+export function missingRow({ run }: JournalId, what: string): HoldfastError {
   return new HoldfastError('DATA_LOSS', `the journal of ${entityName(run)} lacks ${what}`)
 }

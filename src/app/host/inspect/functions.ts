@@ -21,7 +21,7 @@ import { planRestart, type RestartPlan } from '../../workflow/functions/restart-
 import { isLargeValue, scopeOf } from '../../workflow/large-values.js'
 import { nodesOf, type RunState } from '../../workflow/run.js'
 import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../workflow/types.js'
-import { readStoredEntries, withSpilledValues } from '../functions/journal-reader.js'
+import { missingRow, readStoredEntries, withSpilledValues } from '../functions/journal-reader.js'
 import { ValueStorage } from '../values/storage.js'
 
 /** A graph shows this many delivered steps, or fewer if their values are large. */
@@ -117,6 +117,7 @@ async function readLastTurns(db: Holdfast, key: EntityKey, run: RunState): Promi
     }
     if (turns.length >= SHOWN_MAX.steps || bytes > SHOWN_MAX.bytes) break
   }
+  if (index > 0 && index === run.function!.entries) throw missingRow(journal, `entry ${index - 1}`)
   return (await withSpilledValues(db, journal, turns.reverse())) as StoredTurn[]
 }
 

@@ -1,12 +1,14 @@
 /** Reads, counts and searches runs directly in the store. Their reducers are built in, so no host is needed. */
 
 import type { Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
 import { appLimits } from '../../entity/limits.js'
 import { EntityMachine } from '../../entity/machine.js'
 import {
   type Commit,
   compareIds,
   type EntityKey,
+  entityName,
   keys,
   type RowKey,
   type ShardKey,
@@ -20,6 +22,7 @@ import { graphOf, historyOf } from '../../workflow/run-views.js'
 import { describeCause } from '../../workflow/stuck.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
 import { genericWorkflow } from '../../workflow/workflow.js'
+import { isMissingRow } from '../functions/journal-reader.js'
 import { readTail, rowsOldestFirst } from '../log.js'
 import type { RunCounts, RunFilter, RunSummary } from '../run-types.js'
 import { journalOfRun, withDeliveredSteps } from './functions.js'
@@ -31,14 +34,22 @@ export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'complete
 export const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
 const PAGE_ROWS = { first: 16, last: 512 }
 const SCAN_CONCURRENCY = 64
+const ROUND_ATTEMPTS_MAX = 10
 
 type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
-  const run = await readRun(db, key)
-  const graph = graphOf(key.shard[1], key.id, run)
-  return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
+  try {
+    return await readWithRun(db, key, async (run) => {
+      const graph = graphOf(key.shard[1], key.id, run)
+      return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
+    })
+  } catch (error) {
+    if (!isMissingRow(error)) throw error
+    // Retention erases a long journal before its run, and an operator must see a run whose journal is damaged.
+    return readOpenGraph(db, key)
+  }
 }
 
 /** Like `readGraph`, but leaves out the steps that a function has finished with, and so never reads a journal. */
@@ -47,10 +58,34 @@ export async function readOpenGraph(db: Holdfast, key: EntityKey): Promise<RunGr
 }
 
 /** Reads the journal of a function's current round. Throws RejectedError `NOT_FOUND` or `INVALID_STATE`. */
-export async function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
-  const run = await readRun(db, key)
-  if (run.function !== undefined) return journalOfRun(db, key, run)
-  throw rejection('INVALID_STATE', `${key.id} is a run of a graph, which has no journal; read its graph or history`)
+export function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
+  return readWithRun(db, key, (run) => {
+    if (run.function !== undefined) return journalOfRun(db, key, run)
+    throw rejection('INVALID_STATE', `${key.id} is a run of a graph, which has no journal; read its graph or history`)
+  })
+}
+
+/**
+ * Reads a run's state, and calls `read` for the rows that it refers to. Those of an old round are erased, so this starts
+ * over if some are missing and the run has left its round meanwhile.
+ */
+export async function readWithRun<T>(db: Holdfast, key: EntityKey, read: (run: RunState) => Promise<T>): Promise<T> {
+  let run = await readRun(db, key)
+  for (let attempt = 1; attempt <= ROUND_ATTEMPTS_MAX; attempt++) {
+    try {
+      return await read(run)
+    } catch (error) {
+      if (!isMissingRow(error) && !isMissingValue(error)) throw error
+      const current = await readRun(db, key)
+      if (current.startedAt === run.startedAt && current.function?.round === run.function?.round) throw error
+      run = current
+    }
+  }
+  throw new HoldfastError('UNAVAILABLE', `${entityName(key)} starts new rounds faster than they can be read; try again`)
+}
+
+function isMissingValue(error: unknown): boolean {
+  return error instanceof HoldfastError && error.code === 'NOT_FOUND'
 }
 
 export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
