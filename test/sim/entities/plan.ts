@@ -1,6 +1,7 @@
 import type { AppLimitName } from '../../../src/app/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
+import { simulatedLimits } from '../../../src/testing/simulator/plans/random-limits.js'
 import { randomFaultPlan } from '../../../src/testing/simulator/plans/random-plan.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -86,6 +87,7 @@ const LONG_EVERY = 40
 /** The fraction of runs in which nodes join and leave. */
 const MEMBERSHIP_CHANGE_RATIO = 0.15
 const ACTIONS = 90
+const SCANNED_DISK_MS_MAX = 5
 /** Large caches make a run faster. The store's own simulation covers small ones. */
 const LARGE_CACHES = {
   latestCacheBytes: 256 * 1024,
@@ -120,6 +122,18 @@ export function randomEntityPlan(seed: number): EntityPlan {
     limits,
     raisesVersion: random.chance(0.6),
   }
+}
+
+/**
+ * Speeds up the disks if a short timer index period alone would saturate them. In each period, a host of workflows reads
+ * the records of over 20 shards, most of them the limiter's, and scans their indexes. With tiny caches, one or two reads
+ * at a time and the slowest disk, that takes longer than the period, and every read of a run queues behind it.
+ */
+export function withCapacityForScans(plan: EntityPlan): EntityPlan {
+  const { store, limits } = plan
+  const { coldReadsInFlightMax } = { ...simulatedLimits, ...store.limits }
+  if (limits.timerIndexPeriodMs === undefined || coldReadsInFlightMax! > 2) return plan
+  return { ...plan, store: { ...store, syncMsMax: Math.min(store.syncMsMax, SCANNED_DISK_MS_MAX) } }
 }
 
 export function randomStorePlan(random: SeededRandom, untilMs: number): FaultPlan {

@@ -3,7 +3,7 @@ import type { Holdfast } from '../../../src/client/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
 import { APP } from '../entities/model.js'
-import { type EntityPlan, randomEntityPlan } from '../entities/plan.js'
+import { type EntityPlan, randomEntityPlan, withCapacityForScans } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
 import { LargeValueWorkload } from '../workflows/large-values.js'
@@ -52,7 +52,7 @@ export function randomFunctionPlan(seed: number): EntityPlan {
   if (hasLimits(seed) || checksCleanup(seed)) own.push(['timerIndexPeriodMs', 2_000])
   const limits = { ...shared, ...Object.fromEntries(own) }
   const hosts = Math.min(2, plan.hosts)
-  return { ...plan, hosts, deploys: deploys(seed), checkReplay: random.chance(0.3), limits }
+  return withCapacityForScans({ ...plan, hosts, deploys: deploys(seed), checkReplay: random.chance(0.3), limits })
 }
 
 /** Runs random durable functions under faults, and compares them with an oracle. */

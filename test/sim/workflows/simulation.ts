@@ -1,7 +1,7 @@
 import type { App } from '../../../src/app/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'
-import { type EntityPlan, randomEntityPlan, type WorkLimitName } from '../entities/plan.js'
+import { type EntityPlan, randomEntityPlan, type WorkLimitName, withCapacityForScans } from '../entities/plan.js'
 import { type EntityJob, type EntityOutcome, simulateApp } from '../entities/simulation.js'
 import type { World } from '../entities/world.js'
 import { BadTaskWorkload } from './bad-tasks.js'
@@ -56,7 +56,8 @@ export function randomWorkflowPlan(seed: number): EntityPlan {
   if (runsLimits(seed)) own.push(['timerIndexPeriodMs', 2_000], ['inlineWaitersMax', random.pick([1, 2, 128])])
   if (runsLargeValues(seed)) own.push(['timerIndexPeriodMs', 700])
   const deploys = plan.deploys || (runsSagas(seed) && random.chance(0.6))
-  return { ...plan, deploys, hosts: Math.min(2, plan.hosts), limits: { ...shared, ...Object.fromEntries(own) } }
+  const limits = { ...shared, ...Object.fromEntries(own) }
+  return withCapacityForScans({ ...plan, deploys, hosts: Math.min(2, plan.hosts), limits })
 }
 
 /** Every third seed runs sagas, deploys and slow charges, every sixth limits, and every twelfth large values.
