@@ -1,6 +1,6 @@
 breaks: a replay compares the arguments of steps
 standsFor: a step that gets the result of another call of its task
-quickSeed: 3
+quickSeed: 57
 edits:
   - file: src/app/host/functions/divergence.ts
     text: |-

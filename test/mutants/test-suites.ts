@@ -78,6 +78,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/durable/fencing.test.ts' },
     { file: 'test/app/durable/signals.test.ts' },
     { file: 'test/app/durable/failures.test.ts' },
+    { file: 'test/app/durable/changed-code.test.ts' },
     { file: 'test/app/durable/recovery.test.ts' },
     { file: 'test/app/durable/cancel-race.test.ts' },
     { file: 'test/app/durable/large-values.test.ts' },

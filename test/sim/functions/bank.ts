@@ -116,6 +116,16 @@ export class Bank {
     return receipt
   }
 
+  /**
+   * A replay must stop at a step whose argument has changed, before it gets the result. The audit rarely sees if it does
+   * not, because the old code explains the whole run unless another changed step follows.
+   */
+  checkArgument(request: Request, { number }: Receipt): void {
+    const source = this.attempts[number]?.request
+    if (request.padding || source?.site !== request.site || source.argument === request.argument) return
+    this.#world.report([`the ${request.type} ${request.site} got the result of a call with another argument`])
+  }
+
   /** Returns how many times each item is held. */
   async holdings(app: App, db: Holdfast): Promise<Map<string, number>> {
     const held = new Map(Object.entries(await app.entity(this.stock, 'all').query('taken')))

@@ -85,6 +85,7 @@ export class Code {
       runId: ctx.runId,
       nowMs: () => ctx.nowMs,
       work: (name, request) => this.#work(ctx, name, request),
+      onReceipt: (request, receipt) => this.#bank.checkArgument(request, receipt),
       sleep: (name, ms) => ctx.sleep(name, ms),
       waitForSignal: (name, timeout) => ctx.waitForSignal<number>(name, { timeout }),
       patched: (name) => ctx.patched(name),

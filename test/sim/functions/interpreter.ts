@@ -39,6 +39,8 @@ export interface Steps {
   nowMs(): number
   /** Only inline steps use `name`. */
   work(name: string, request: Request): Promise<Receipt>
+  /** Is called with every result of `work`, in replays too. */
+  onReceipt?(request: Request, receipt: Receipt): void
   sleep(name: string, ms: number): Promise<void>
   waitForSignal(name: string, timeoutMs: number): Promise<number | undefined>
   patched(name: string): boolean
@@ -132,6 +134,7 @@ export class Interpreter {
     const name = this.#nameOf(work.type, id, path) + suffix
     const receipt = await this.#watched(this.#steps.work(name, request))
     if (receipt.site !== request.site) this.#steps.report(`${request.site} got the result of ${receipt.site}`)
+    this.#steps.onReceipt?.(request, receipt)
     for (let hop = 0; hop < hops; hop++) await Promise.resolve()
     this.#note(`${id} ${receipt.number} ${receipt.padding?.length}`)
     // This changes the result, which must not reach the journal.
