@@ -5,7 +5,8 @@ import { runSuite } from './suite.js'
 await runSuite({
   name: 'entities',
   planOf: randomEntityPlan,
-  limits: Object.keys(smallLimits),
+  // Only durable functions have executions, and their simulation must hit that limit.
+  limits: Object.keys(smallLimits).filter((name) => name !== 'executionBytesMax'),
   printedCounts: ['replies', 'commits', 'takeovers'],
   requiredEvents: [
     ...[...HOST_FAULTS, 'pause of a minute'].map((kind) => `fault: ${kind}`),
