@@ -87,6 +87,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
   ],
   serverless: [
     { file: 'test/app/deploy/assignment.test.ts' },
+    { file: 'test/app/deploy/operations.test.ts', tests: ['a concurrent deploy'] },
     { file: 'test/app/deploy/rollback.slow.test.ts' },
     { file: 'test/app/deploy/rollout.slow.test.ts' },
   ],

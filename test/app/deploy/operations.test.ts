@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { manifestOf } from '../../../src/app/deploy/manifest.js'
 import { deploy, rollback, setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
 import { deleteRelease, listReleases, releasesToKeep } from '../../../src/app/deploy/releases.js'
@@ -131,6 +131,19 @@ describe('releases', () => {
       await expect(rollback(context, 7)).rejects.toThrow('has no release 7')
       await expect(updateEnv(context, { 'A=B': null })).rejects.toThrow('A=B')
       await expect(updateEnv(context, { A: { value: 'x'.repeat(70_000) } })).rejects.toThrow('at most 65536')
+    }))
+
+  it('are not rolled back below a version that a concurrent deploy has raised', () =>
+    withRunner(async (platform) => {
+      await platform.deploy(exporting(cart()))
+      await platform.deploy(exporting(cart()))
+      const context = platform.context()
+      const batch = context.db.batch.bind(context.db)
+      vi.spyOn(context.db, 'batch').mockImplementationOnce(async (...args) => {
+        await platform.deploy(exporting(cart({ version: 2 })), { raiseVersion: true })
+        return batch(...args)
+      })
+      await expect(rollback(context, 1)).rejects.toThrow('cannot read what version 2 has written')
     }))
 
   it('that were rolled back are skipped by the next rollback', () =>
