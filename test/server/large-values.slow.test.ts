@@ -4,6 +4,8 @@ import { ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { loadDefinitions } from '../../src/common/grpc/proto-files.js'
 
 const CALLS = 100
+/** Node.js 24 collects more often. Without headroom, it takes at least 25 collections, and earlier versions at least 14. */
+const COLLECTIONS_MAX = Number.parseInt(process.versions.node, 10) >= 24 ? 20 : 12
 const key = Buffer.from('large')
 const value = new Uint8Array(1_000_000)
 let cluster: ProcessCluster
@@ -42,7 +44,7 @@ it.each([
     const call = () => new Promise((resolve) => client[method]!(request, { deadline: Date.now() + 300_000 }, resolve))
     const before = await fullCollections()
     expect(await Promise.all(Array.from({ length: CALLS }, call))).toEqual(Array(CALLS).fill(null))
-    expect((await fullCollections()) - before).toBeLessThan(CALLS / 8)
+    expect((await fullCollections()) - before).toBeLessThanOrEqual(COLLECTIONS_MAX)
   },
   120_000,
 )
