@@ -41,7 +41,7 @@ export interface KeyvHoldfastOptions {
  * ```
  */
 export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
-  /** Keyv 4 and 5 offer `iterator()` only for the dialects on their own lists, and use the name for nothing else. */
+  /** Keyv 4 and 5 enable `iterator()` only for stores that they know, so this one says 'redis'. It has no other effect. */
   readonly opts: Record<string, unknown> = { dialect: 'redis' }
   readonly #bucket: Bucket
   readonly #order = new CallOrder()

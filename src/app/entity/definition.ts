@@ -133,7 +133,7 @@ export function entity<
 >(
   type: Type,
   // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
-  // They come first, so that the compiler's message about a wrong reducer names them before it truncates `E`.
+  // `Reducers` comes first in the intersection, so that a truncated type error about a reducer still mentions it.
   model: { readonly events: Reducers<S> } & EntityModel<S, E>,
   behavior: EntityBehavior<S, E, C, V, W, I, LV>,
 ): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type }

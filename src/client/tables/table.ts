@@ -125,7 +125,7 @@ class UntypedTable {
 function writes(transact: Transact) {
   const write = <T>(extra: readonly unknown[], call: (table: TableTransaction) => Promise<T>) => {
     const advice = 'rows have no TTL or conditions, and in(db, options) takes the timeout'
-    // These methods make good callbacks, and `Array.from` and `p-map` pass an index without the array.
+    // A number is allowed, because `Array.from` and `p-map` pass an index when the method is their callback.
     if (typeof extra[0] !== 'number') expectNoExtraArguments('a write to a table', extra, advice)
     return transact(call)
   }

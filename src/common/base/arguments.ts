@@ -67,7 +67,7 @@ export function canBeOptions(value: unknown): value is object {
   return !(value instanceof Date || value instanceof Map || value instanceof Set || ArrayBuffer.isView(value))
 }
 
-/** The advice of {@link expectNoExtraArguments} for the two most common mistakes. */
+/** Common values for the `advice` parameter of {@link expectNoExtraArguments}. */
 export const ONE_VALUE = 'it takes one value, so pass an object with several fields'
 export const ONE_ID = 'it takes one id, so join several parts into one string'
 

@@ -45,7 +45,7 @@ export function toLeveledLogger(logger: Logger): LeveledLogger {
   return { debug: method('debug'), info: method('info'), warn: method('warn'), error: method('error') }
 }
 
-/** Keeps the arguments of a call in the style of `console.log`. A log line is no reason to fail a handler. */
+/** Turns `console.log`-style arguments into log fields. It rejects none, because logging must not fail a handler. */
 function fieldsOf(args: readonly unknown[]): Record<string, unknown> {
   const [first] = args
   const fields = first instanceof Error ? { error: first } : first

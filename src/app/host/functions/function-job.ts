@@ -321,7 +321,7 @@ export class FunctionJob implements WorkerJob {
   }
 }
 
-/** An entity refuses a call with `RejectedError`, so it is easy to expect that it also fails a run. */
+/** Adds a hint for `RejectedError`, which fails an entity's command but leaves a run stuck. */
 function describeThrown(error: unknown): string {
   const advice = error instanceof RejectedError ? '; to fail the run, throw NonRetryableError instead' : ''
   return messageOf(error) + advice
