@@ -191,7 +191,7 @@ export class SagaWorkload {
     for (const name of ['saga', 'parcel', 'inspection', 'unpack']) {
       const runs = app.listRuns({ workflow: name })
       const { running, stuck } = await runs.counts()
-      if (stuck > 0 && name === 'saga') await runs.retry()
+      if (stuck > 0 && name === 'saga') await this.#retrySagas(app)
       if (running + stuck > 0) open.push(`${running} runs of ${name} are running, and ${stuck} are stuck`)
     }
     return open
@@ -213,6 +213,18 @@ export class SagaWorkload {
         ...earlyTimeouts(graph, history),
       ]
       this.#world.report(problems.map((problem) => `in the ${status} saga ${id}, ${problem}`))
+    }
+  }
+
+  /** A retry of a whole run does not repeat a refund that a late charge may have overtaken, so that one is named. */
+  async #retrySagas(app: App): Promise<void> {
+    await app.listRuns({ workflow: 'saga' }).retry()
+    for await (const { id } of app.listRuns({ workflow: 'saga', status: 'stuck' })) {
+      const run = app.getRun('saga', id)
+      const { nodes } = await run.graph()
+      const late = nodes.filter(({ hasLateResult }) => hasLateResult).map(({ name }) => name)
+      const refunds = nodes.filter(({ status, compensates }) => status === 'sidelined' && late.includes(compensates!))
+      for (const { name } of refunds) await run.retry(name).catch(ignoreExpectedError)
     }
   }
 
