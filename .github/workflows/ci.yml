@@ -36,7 +36,7 @@ jobs:
 
   integration:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 180
     env:
       # Release tags, the weekly schedule and manual runs get the full suite.
       SCRIPT: ${{ (github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '.ci/full' || '.ci/run' }}
