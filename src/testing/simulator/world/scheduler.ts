@@ -1,4 +1,5 @@
 import { assert } from '../../../common/base/assert.js'
+import { withPortableStackTraces } from './stack-traces.js'
 
 interface Event {
   readonly atMs: number
@@ -57,7 +58,16 @@ export class Scheduler {
    * Runs events up to `untilMs` while `condition` is true; it is checked before each event. Returns whether it ended
    * because the condition became false.
    */
-  async runWhile(condition: () => boolean, untilMs: number): Promise<boolean> {
+  runWhile(condition: () => boolean, untilMs: number): Promise<boolean> {
+    return withPortableStackTraces(() => this.#runEvents(condition, untilMs))
+  }
+
+  /** Ends the loop after the current event, permanently. */
+  stop(): void {
+    this.#stopped = true
+  }
+
+  async #runEvents(condition: () => boolean, untilMs: number): Promise<boolean> {
     await this.#flush()
     while (!this.#stopped) {
       if (!condition()) return true
@@ -70,11 +80,6 @@ export class Scheduler {
       if (next.flushMicrotasks || this.#mustFlush) await this.#flush()
     }
     return false
-  }
-
-  /** Ends the loop after the current event, permanently. */
-  stop(): void {
-    this.#stopped = true
   }
 
   async #flush(): Promise<void> {
