@@ -183,6 +183,7 @@ export class EntityMachine {
         cause: error,
       })
     }
+    if (definition.needsStoredSnapshot && this.snapshotBytes === 0) this.#commitBytes = Number.POSITIVE_INFINITY
   }
 
   get state(): unknown {

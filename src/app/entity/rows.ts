@@ -212,7 +212,10 @@ export interface Snapshot {
   readonly backfilled?: number
 }
 
-/** The version of the state and events of workflow runs. It keeps hosts with an older library from owning them. */
+/**
+ * The version of the state and events of workflow runs. It keeps hosts with an older library from owning them, but only
+ * in a stored snapshot. See `EntityDefinition.needsStoredSnapshot`.
+ */
 export const RUN_SCHEMA_VERSION = 3
 
 /** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
