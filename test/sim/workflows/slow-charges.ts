@@ -59,9 +59,12 @@ export class SlowChargeWorkload {
   /** Pauses the worker during a charge, until the run has given that charge up and refunded it. */
   async pauseDuringCharge(app: App): Promise<void> {
     if (this.#random.chance(0.5)) return
-    const run = await app.start('payment', undefined, { id: PAUSED_RUN })
-    while (this.#accountOf(PAUSED_RUN).charging === 0) await this.#world.sleep(TIMEOUT_MS / 10)
-    this.#worker.pause()
+    const pauseWorker = async () => {
+      while (this.#accountOf(PAUSED_RUN).charging === 0) await this.#world.sleep(TIMEOUT_MS / 10)
+      this.#worker.pause()
+    }
+    // The reply to the start can take longer than the whole charge, so the pause must not wait for it.
+    const [run] = await Promise.all([app.start('payment', undefined, { id: PAUSED_RUN }), pauseWorker()])
     await run.cancel()
     await run.result({ timeout: '40s' }).catch(() => {})
     this.#worker.resume()
