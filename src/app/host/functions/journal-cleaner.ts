@@ -1,7 +1,13 @@
 /** Deletes the rows that a durable function no longer needs. All deletes go through the shard's fence. */
 import type { Commit, EntityKey } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
-import { type JournalId, journalKeys } from '../../workflow/functions/journal.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type StoredTurn,
+} from '../../workflow/functions/journal.js'
 import { rowsOldestFirst } from '../log.js'
 import type { Shard } from '../owner/shard.js'
 import { trimOutput } from '../runs/output-store.js'
@@ -58,13 +64,23 @@ async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
   await shard.commits.flushed()
   const previous = { ...current, round: round - 1 }
   await eraseSpan(shard, { start: journalKeys.round({ ...current, round: 0 }), end: journalKeys.round(previous) })
-  const { db } = shard.host.ports
-  const [firstTurn] = (await shard.fetch(() => db.get<{ at: number }[]>(journalKeys.entries(previous, 0)))) ?? []
+  const firstTurn = await shard.fetch(() => firstTurnOf(shard, previous))
   if (firstTurn === undefined) return
   const beforeMs = Math.min(firstTurn.at, shard.nowMs() - LOG_KEPT_MS)
   const { commit, snapshot } = await shard.fetch(() => lastRevisionsBefore(shard, run, beforeMs))
   if (hasOutput && commit > 0) await trimOutput(shard, { key: run, startedAt }, commit + 1)
   if (snapshot > 1) await eraseLog(shard, run, snapshot - 1)
+}
+
+/** The first entries of a journal are withdrawals if the round was restarted before it had committed a turn. */
+async function firstTurnOf({ host }: Shard, journal: JournalId): Promise<StoredTurn | undefined> {
+  for (let index = 0; ; ) {
+    const entries = await host.ports.db.get<JournalEntry[]>(journalKeys.entries(journal, index))
+    if (entries === undefined) return undefined
+    const turn = entries.find((entry): entry is StoredTurn => !isWithdrawal(entry))
+    if (turn !== undefined) return turn
+    index += entries.length
+  }
 }
 
 /** Returns the revisions of the newest commit and snapshot that are older than the given time, or 0. */
