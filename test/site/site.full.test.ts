@@ -1,6 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { pathToFileURL } from 'node:url'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
 import { root } from '../conventions/project.js'
@@ -27,7 +29,10 @@ describe.skipIf(CHROMIUM === undefined)('the documentation site, under a base pa
   let problems: string[]
 
   beforeAll(async () => {
-    const args = ['tools/run.mjs', 'docs', '--base', '/holdfast/', '--serve', '--port', '0']
+    // `npm run docs` would also bundle the command line tool again, while other tests are starting it.
+    const { install } = await import(pathToFileURL(join(root, 'tools/lib/install.mjs')).href)
+    await install(join(root, 'site'))
+    const args = ['site/build.mjs', '--base', '/holdfast/', '--serve', '--port', '0']
     command = spawn(process.execPath, args, { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] })
     exited = once(command, 'exit')
     site = await servedUrl(command)
