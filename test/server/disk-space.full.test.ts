@@ -15,8 +15,8 @@ const POLL = { timeout: 200_000, interval: 500 }
 const fixture = new ServerFixture()
 const defaults = { ...limits }
 
-// No option shortens the retention, and a node copies the limits when it starts.
-beforeAll(() => void Object.assign(limits, { historyRetentionMs: 2_000, sessionRetentionMs: 10_000 }))
+// No option shortens the retention, and a node copies the limits when it starts. A session must outlast a slow call.
+beforeAll(() => void Object.assign(limits, { historyRetentionMs: 2_000, sessionRetentionMs: 30_000 }))
 afterAll(() => void Object.assign(limits, defaults))
 afterEach(async () => {
   for (const node of fixture.nodes) {
@@ -93,7 +93,7 @@ it.skipIf(!canMount).each(isFullVolume ? [[[400]], [[400, 400, 400]], [[300, 520
     expect(scanned).toEqual(keys.sort())
     const backup = await runHoldfast('backup', 'create', join(await fixture.folder(), 'backup'), '-e', first.client)
     expect(backup).toMatchObject({ code: 0 })
-    await Promise.all(keys.map((key) => db.delete(key)))
+    while (keys.length > 0) await Promise.all(keys.splice(0, 1_000).map((key) => db.delete(key)))
 
     await expect.poll(usedBytes, POLL).toBeLessThan(peakBytes / 5)
     await expect.poll(() => tryPut(db), POLL).not.toBeNull()
