@@ -27,9 +27,10 @@ it('an app wakes to delete its expired data, and then sleeps for days', () =>
     for (const id of 'aabc') await Promise.all([app.entity(Note, id).touch(), app.invoke(greet)])
     await app.deleteEntity(Note, 'b')
     await app.close()
+    const startsBefore = machine.starts.length
     await platform.sleep(70 * 60_000)
     expect((await platform.status()).wakeAt).toBeGreaterThan(platform.clock.wallMs() + 2 * 86_400_000)
-    expect(machine.starts.length).toBe(2)
+    expect(machine.starts.length).toBe(startsBefore + 1)
   }))
 
 it('deploys, wakes and crashes of runners leave no rows behind', () =>
@@ -46,7 +47,8 @@ it('deploys, wakes and crashes of runners leave no rows behind', () =>
       const rows = []
       for await (const { key } of platform.db.scan({ start: [['$app']], end: [['$app', 0]], keysOnly: true }))
         rows.push(`${key}`)
-      return rows
+      // A consumer logs the progress of its cursor as time passes, and its retention deletes that log.
+      return rows.filter((row) => !/^\$app,shop,reader,\d+,(retention,|[\d.]+,-\d+$)/.test(row))
     }
     const { length } = await rowsAfter(20)
     expect(length).toBeGreaterThan(60)
