@@ -44,7 +44,7 @@ beforeAll(async () => {
     await cluster.stop()
     project.remove()
   }
-}, 120_000)
+})
 
 it('gives a subprocess the task context, tags its logs, and reuses it', async () => {
   const span = tasks.tracer.startSpan('caller')
@@ -128,4 +128,4 @@ it('a deployed host isolates a task that was lost with two hosts, and leaves no 
     host.kill('SIGKILL')
     await eventually(() => haveEnded([pid]))
   }
-}, 180_000)
+})

@@ -8,7 +8,6 @@ const SMALL_RUN = '--systems holdfast --rooms 2 --sockets 20 --warm-up 0 --secon
 
 it.runIf(process.platform === 'linux')(
   'the real-time benchmark finds that rooms without goals write only their checkpoints',
-  { timeout: 120_000 },
   async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [PROGRAM, ...SMALL_RUN.split(' ')])
     expect(stdout).toMatch(/input to screen.* \d+ \/ \d+/)

@@ -81,4 +81,4 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   await survivor.stop('SIGKILL')
   expect(await db.get('a')).toBe('kept')
   expect((await runHoldfast('recovery', 'history', '-e', client(4))).out).toContain('lost: nodes 2, 3')
-}, 120_000)
+})

@@ -42,7 +42,7 @@ beforeAll(async () => {
   for (const _ of [1, 2]) runners.push(new CliProcess('runner --memory 4GiB --http shop=0'.split(' '), options))
   const [first] = await Promise.all(runners.map((runner) => runner.until(/.*"msg":"ready".*/)))
   url = JSON.parse(first![0]).http.shop
-}, 120_000)
+})
 
 afterAll(async () => {
   await Promise.all(runners.map((runner) => runner.stop('SIGKILL')))
@@ -82,7 +82,7 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
 }
 
 /** Each test continues where the previous one ended. */
-describe.sequential('an app on two runners', { timeout: 200_000 }, () => {
+describe.sequential('an app on two runners', () => {
   it('finishes a streamed response after a deploy has returned, and then runs onStop', async () => {
     expect(await deploy(source('v1'))).toMatchObject({ exit: 0 })
     const stream = await fetch(`${url}/stream`)

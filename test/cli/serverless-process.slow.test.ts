@@ -55,7 +55,7 @@ beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
   db = await connect({ endpoints: cluster.endpoints, timeout: '1m' })
   shop = await createApp(db, { name: 'shop', timeout: '1m' })
-}, 120_000)
+})
 
 afterAll(async () => {
   await runner?.stop('SIGKILL')
@@ -108,7 +108,7 @@ async function underLoad(action: () => Promise<void>): Promise<void> {
 }
 
 /** Each test continues where the previous one ended. */
-describe.sequential('a runner and a project in an empty folder', { timeout: 200_000 }, () => {
+describe.sequential('a runner and a project in an empty folder', () => {
   it('says how to start a runner if there is none', async () => {
     expect(await deploy(shopSource('v0'))).toMatchObject({ exit: 3, err: expect.stringContaining('`holdfast runner`') })
   })

@@ -102,7 +102,7 @@ async function openShop(cluster: SimulatedCluster, seed: number) {
 
 describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money and stock, seed %i', (seed) => {
   function scenario(title: string, body: (shop: Awaited<ReturnType<typeof openShop>>) => Promise<void>) {
-    it(title, { timeout: 180_000 }, async () => {
+    it(title, async () => {
       const cluster = simulate({ seed, nodes: 3 })
       await cluster.run(async () => body(await openShop(cluster, seed)), { timeout: '10m' })
       await cluster.verify()

@@ -98,7 +98,6 @@ it.skipIf(!canMount).each(isFullVolume ? [[[400]], [[400, 400, 400]], [[300, 520
     await expect.poll(usedBytes, POLL).toBeLessThan(peakBytes / 5)
     await expect.poll(() => tryPut(db), POLL).not.toBeNull()
   },
-  900_000,
 )
 
 it.skipIf(!canMount)(

@@ -15,7 +15,7 @@ beforeAll(async () => {
   const db = await cluster.connect()
   await db.put('large', value, { codec: 'bytes' })
   await db.close()
-}, 120_000)
+})
 afterAll(() => cluster.stop())
 
 async function fullCollections(): Promise<number> {
@@ -46,5 +46,4 @@ it.each([
     expect(await Promise.all(Array.from({ length: CALLS }, call))).toEqual(Array(CALLS).fill(null))
     expect((await fullCollections()) - before).toBeLessThanOrEqual(COLLECTIONS_MAX)
   },
-  120_000,
 )

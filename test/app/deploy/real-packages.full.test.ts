@@ -60,21 +60,17 @@ beforeAll(async () => {
     postgres.close()
     project.remove()
   }
-}, 300_000)
+})
 
-it.each(Object.entries(REAL_PACKAGES))(
-  '%s works in a deployed app',
-  { timeout: 200_000 },
-  async (name, { expected }) => {
-    const file = join(project.path, 'apps', name, 'app.ts')
-    const flags = `--app ${name} --min-healthy-time 0 -e ${endpoints} --timeout 1m`.split(' ')
-    const deployed = await new CliHarness(connect).run(['deploy', file, ...flags])
-    expect(deployed).toMatchObject({ exit: 0, err: expect.not.stringContaining('warning') })
-    // The host must not depend on the project, which happens to be on the same machine.
-    renameSync(project.path, `${project.path}-away`)
-    onTestFinished(() => renameSync(`${project.path}-away`, project.path))
-    const app = await createApp(db, { name, timeout: '1m' })
-    onTestFinished(() => app.close())
-    expect(await app.invoke('run', postgresPort)).toEqual(expected)
-  },
-)
+it.each(Object.entries(REAL_PACKAGES))('%s works in a deployed app', async (name, { expected }) => {
+  const file = join(project.path, 'apps', name, 'app.ts')
+  const flags = `--app ${name} --min-healthy-time 0 -e ${endpoints} --timeout 1m`.split(' ')
+  const deployed = await new CliHarness(connect).run(['deploy', file, ...flags])
+  expect(deployed).toMatchObject({ exit: 0, err: expect.not.stringContaining('warning') })
+  // The host must not depend on the project, which happens to be on the same machine.
+  renameSync(project.path, `${project.path}-away`)
+  onTestFinished(() => renameSync(`${project.path}-away`, project.path))
+  const app = await createApp(db, { name, timeout: '1m' })
+  onTestFinished(() => app.close())
+  expect(await app.invoke('run', postgresPort)).toEqual(expected)
+})

@@ -24,7 +24,7 @@ beforeAll(async () => {
   const cluster = await startLocalCluster({ nodes: 1 })
   db = await connect({ endpoints: cluster.endpoints, timeout: '1m' })
   return () => db.close().then(() => cluster.stop())
-}, 120_000)
+})
 afterAll(() => project.remove())
 
 function setUp(timeouts = {}, memoryMb = 192, extras = {}) {

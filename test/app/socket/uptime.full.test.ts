@@ -42,7 +42,7 @@ const Room = entity(
 )
 const exposure = expose(Room, { views: ['log'], live: { views: ['world'], input: true } })
 
-it('nothing grows in two hours with sockets that move every five minutes', { timeout: 300_000 }, async () => {
+it('nothing grows in two hours with sockets that move every five minutes', async () => {
   const cluster = simulate({ seed: 1, nodes: 1 })
   const run = async () => {
     const host = await cluster.host({ name: 'test', modules: [Room] })

@@ -25,7 +25,7 @@ it("a host's metrics require the monitor permission, and a host", async () => {
   await expect(fixture.open(fixture.root, { metrics: '127.0.0.1:0' })).rejects.toThrow('only hosts have metrics')
 })
 
-it('a host reports calls, tasks, and stored work that needs attention', { timeout: DEADLINE_MS }, async () => {
+it('a host reports calls, tasks, and stored work that needs attention', async () => {
   await host.start(waiting, true)
   await host.entity(List, 'c').ring('bomb', 0)
   await host.entity(List, 'a').tell('b', 'reject', [1, 2])

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { expose, fn, workflow } from '../../../src/app/index.js'
 import { digest, digestOf, KiB, MiB, produce, textOf } from '../../app/workflow/large-fixtures.js'
-import { DEADLINE_MS, TlsFixture } from './fixture.js'
+import { TlsFixture } from './fixture.js'
 
 const INPUTS = '[["$app","app",null,"values","size",*]]'
 const fixture = new TlsFixture()
@@ -24,10 +24,10 @@ beforeAll(async () => {
   host = await fixture.open(db, { modules: [report, size], http: '127.0.0.1:0', expose: [expose(report)] })
   await fixture.open(db, { modules: [produce, digest] })
   await host.invoke(report, 2 * MiB, { id: 'done' })
-}, DEADLINE_MS)
+})
 afterAll(() => fixture.clear())
 
-it('a caller that cannot read the store gets a result of the largest size', { timeout: DEADLINE_MS }, async () => {
+it('a caller that cannot read the store gets a result of the largest size', async () => {
   const app = await fixture.open(await fixture.as('user-ann'))
   const length = 32 * MiB - 5
   expect(digestOf(await app.invoke(report, length))).toBe(digestOf(textOf(length)))

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { durable, type StepFailedError } from '../../../src/app/index.js'
-import { DEADLINE_MS, TlsFixture } from './fixture.js'
+import { TlsFixture } from './fixture.js'
 
 const fixture = new TlsFixture()
 const count = durable('count', { shards: 1 }, (ctx, prefix: string) =>
@@ -15,7 +15,7 @@ beforeAll(async () => {
   await fixture.root.auth.putRole('app', ['host:app', 'read:["mine",*]', 'write:["mine",*]'])
   await fixture.root.cluster.split(['mine'])
   host = await fixture.open(await fixture.as('host-app'), { modules: [count] })
-}, DEADLINE_MS)
+})
 afterAll(() => fixture.clear())
 
 it('a transaction step needs only the permissions of a host, and those for its own keys', async () => {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { keyAt, startEmptyRanges } from './empty-ranges.js'
 
-it('a transaction that takes a job from behind 2,000 empty ranges commits', { timeout: 120_000 }, async () => {
+it('a transaction that takes a job from behind 2,000 empty ranges commits', async () => {
   const cluster = await startEmptyRanges(2_002)
   const db = cluster.client()
   await cluster.run(() => db.put(keyAt(2_001), 'work'))

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { keyAt, ManyWatches } from './many-watches.js'
 
-it('an idle client sends as many requests with 50,000 watches as with 50', { timeout: 120_000 }, async () => {
+it('an idle client sends as many requests with 50,000 watches as with 50', async () => {
   const measure = async (count: number) => {
     const many = await ManyWatches.start({ nodes: 1 })
     const followers = await many.open(count)

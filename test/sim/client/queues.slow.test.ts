@@ -76,7 +76,7 @@ class Queues {
 const QUEUE = { prefix: 'q/' }
 const nextJob = (job: number): string => jobAt(DELETED + job)
 
-describe('taking a job reads few deleted records', { timeout: 60_000 }, () => {
+describe('taking a job reads few deleted records', () => {
   it('from a queue', async () => {
     const queues = await Queues.start()
     await queues.drain(jobAt)

@@ -6,5 +6,4 @@ it.each([false, true])(
   async (isTransactional) => {
     await expectQueueToCollapse({ splits: 500, isTransactional, withinMs: 60_000 })
   },
-  600_000,
 )

@@ -25,7 +25,7 @@ describe('the model of merges', () => {
     const { merges, overlaps } = explore(null, WALKS)
     expect(merges).toBeGreaterThan(WALKS)
     expect(overlaps).toBeGreaterThan(0)
-  }, 120_000)
+  })
 
   it.each<[PlantedBug, string]>([
     ['unseals on a timeout', 'nothing will absorb it'],

@@ -9,7 +9,6 @@ it.each([
   { size: 3, depth: 2, faults: 2 },
 ])(
   'quiescence keeps a leader, safe leases and stable terms with $size replicas, $depth steps and $faults faults',
-  { timeout: 120_000 },
   (bounds) => {
     expect(explore(bounds)).toBeGreaterThan(1_000)
   },
