@@ -41,4 +41,6 @@ export const ISOLATED = [
   'test/adapters/frameworks.slow.test.js',
   'test/app/http/tracing.test.js',
   'test/store/storage/leveldb-files.*.test.js',
+  // This counts the objects on the heap, which takes minutes among those of other tests.
+  'test/app/socket/uptime.full.test.js',
 ]
