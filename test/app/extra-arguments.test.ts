@@ -1,6 +1,18 @@
 /** Nothing checks types under `holdfast dev` or Vitest, so a call must either use each of its arguments or fail. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type App, consumer, durable, entity, limit, task, workflow } from '../../src/app/index.js'
+import {
+  type App,
+  consumer,
+  defineApp,
+  durable,
+  entity,
+  expose,
+  fn,
+  limit,
+  schedule,
+  task,
+  workflow,
+} from '../../src/app/index.js'
 import { workflowOf } from '../../src/app/workflow/workflow.js'
 import { connect } from '../../src/browser/index.js'
 import { useView } from '../../src/browser/react.js'
@@ -207,6 +219,24 @@ it.each([
   const log = toLeveledLogger({ log: (_level, _message, fields) => void logged.push(fields) })
   untyped(log).info('paid', ...args)
   expect(logged).toEqual([expected])
+})
+
+it.each<[string, unknown, unknown[]]>([
+  ['entity', entity, ['a', { initialState: () => ({}), events: {} }, { commands: {} }]],
+  ['task', task, ['a', {}, ignore]],
+  ['fn', fn, ['a', {}, ignore]],
+  ['workflow', workflow, ['a', {}, ignore]],
+  ['durable', durable, ['a', {}, ignore]],
+  ['consumer', consumer, ['a', { source: Cart }, ignore]],
+  ['schedule', schedule, ['a', { cron: '0 0 * * *' }, greet]],
+  ['limit', limit, ['a', { concurrency: 1 }]],
+  ['expose', expose, [Cart, { commands: ['add'] }]],
+  ['defineApp', defineApp, [{}]],
+  ['table', table, ['a', { key: ['id'] }]],
+  ['table', table(), ['a', { key: ['id'] }]],
+])('the definition %s refuses an extra argument', (name, define, args) => {
+  expect(() => untyped(define)(...args)).not.toThrow()
+  expect(() => untyped(define)(...args, 'two')).toThrow(`${name} got the ${EXTRA}`)
 })
 
 describe('in a cluster', () => {

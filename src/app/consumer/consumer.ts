@@ -1,4 +1,10 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../common/base/arguments.js'
 import { durationMs, timeoutMs } from '../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, type Handler, retentionMs } from '../entity/definition.js'
 import { partitionDefinition } from './partition.js'
@@ -40,7 +46,14 @@ export function consumer<E>(
   name: string,
   options: ConsumerOptions<E>,
   handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
+): Consumer
+export function consumer<E>(
+  name: string,
+  options: ConsumerOptions<E>,
+  handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
+  ...extra: unknown[]
 ): Consumer {
+  expectNoExtraArguments('consumer', extra, ONE_OPTIONS_OBJECT)
   const count = 'a positive integer or undefined'
   const duration = 'a duration or undefined'
   expectOptions(options, {

@@ -1,5 +1,10 @@
 import type { Holdfast } from '../../client/types.js'
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import {
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { CreateAppOptions } from '../create-app.js'
 import type { Exposure } from '../http/expose.js'
@@ -69,7 +74,9 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
  */
 export function defineApp<Exposed extends readonly Exposure[] = []>(
   config: Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined },
-): Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined } {
+): Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined }
+export function defineApp(config: AppConfig, ...extra: unknown[]): AppConfig {
+  expectNoExtraArguments('defineApp', extra, ONE_OPTIONS_OBJECT)
   parseConfig(config)
   return Object.defineProperty({ ...config }, BRAND, { value: true })
 }

@@ -1,4 +1,10 @@
-import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  formatArgument,
+  invalidArgument,
+} from '../../common/base/arguments.js'
 import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { durationMs, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -154,7 +160,9 @@ export function entity<
   type: string,
   model: EntityModel<S, E>,
   behavior: EntityBehavior<S, E, C, V, W, I, LV>,
+  ...extra: unknown[]
 ): Entity<S, E, C, V, LiveTypes<W, I, LV>> {
+  expectNoExtraArguments('entity', extra, 'settings such as retention belong in the second argument')
   expectName('the entity type', type)
   expectOptions(model, {
     initialState: 'a function',

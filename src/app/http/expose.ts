@@ -1,4 +1,9 @@
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import {
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../common/base/arguments.js'
 import { definitionOf, type EntityDefinition, expectName, handlerOf } from '../entity/definition.js'
 import { liveViewOf } from '../entity/live/definition.js'
 import type { Entity, LiveTypes } from '../entity/types.js'
@@ -167,7 +172,12 @@ export function expose<
   signals: Pick<NonNullable<Target['signalTypes']>, Signal>
   operations: Record<Operation, true>
 }>
-export function expose(target: Entity, options: Omit<Exposure, 'definition' | 'api'> = {}): Exposure {
+export function expose(
+  target: Entity,
+  options: Omit<Exposure, 'definition' | 'api'> = {},
+  ...extra: unknown[]
+): Exposure {
+  expectNoExtraArguments('expose', extra, ONE_OPTIONS_OBJECT)
   const definition = definitionOf(target, 'the first argument of expose')
   const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const
   const { commands = [], views = [], signals = [], operations = [] } = options

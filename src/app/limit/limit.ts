@@ -1,4 +1,10 @@
-import { expectNoExtraArguments, expectOptions, invalidArgument, ONE_ID } from '../../common/base/arguments.js'
+import {
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_ID,
+  ONE_OPTIONS_OBJECT,
+} from '../../common/base/arguments.js'
 import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -26,7 +32,9 @@ interface LimitDefinition extends Limit {
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function limit(name: string, options: LimitOptions): Limit {
+export function limit(name: string, options: LimitOptions): Limit
+export function limit(name: string, options: LimitOptions, ...extra: unknown[]): Limit {
+  expectNoExtraArguments('limit', extra, ONE_OPTIONS_OBJECT)
   expectName('the name of the limit', name)
   expectOptions(options, {
     concurrency: 'a positive integer or undefined',

@@ -1,4 +1,4 @@
-import { expectArgument, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectNoExtraArguments, expectOptions, invalidArgument } from '../../common/base/arguments.js'
 import { COPY_VERSION, hasBrand } from '../../common/base/brand.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { definitionsIn, type EntityDefinition, expectName, exportedBy, SCHEDULE_BRAND } from '../entity/definition.js'
@@ -34,7 +34,13 @@ export function schedule<Input>(
   options: ScheduleOptions & { readonly input: NoInfer<Input> },
   workflow: Workflow<Input, unknown, unknown>,
 ): Schedule
-export function schedule(name: string, options: ScheduleOptions & { input?: unknown }, workflow: unknown): Schedule {
+export function schedule(
+  name: string,
+  options: ScheduleOptions & { input?: unknown },
+  workflow: unknown,
+  ...extra: unknown[]
+): Schedule {
+  expectNoExtraArguments('schedule', extra, 'the input of its runs is the option `input`')
   expectName('the name of the schedule', name)
   expectArgument('the options', options, 'an object')
   const { input, priority, ...others } = options

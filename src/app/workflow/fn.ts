@@ -36,7 +36,7 @@ export function fn<Input = void, Result = void, Name extends string = string>(
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
 ): Fn<Input, Result> & { readonly type: Name }
 export function fn(name: string, ...rest: unknown[]): Fn {
-  const [options, handler] = optionsAndFunction<FnOptions>(rest)
+  const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
   expectArgument('the options', options, 'an object')
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
   const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))

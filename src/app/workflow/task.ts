@@ -145,7 +145,7 @@ export function task<Args extends readonly unknown[], Result>(
   handler: Task<Args, Result>['handler'],
 ): Task<Args, Result>
 export function task(name: string, ...rest: unknown[]): Task {
-  const [options, handler] = optionsAndFunction<TaskOptions>(rest)
+  const [options, handler] = optionsAndFunction<TaskOptions>('task', rest)
   expectName('the name of the task', name)
   expectOptions(options, TASK_OPTION_TYPES)
   expectArgument(`the handler of ${name}`, handler, 'a function')
@@ -214,8 +214,15 @@ function backoffOf(options: TaskOptions['backoff'] = {}): Backoff {
 }
 
 /** Splits the trailing arguments of `task` and `workflow`, whose options are optional. The caller validates both. */
-export function optionsAndFunction<Options>(args: readonly unknown[]): [Options, Handler] {
-  return (args.length === 1 ? [{}, ...args] : args) as [Options, Handler]
+export function optionsAndFunction<Options>(
+  call: string,
+  args: readonly unknown[],
+  advice = 'its options come before the function, in one object',
+): [Options, Handler] {
+  const hasOptions = args.length !== 1 && typeof args[0] !== 'function'
+  const [options, handler, ...extra] = hasOptions ? args : [{}, ...args]
+  expectNoExtraArguments(call, extra, advice)
+  return [options as Options, handler as Handler]
 }
 
 export function isTask(value: unknown): value is TaskDefinition {

@@ -93,7 +93,7 @@ export function workflow<Input = void, Result = void, Signals = AnySignals, Name
   build: (w: WorkflowBuilder<Signals>, input: Input) => Result,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals> & { readonly type: Name }
 export function workflow(name: string, ...rest: unknown[]): Workflow {
-  const [options, build] = optionsAndFunction<WorkflowOptions>(rest)
+  const [options, build] = optionsAndFunction<WorkflowOptions>('workflow', rest)
   expectArgument('the options', options, 'an object')
   const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
   expectArgument('the workflow function', build, 'a function')

@@ -1,4 +1,9 @@
-import { expectNoExtraArguments, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import {
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../common/base/arguments.js'
 import type { Schema } from '../../common/base/schema.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
@@ -51,9 +56,11 @@ export function table<Row extends object>(): <
   definition: TableDefinition<Row, Key, Indexes>,
 ) => Table<Row, Key, Indexes>
 export function table(...args: unknown[]): unknown {
-  const define = (name: unknown, definition: unknown) =>
-    new UntypedTable(new TableLayout(name as string, definition as AnyDefinition))
-  return args.length === 0 ? define : define(args[0], args[1])
+  const define = (...[name, definition, ...extra]: unknown[]) => {
+    expectNoExtraArguments('table', extra, ONE_OPTIONS_OBJECT)
+    return new UntypedTable(new TableLayout(name as string, definition as AnyDefinition))
+  }
+  return args.length === 0 ? define : define(...args)
 }
 
 /** Runs a call in the caller's transaction, or in a new one. */

@@ -70,6 +70,7 @@ export function canBeOptions(value: unknown): value is object {
 /** Common values for the `advice` parameter of {@link expectNoExtraArguments}. */
 export const ONE_VALUE = 'it takes one value, so pass an object with several fields'
 export const ONE_ID = 'it takes one id, so join several parts into one string'
+export const ONE_OPTIONS_OBJECT = 'put all settings into its one options object'
 
 /**
  * Rejects the arguments that follow a call's last parameter, because they would be dropped. The compiler does so too, but

@@ -165,9 +165,7 @@ function addInlineStep(target: ContextTarget, body: TaskDefinition): AskedStep {
 }
 
 function optionsAndBody<Options>(rest: readonly unknown[]): [Options, Handler] {
-  const count = typeof rest[0] === 'function' ? 1 : 2
-  expectNoExtraArguments('it', rest.slice(count), "the body comes last, and can use the function's variables")
-  return optionsAndFunction(rest.slice(0, count))
+  return optionsAndFunction('it', rest, "the body comes last, and can use the function's variables")
 }
 
 function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefinition {

@@ -35,7 +35,7 @@ export function durable<Input = void, Result = void, Signals = AnySignals, Name 
   handler: (ctx: DurableContext<Input, Signals>, input: Input) => PromiseLike<Result>,
 ): Workflow<Input, Result, Signals> & { readonly type: Name }
 export function durable(name: string, ...rest: unknown[]): Workflow {
-  const [options, handler] = optionsAndFunction<DurableOptions>(rest)
+  const [options, handler] = optionsAndFunction<DurableOptions>('durable', rest)
   expectArgument('the options', options, 'an object')
   const { concurrency = CONCURRENCY_DEFAULT, ...workflowOptions } = options
   expectOptions({ concurrency }, { concurrency: 'a positive integer' })
