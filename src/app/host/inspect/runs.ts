@@ -17,7 +17,7 @@ import {
 } from '../../entity/rows.js'
 import { decode } from '../../entity/values.js'
 import { rejection, runNotFound } from '../../workflow/commands.js'
-import type { RunEntityState, RunState } from '../../workflow/run.js'
+import { isFinished, type RunEntityState, type RunState } from '../../workflow/run.js'
 import { graphOf, historyOf } from '../../workflow/run-views.js'
 import { describeCause } from '../../workflow/stuck.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../workflow/types.js'
@@ -41,7 +41,7 @@ type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
   try {
-    return await readWithRun(db, key, async (run) => {
+    return await readInCurrentRound(db, key, async (run) => {
       const graph = graphOf(key.shard[1], key.id, run)
       return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
     })
@@ -66,10 +66,22 @@ export function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
 }
 
 /**
- * Reads a run's state, and calls `read` for the rows that it refers to. Those of an old round are erased, so this starts
- * over if some are missing and the run has left its round meanwhile.
+ * Reads a run's state, and calls `read` for the rows that it refers to. Throws RejectedError `NOT_FOUND` if there is no
+ * such run, or if retention has begun to erase it.
  */
 export async function readWithRun<T>(db: Holdfast, key: EntityKey, read: (run: RunState) => Promise<T>): Promise<T> {
+  try {
+    return await readInCurrentRound(db, key, read)
+  } catch (error) {
+    if (!isMissingRow(error)) throw error
+    // Retention erases a long journal up to a minute before its run.
+    const { status } = await readRun(db, key)
+    throw isFinished(status) ? runNotFound(key.id) : error
+  }
+}
+
+/** The rows of an old round are erased, so this starts over if some are missing and the run has left its round meanwhile. */
+async function readInCurrentRound<T>(db: Holdfast, key: EntityKey, read: (run: RunState) => Promise<T>): Promise<T> {
   let run = await readRun(db, key)
   for (let attempt = 1; attempt <= ROUND_ATTEMPTS_MAX; attempt++) {
     try {
