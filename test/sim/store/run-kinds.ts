@@ -138,7 +138,12 @@ function largeStatePlan(plan: FaultPlan, random: SeededRandom): FaultPlan {
   if (random.fork('whole').chance(0.5)) return { ...large, faults: [...plan.faults, lost], limits }
   // In the other runs, force frequent and fast full snapshots. Otherwise a state would rarely be replaced while a
   // client reads it.
-  const fastSnapshots = { snapshotBytesPerSecondMax: 256 * 1024, snapshotMsMax: 4_000 }
+  const fastSnapshots = {
+    snapshotBytesPerSecondMax: 256 * 1024,
+    // The cluster's rate is the lower one, so that the throttle delays chunks too.
+    snapshotBytesPerSecond: 192 * 1024,
+    snapshotMsMax: 4_000,
+  }
   return { ...large, limits: { ...limits, ...fastSnapshots }, rare: { ...plan.rare, 'whole snapshot': 0.5 } }
 }
 

@@ -381,13 +381,15 @@ class Simulation {
    */
   get #snapshotTransferMs(): number {
     const { limits = {}, nodes, quality } = this.#plan
-    const { snapshotBytesPerSecondMax = Number.POSITIVE_INFINITY, snapshotMsMax } = limits
+    const { snapshotBytesPerSecond, snapshotBytesPerSecondMax, snapshotMsMax } = limits
+    const rates = [snapshotBytesPerSecond, snapshotBytesPerSecondMax].filter((rate) => rate !== undefined)
+    const bytesPerSecond = Math.min(...rates)
     const [restartMs, pauses] =
       snapshotMsMax === undefined ? [0, 1] : [SNAPSHOT_RESTART_MS, 1 + SNAPSHOT_PAUSE_MS / snapshotMsMax]
     const bytes = this.#cluster.stateBytes * (nodes - 1)
     const roundTripMs = 2 * (quality.delayMs + quality.jitterMs + quality.loss * RESEND_MS)
     const chunks = bytes / this.#cluster.limits.snapshotChunkBytes
-    return restartMs + pauses * ((bytes * 1_000) / snapshotBytesPerSecondMax + chunks * roundTripMs)
+    return restartMs + pauses * ((bytes * 1_000) / bytesPerSecond + chunks * roundTripMs)
   }
 
   async #runChecked(ms: number): Promise<void> {

@@ -39,6 +39,7 @@ export class EmptySpanScout {
   onDelete(storage: StorageId, key: Key): void {
     this.#deletesUntilSample--
     if (this.#deletesUntilSample > 0) return
+    this.#limits.hit('deletesPerEmptySpanScan')
     this.#samples++
     // With a fixed interval, only one of several queues that are consumed in turn might ever be sampled.
     this.#deletesUntilSample = 2 * this.#limits.deletesPerEmptySpanScan * ((this.#samples * GOLDEN_RATIO) % 1)
