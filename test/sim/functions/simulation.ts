@@ -30,6 +30,8 @@ const EXPECTED_LINES = [
   /^warn: task .* when it had timed out/,
   /^warn: a task of .* succeeded, but (the|its) result/,
   /^warn: .* the run has ended with \d+ unread signals/,
+  // The loser of a race can begin a step in the turn in which the function returns.
+  /^warn: the function has returned while a branch of it awaits .* unless it has lost a race/,
   LargeValueWorkload.expectedLine,
 ]
 /** Unchanged code must never diverge. */
