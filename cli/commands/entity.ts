@@ -44,7 +44,7 @@ export function entityCommand(context: Context): Command {
     examples: ['holdfast entity call table/t-17 bet 50 --as ann'],
   })
   const query = clusterCommand('query', {
-    summary: 'query a view of an entity',
+    summary: 'query a view of an entity; if it takes a caller, pass that first',
     examples: [`holdfast entity query table/t-17 seat '"ann"'`],
   })
   return commandGroup('entity', { summary: 'list, inspect, call and delete entities' }, [

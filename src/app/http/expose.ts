@@ -6,7 +6,7 @@ import {
 } from '../../common/base/arguments.js'
 import { definitionOf, type EntityDefinition, expectName, handlerOf } from '../entity/definition.js'
 import { liveViewOf } from '../entity/live/definition.js'
-import type { Entity, LiveTypes } from '../entity/types.js'
+import type { Arguments, Entity, LiveTypes } from '../entity/types.js'
 import { expectPriority } from '../limit/priority.js'
 import type { Priority } from '../limit/types.js'
 import type { Workflow } from '../workflow/types.js'
@@ -127,8 +127,26 @@ export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWork
   readonly api?: Api
 }
 
+/** The names of the views whose first parameter after the state cannot take the caller. */
+type ViewsWithoutCaller<V> = {
+  [Name in keyof V & string]: Arguments<V[Name]> extends []
+    ? never
+    : string | null extends Arguments<V[Name]>[0]
+      ? never
+      : Name
+}[keyof V & string]
+
+/** Makes it a type error, with advice, to expose the named views. They would take the caller for their first argument. */
+type RefuseViews<Name extends string> = [Name] extends [never]
+  ? unknown
+  : {
+      /** The message of the type error. */
+      readonly views: `the view ${Name} must have the parameter caller: string | null after the state`
+    }
+
 /**
- * Selects commands and views to serve over HTTP. Whatever is not selected cannot be reached.
+ * Selects commands and views to serve over HTTP. Whatever is not selected cannot be reached. A view gets the caller, a
+ * string or null, as its first argument after the state.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if there is no such command or view.
  * @example
@@ -149,7 +167,7 @@ export function expose<
   HasInput extends boolean = false,
 >(
   entity: Entity<S, E, C, V, L> & { readonly type: Type },
-  options: ExposeEntityOptions<Command, View, LiveView, HasInput>,
+  options: ExposeEntityOptions<Command, View, LiveView, HasInput> & RefuseViews<ViewsWithoutCaller<Pick<V, View>>>,
 ): Exposure<{
   entity: Type
   commands: Pick<C, Command>
