@@ -140,7 +140,7 @@ export class RunHandle implements Run {
       if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE'))
         throw error
       const name = `${this.workflow}/${this.id}`
-      const advice = `the run continues: call result() again, or inspect it with holdfast workflow describe ${name}`
+      const advice = `the run continues: call result() again, or see what it waits for with graph() or holdfast workflow describe ${name}`
       const reason = error.code === 'UNAVAILABLE' ? ` (${error.message})` : ''
       throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms${reason}; ${advice}`, {
         cause: error,
