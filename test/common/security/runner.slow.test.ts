@@ -87,7 +87,7 @@ describe('a deployed app with tables', () => {
     expect(await fixture.cli('user-root', `role put app host:app ${grants.join(' ')}`)).toMatchObject({ exit: 0 })
     await fixture.root.cluster.split(['own'])
     const hanging = deploy({ migrate: "db.put(['own', 'hangs'], true).then(() => new Promise(() => {}))" })
-    await eventually(() => fixture.root.get(['own', 'hangs']))
+    await eventually(async () => (await fixture.root.get(['own', 'hangs'])) === true)
     expect(await deploy()).toMatchObject({ exit: 0, err: '' })
     expect((await hanging).err).toContain('another deploy has started')
   })
