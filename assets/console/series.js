@@ -1,4 +1,4 @@
-// Derives the values of a chart from consecutive samples. src/app/console/charts.ts defines the samples.
+// Derives the values of a chart from consecutive samples. src/platform/console/charts.ts defines the samples.
 
 const PERCENTILES = { p50: 0.5, p99: 0.99 }
 

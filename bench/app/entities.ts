@@ -3,8 +3,8 @@
 
 import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
-import { readAppRegistry } from '../../src/app/host/routing/directory.js'
 import { type App, createApp } from '../../src/app/index.js'
+import { readAppRegistry } from '../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { queryStatelessly, Table, tryBetStatelessly } from '../lib/apps/betting.js'
 import { startHost } from '../lib/host-process.js'

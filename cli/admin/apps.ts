@@ -1,12 +1,12 @@
 import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
-import type { ConsoleSecurity } from '../../src/app/console/console.js'
-import type { EntityCategory } from '../../src/app/entity/definition.js'
-import { decode } from '../../src/app/entity/values.js'
-import { readApps, readEntityTypes } from '../../src/app/host/inspect/lists.js'
 import { type App, createApp } from '../../src/app/index.js'
+import type { EntityCategory } from '../../src/app/model/entity/definition.js'
+import { decode } from '../../src/app/model/entity/values.js'
+import { readApps, readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { invalidArgument, notFound } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import type { ConsoleSecurity } from '../../src/platform/console/console.js'
 import { type Context, withCluster } from '../context.js'
 import type { ClusterOptions } from '../input/arguments.js'
 import { bytesOfArgument } from '../input/values.js'
@@ -108,7 +108,7 @@ export function resultTimeout(command: Command): number {
 
 /** Starts the web console on the address `listen`. */
 export async function serveConsole(db: Holdfast, listen: string, security?: ConsoleSecurity) {
-  const { startConsole } = await import('../../src/app/console/console.js')
+  const { startConsole } = await import('../../src/platform/console/console.js')
   return startConsole({ db, open: (name, client) => createApp(client, { name }) }, listen, security)
 }
 

@@ -1,9 +1,9 @@
 /** The subcommands of `holdfast app` that apply only to deployed apps. */
 import type { Command } from 'commander'
-import { readAppHealth, readPermissionOf } from '../../src/app/deploy/health.js'
-import { setStopped } from '../../src/app/deploy/operations.js'
-import { readAppStatus } from '../../src/app/deploy/status.js'
-import type { AppStatus } from '../../src/app/deploy/types.js'
+import { readAppHealth, readPermissionOf } from '../../src/platform/deploy/health.js'
+import { setStopped } from '../../src/platform/deploy/operations.js'
+import { readAppStatus } from '../../src/platform/deploy/status.js'
+import type { AppStatus } from '../../src/platform/deploy/types.js'
 import { printWarnings, withDeployment } from '../admin/deployments.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'

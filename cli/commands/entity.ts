@@ -1,15 +1,15 @@
 import { type Command, Option } from 'commander'
-import { causeOf, describePresent, effectsOf, jsonOf, timeOf } from '../../src/app/console/commit-text.js'
-import { RESERVED_NAMES } from '../../src/app/entity/definition.js'
-import { PendingWork } from '../../src/app/entity/pending-work.js'
-import { type Commit, type EntityFailure, type EntityKey, shardNumber } from '../../src/app/entity/rows.js'
-import { decode } from '../../src/app/entity/values.js'
-import { describeEntityFailure, listFailures, readFailures } from '../../src/app/host/inspect/failures.js'
-import { entityIds, type StoredEntityType } from '../../src/app/host/inspect/lists.js'
-import { entityExists, readTail, rowsOldestFirst } from '../../src/app/host/log.js'
+import { RESERVED_NAMES } from '../../src/app/model/entity/definition.js'
+import { PendingWork } from '../../src/app/model/entity/pending-work.js'
+import { type Commit, type EntityFailure, type EntityKey, shardNumber } from '../../src/app/model/entity/rows.js'
+import { decode } from '../../src/app/model/entity/values.js'
+import { entityExists, readTail, rowsOldestFirst } from '../../src/app/runtime/base/log.js'
+import { describeEntityFailure, listFailures, readFailures } from '../../src/app/runtime/storage/inspect/failures.js'
+import { entityIds, type StoredEntityType } from '../../src/app/runtime/storage/inspect/lists.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
+import { causeOf, describePresent, effectsOf, jsonOf, timeOf } from '../../src/platform/console/commit-text.js'
 import {
   type AppCommandOptions,
   appOption,

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { readHosts } from '../../src/app/host/inspect/lists.js'
-import { taskLabel } from '../../src/app/workflow/task-label.js'
+import { taskLabel } from '../../src/app/model/workflow/task-label.js'
+import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
 import { type AppCommandOptions, appOption, selectApps } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { RejectedError } from '../../src/app/entity/outcome.js'
 import type { Run, RunGraph, StartOptions } from '../../src/app/index.js'
+import { RejectedError } from '../../src/app/model/entity/outcome.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { type AppCommandOptions, appOption, parseValue, resultTimeout, withAppOf } from '../admin/apps.js'

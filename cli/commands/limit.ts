@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { type LimitStatus, readLimits } from '../../src/app/host/inspect/limits.js'
+import { type LimitStatus, readLimits } from '../../src/app/runtime/storage/inspect/limits.js'
 import type { Holdfast } from '../../src/client/types.js'
 import { type AppCommandOptions, appOption, findTypes } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'

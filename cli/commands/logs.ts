@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { followLogs, type LogLine, readLogs } from '../../src/app/deploy/logs.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
+import { followLogs, type LogLine, readLogs } from '../../src/platform/deploy/logs.js'
 import { withDeployment } from '../admin/deployments.js'
 import { clusterCommand, JSON_LINES } from '../command.js'
 import type { Context } from '../context.js'

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
-import { jsonOf, timeOf } from '../../src/app/console/commit-text.js'
-import { listWaitingMessages } from '../../src/app/host/inspect/outbox.js'
 import type { WaitingMessage } from '../../src/app/index.js'
+import { listWaitingMessages } from '../../src/app/runtime/storage/inspect/outbox.js'
+import { jsonOf, timeOf } from '../../src/platform/console/commit-text.js'
 import {
   type AppCommandOptions,
   appOption,

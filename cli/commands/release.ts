@@ -1,5 +1,5 @@
 import type { Command } from 'commander'
-import { deleteRelease, listReleases } from '../../src/app/deploy/releases.js'
+import { deleteRelease, listReleases } from '../../src/platform/deploy/releases.js'
 import { withDeployment } from '../admin/deployments.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import type { Context } from '../context.js'

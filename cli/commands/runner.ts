@@ -2,9 +2,13 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { SecretsKey } from '../../src/app/deploy/secrets.js'
-import { defaultMemoryMb, type RunnerServiceOptions, startRunnerService } from '../../src/app/runner/node/service.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
+import { SecretsKey } from '../../src/platform/deploy/secrets.js'
+import {
+  defaultMemoryMb,
+  type RunnerServiceOptions,
+  startRunnerService,
+} from '../../src/platform/runner/node/service.js'
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { appName, existingFolder, httpOption } from '../input/apps.js'

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import { readSchedules } from '../../src/app/host/inspect/schedules.js'
-import type { ScheduledRun, ScheduleStatus } from '../../src/app/schedule/types.js'
+import type { ScheduledRun, ScheduleStatus } from '../../src/app/model/schedule/types.js'
+import { readSchedules } from '../../src/app/runtime/storage/inspect/schedules.js'
 import type { Holdfast } from '../../src/client/types.js'
 import { invalidArgument, notFound } from '../../src/common/base/arguments.js'
 import { type AppCommandOptions, appOption, findTypes, withApp } from '../admin/apps.js'

@@ -1,7 +1,7 @@
 /** The filters that select runs, and the option --all, with which a command changes every matching run. */
 import { type Command, Option } from 'commander'
-import { RUN_STATUSES } from '../../src/app/host/inspect/runs.js'
 import type { RunStatus } from '../../src/app/index.js'
+import { RUN_STATUSES } from '../../src/app/runtime/storage/inspect/runs.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type AppCommandOptions, appOption, type EntityName, parseEntityName, withAppOf } from '../admin/apps.js'

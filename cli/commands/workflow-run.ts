@@ -1,4 +1,13 @@
 import { type Command, Option } from 'commander'
+import { type GraphNode, type HistoryEvent, RejectedError, type Run, type RunGraph } from '../../src/app/index.js'
+import { toMermaid } from '../../src/app/model/workflow/diagram.js'
+import { failureLines } from '../../src/app/model/workflow/failure.js'
+import { journalToJson } from '../../src/app/model/workflow/functions/journal-file.js'
+import { describeLargeValue, isLargeValue } from '../../src/app/model/workflow/large-values.js'
+import { isFinished } from '../../src/app/model/workflow/run.js'
+import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
+import { valueToJson } from '../../src/client/data/value-json.js'
+import { invalidArgument } from '../../src/common/base/arguments.js'
 import {
   changesOf,
   describeAttempt,
@@ -7,16 +16,8 @@ import {
   missingHostWarning,
   stepKindOf,
   timeOf,
-} from '../../src/app/console/commit-text.js'
-import { toMermaid, toSvg } from '../../src/app/console/drawing.js'
-import { readHosts } from '../../src/app/host/inspect/lists.js'
-import { type GraphNode, type HistoryEvent, RejectedError, type Run, type RunGraph } from '../../src/app/index.js'
-import { journalToJson } from '../../src/app/journal-file.js'
-import { failureLines } from '../../src/app/workflow/failure.js'
-import { describeLargeValue, isLargeValue } from '../../src/app/workflow/large-values.js'
-import { isFinished } from '../../src/app/workflow/run.js'
-import { valueToJson } from '../../src/client/data/value-json.js'
-import { invalidArgument } from '../../src/common/base/arguments.js'
+} from '../../src/platform/console/commit-text.js'
+import { toSvg } from '../../src/platform/console/drawing.js'
 import {
   type AppCommandOptions,
   appOption,

@@ -1,6 +1,6 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { IGNORE_FILE } from '../../src/app/deploy/packaging/exclusions.js'
+import { IGNORE_FILE } from '../../src/platform/deploy/packaging/exclusions.js'
 
 /** An editor may save a file in several steps. */
 const DEBOUNCE_MS = 100

@@ -2,10 +2,7 @@
  * Lets `holdfast dev` deploy entity types whose state has changed without a migration (decision 0110). It prepares the
  * stored data for the new code, so hosts check it as strictly as they do in production.
  */
-import type { Manifest, ManifestType } from '../../src/app/deploy/manifest.js'
-import { readManifests } from '../../src/app/deploy/releases.js'
-import { readSpec } from '../../src/app/deploy/spec.js'
-import type { Activated, DeployContext, DeployOptions } from '../../src/app/deploy/types.js'
+
 import {
   type Backfill,
   diffFields,
@@ -14,12 +11,16 @@ import {
   fieldName,
   haveSameParent,
   mergeFields,
-} from '../../src/app/entity/fields.js'
-import { type EntityTypeRow, keys, shardNumber } from '../../src/app/entity/rows.js'
-import { entityIds } from '../../src/app/host/inspect/lists.js'
-import { entityExists, readTail } from '../../src/app/host/log.js'
-import { hasEntities, newMembers } from '../../src/app/host/register.js'
-import { registryChange } from '../../src/app/host/routing/registry.js'
+} from '../../src/app/model/entity/fields.js'
+import { type EntityTypeRow, keys, shardNumber } from '../../src/app/model/entity/rows.js'
+import { entityExists, readTail } from '../../src/app/runtime/base/log.js'
+import { hasEntities, newMembers } from '../../src/app/runtime/host/register.js'
+import { registryChange } from '../../src/app/runtime/routing/registry.js'
+import { entityIds } from '../../src/app/runtime/storage/inspect/lists.js'
+import type { Manifest, ManifestType } from '../../src/platform/deploy/manifest.js'
+import { readManifests } from '../../src/platform/deploy/releases.js'
+import { readSpec } from '../../src/platform/deploy/spec.js'
+import type { Activated, DeployContext, DeployOptions } from '../../src/platform/deploy/types.js'
 
 /** Changes after which stored entities can be used only by losing some of their data. */
 export interface Conflict {

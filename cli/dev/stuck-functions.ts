@@ -1,7 +1,7 @@
-import type { Manifest } from '../../src/app/deploy/manifest.js'
-import type { DeployContext } from '../../src/app/deploy/types.js'
-import { readEntityTypes } from '../../src/app/host/inspect/lists.js'
 import { type App, createApp } from '../../src/app/index.js'
+import { readEntityTypes } from '../../src/app/runtime/storage/inspect/lists.js'
+import type { Manifest } from '../../src/platform/deploy/manifest.js'
+import type { DeployContext } from '../../src/platform/deploy/types.js'
 
 /** How many stuck runs of each durable function are examined, newest first. */
 const RUNS_MAX = 100

@@ -1,6 +1,6 @@
 import { statSync } from 'node:fs'
 import { Argument, InvalidArgumentError, Option } from 'commander'
-import { expectName } from '../../src/app/entity/definition.js'
+import { expectName } from '../../src/app/model/entity/definition.js'
 import { integer } from './arguments.js'
 
 export function appName(text: string): string {

@@ -1,4 +1,4 @@
-import type { LogLine } from '../../src/app/deploy/logs.js'
+import type { LogLine } from '../../src/platform/deploy/logs.js'
 import { printable } from './printable.js'
 
 /** Formats a line without its time. Further lines of the text are indented, so that they cannot pose as entries. */

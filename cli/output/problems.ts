@@ -1,5 +1,5 @@
-import { typeLabel } from '../../src/app/host/inspect/lists.js'
-import { type Problem, problemTitle } from '../../src/app/host/inspect/problems.js'
+import { type Problem, problemTitle } from '../../src/app/runtime/diagnostics/problems.js'
+import { typeLabel } from '../../src/app/runtime/storage/inspect/lists.js'
 import { printable } from './printable.js'
 
 /** Formats problems as a section that follows other output. Each has its cause, and a command that leads to its repair. */

@@ -1,5 +1,5 @@
-import { jsonOf } from '../../src/app/console/commit-text.js'
 import type { OutputEvent, Run } from '../../src/app/index.js'
+import { jsonOf } from '../../src/platform/console/commit-text.js'
 import { printable } from './printable.js'
 import { type Terminal, writeLine } from './terminal.js'
 

@@ -9,48 +9,17 @@
 export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Schema } from '../common/base/schema.js'
-export { toMermaid, toSvg } from './console/drawing.js'
-export { consumer } from './consumer/consumer.js'
-export type {
-  ConsumedCommit,
-  Consumer,
-  ConsumerContext,
-  ConsumerHandle,
-  ConsumerOptions,
-  ConsumerStatus,
-} from './consumer/types.js'
-export { type CreateAppOptions, createApp, type RunningApp } from './create-app.js'
-export { type AppConfig, defineApp } from './deploy/define-app.js'
-export { entity } from './entity/definition.js'
-export { RejectedError } from './entity/outcome.js'
-export { applyPatch, type Patch, type PatchOperation } from './entity/patch/apply.js'
-export type {
-  Context,
-  Entity,
-  EntityBehavior,
-  EntityModel,
-  EventOf,
-  Immutable,
-  LiveOptions,
-  LiveTypes,
-  Message,
-  PresenceOptions,
-  TickContext,
-} from './entity/types.js'
-export { cloneValue } from './entity/values.js'
-export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './host/inspect/check.js'
-export type {
-  InvokeOptions,
-  OutputEvent,
-  OutputOptions,
-  Run,
-  RunCounts,
-  RunFilter,
-  RunList,
-  RunSummary,
-  StartOptions,
-  WorkflowClient,
-} from './host/run-types.js'
+export {
+  type ExposeEntityOptions,
+  type ExposeWorkflowOptions,
+  type Exposure,
+  expose,
+  type HttpAccess,
+  type RunOperation,
+} from './http/expose.js'
+export type { HttpHandler } from './http/handler.js'
+export { fromNodeHandler } from './http/node-handler.js'
+export type { Authentication, CorsOptions, FetchContext, HttpHandlerOptions, HttpOptions } from './http/options.js'
 export type {
   App,
   AppDefinitions,
@@ -64,21 +33,36 @@ export type {
   MemoryOptions,
   RebuildEntityOptions,
   WaitingMessage,
-} from './host/types.js'
-export {
-  type ExposeEntityOptions,
-  type ExposeWorkflowOptions,
-  type Exposure,
-  expose,
-  type HttpAccess,
-  type RunOperation,
-} from './http/expose.js'
-export type { HttpHandler } from './http/handler.js'
-export { fromNodeHandler } from './http/node-handler.js'
-export type { Authentication, CorsOptions, FetchContext, HttpHandlerOptions, HttpOptions } from './http/options.js'
-export { limit } from './limit/limit.js'
-export type { Limit, LimitOptions, Limits, Priority } from './limit/types.js'
-export { schedule } from './schedule/schedule.js'
+} from './model/app-types.js'
+export { consumer } from './model/consumer/consumer.js'
+export type {
+  ConsumedCommit,
+  Consumer,
+  ConsumerContext,
+  ConsumerHandle,
+  ConsumerOptions,
+  ConsumerStatus,
+} from './model/consumer/types.js'
+export { entity } from './model/entity/definition.js'
+export { RejectedError } from './model/entity/outcome.js'
+export { applyPatch, type Patch, type PatchOperation } from './model/entity/patch/apply.js'
+export type {
+  Context,
+  Entity,
+  EntityBehavior,
+  EntityModel,
+  EventOf,
+  Immutable,
+  LiveOptions,
+  LiveTypes,
+  Message,
+  PresenceOptions,
+  TickContext,
+} from './model/entity/types.js'
+export { cloneValue } from './model/entity/values.js'
+export { limit } from './model/limit/limit.js'
+export type { Limit, LimitOptions, Limits, Priority } from './model/limit/types.js'
+export { schedule } from './model/schedule/schedule.js'
 export type {
   Occurrence,
   Schedule,
@@ -86,7 +70,7 @@ export type {
   ScheduleHandle,
   ScheduleOptions,
   ScheduleStatus,
-} from './schedule/types.js'
+} from './model/schedule/types.js'
 export type {
   CompensationBuilder,
   MapRef,
@@ -94,19 +78,32 @@ export type {
   StepBuilder,
   WaitForSignalOptions,
   WorkflowBuilder,
-} from './workflow/builder-types.js'
-export { type Fn, type FnOptions, fn } from './workflow/fn.js'
-export { durable } from './workflow/functions/durable.js'
-export { StepFailedError } from './workflow/functions/step-failed-error.js'
+} from './model/workflow/builder-types.js'
+export { toMermaid } from './model/workflow/diagram.js'
+export { type Fn, type FnOptions, fn } from './model/workflow/fn.js'
+export { durable } from './model/workflow/functions/durable.js'
+export { StepFailedError } from './model/workflow/functions/step-failed-error.js'
 export type {
   DurableContext,
   DurableOptions,
   Step,
   StepOptions,
   TransactionStepOptions,
-} from './workflow/functions/types.js'
-export { NonRetryableError, RetryAfter, SkipBranch, task } from './workflow/task.js'
-export type { Task, TaskContext, TaskOptions } from './workflow/task-types.js'
+} from './model/workflow/functions/types.js'
+export type {
+  InvokeOptions,
+  OutputEvent,
+  OutputOptions,
+  Run,
+  RunCounts,
+  RunFilter,
+  RunList,
+  RunSummary,
+  StartOptions,
+  WorkflowClient,
+} from './model/workflow/run-types.js'
+export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflow/task.js'
+export type { Task, TaskContext, TaskOptions } from './model/workflow/task-types.js'
 export type {
   ChildRuns,
   GraphNode,
@@ -123,5 +120,8 @@ export type {
   TaskStatus,
   Workflow,
   WorkflowOptions,
-} from './workflow/types.js'
-export { workflow } from './workflow/workflow.js'
+} from './model/workflow/types.js'
+export { workflow } from './model/workflow/workflow.js'
+export { type CreateAppOptions, createApp, type RunningApp } from './process/create-app.js'
+export { type AppConfig, defineApp } from './process/define-app.js'
+export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './runtime/diagnostics/check.js'

@@ -1,4 +1,4 @@
-import type { Arguments, Immutable, Result } from '../app/entity/types.js'
+import type { Arguments, Immutable, Result } from '../app/model/entity/types.js'
 import type { Duration } from '../common/base/parse-duration.js'
 import type { ClientError } from './errors.js'
 

@@ -1,4 +1,4 @@
-import { applyPatch, type Patch } from '../app/entity/patch/apply.js'
+import { applyPatch, type Patch } from '../app/model/entity/patch/apply.js'
 import { type ClientError, notify } from './errors.js'
 import type { Inputs } from './inputs.js'
 import type { RequestFields } from './protocol.js'

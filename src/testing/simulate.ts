@@ -1,5 +1,5 @@
-import { appLimits } from '../app/entity/limits.js'
-import type { App, AppDefinitions } from '../app/host/types.js'
+import type { App, AppDefinitions } from '../app/model/app-types.js'
+import { appLimits } from '../app/model/entity/limits.js'
 import { HoldfastClient } from '../client/holdfast.js'
 import type { Holdfast } from '../client/types.js'
 import { type ExpectedType, expectArgument, expectOptions, invalidArgument } from '../common/base/arguments.js'

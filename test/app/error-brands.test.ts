@@ -3,9 +3,9 @@ import { NonRetryableError, RejectedError, SkipBranch } from '../../src/app/inde
 import { HoldfastError } from '../../src/client/index.js'
 
 const CLASSES = [
-  { type: RejectedError, path: 'app/entity/outcome' },
-  { type: NonRetryableError, path: 'app/workflow/task' },
-  { type: SkipBranch, path: 'app/workflow/task' },
+  { type: RejectedError, path: 'app/model/entity/outcome' },
+  { type: NonRetryableError, path: 'app/model/workflow/task' },
+  { type: SkipBranch, path: 'app/model/workflow/task' },
   { type: HoldfastError, path: 'common/base/errors' },
 ]
 

@@ -13,13 +13,13 @@ import {
   task,
   workflow,
 } from '../../src/app/index.js'
-import { workflowOf } from '../../src/app/workflow/workflow.js'
+import { workflowOf } from '../../src/app/model/workflow/workflow.js'
 import { connect } from '../../src/browser/index.js'
 import { useView } from '../../src/browser/react.js'
 import { table } from '../../src/client/tables/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { simulate, testEntity } from '../../src/testing/index.js'
-import { liveRoom, Probe } from './host/live-fixture.js'
+import { liveRoom, Probe } from './runtime/entities/live-fixture.js'
 
 type Member =
   | ('send' | 'emit' | 'setTimer' | 'cancelTimer' | 'state' | 'names' | 'forEach' | 'live' | 'setInput' | 'info')

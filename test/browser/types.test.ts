@@ -2,7 +2,7 @@ import { expect, expectTypeOf, it } from 'vitest'
 import { expose } from '../../src/app/index.js'
 import { type Client, connect } from '../../src/browser/index.js'
 import { useView } from '../../src/browser/react.js'
-import { Board, type Config } from '../app/socket/fixtures.js'
+import { Board, type Config } from '../app/http/socket/fixtures.js'
 
 // The compiler checks these functions. They never run.
 void [exposedNames, otherNames, callWithoutTypes, useBoard]

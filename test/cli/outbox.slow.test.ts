@@ -2,7 +2,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type App, consumer, createApp, entity } from '../../src/app/index.js'
 import { connect } from '../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
-import { List } from '../app/host/fixtures.js'
+import { List } from '../app/runtime/entities/fixtures.js'
 import { CliHarness } from './harness.js'
 
 const Room = entity(

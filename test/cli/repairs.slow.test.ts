@@ -1,13 +1,13 @@
 // Follows the advice of the command line tool from a problem to its repair.
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import { Table } from '../../examples/realtime/table.js'
-import { leasesOf } from '../../src/app/host/app.js'
 import { createApp, type RunningApp } from '../../src/app/index.js'
+import { leasesOf } from '../../src/app/runtime/host/app.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
-import { bugs, exportAll, exportRoom, Room, upload } from '../app/console/chat.js'
+import { bugs, exportAll, exportRoom, Room, upload } from '../platform/console/chat.js'
 import { eventually } from '../support/eventually.js'
 import { CliHarness } from './harness.js'
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { RunHandle } from '../../src/app/host/caller/run.js'
 import { createApp, fn, limit, type RunningApp, workflow } from '../../src/app/index.js'
+import { RunHandle } from '../../src/app/runtime/caller/run.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { silentLogger } from '../../src/common/base/ports.js'

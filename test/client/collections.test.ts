@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { diff } from '../../src/app/entity/patch/diff.js'
+import { diff } from '../../src/app/model/entity/patch/diff.js'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import { isSafeMsgpack } from '../../src/common/base/msgpack.js'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { keys } from '../../src/app/entity/rows.js'
+import { keys } from '../../src/app/model/entity/rows.js'
 import type { Holdfast, KeyInput, ScanOptions } from '../../src/client/index.js'
 import { SimCluster } from '../../src/testing/simulator/cluster.js'
 

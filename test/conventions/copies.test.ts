@@ -7,7 +7,7 @@ import { packageVersion } from '../../src/common/process/package.js'
 import { parseSource, readSources, type SourceFile, visit } from './project.js'
 
 /** These modules are only in the server, or run in a process of their own. */
-const ONE_COPY = /\/(app\/(runner\/|console\/|watchdog-worker|subprocess\/main)|process\/free-ports)/
+const ONE_COPY = /\/(watchdog-worker|subprocess\/main|free-ports)/
 
 /** The module-level state that each copy may have for itself, by the reason. Other state needs `processWide`. */
 const STATE_PER_COPY = {
@@ -50,11 +50,11 @@ const UNBRANDED_CLASSES = {
 /** The files that read a private field of another object, by the reason. Others need a `Symbol.for` method. */
 const PRIVATE_ACCESS = {
   'the object was created by the same class': [
-    'src/app/entity/context.ts',
-    'src/app/host/caller/handle.ts',
-    'src/app/host/functions/step-promise.ts',
+    'src/app/model/entity/context.ts',
+    'src/app/runtime/caller/handle.ts',
+    'src/app/runtime/worker/functions/step-promise.ts',
   ],
-  'an object of another copy simply has no tag': ['src/app/entity/isolation/object-tags.ts'],
+  'an object of another copy simply has no tag': ['src/app/model/entity/isolation/object-tags.ts'],
 }
 
 const sources = readSources('src/app', 'src/client', 'src/common').filter(({ path }) => !ONE_COPY.test(path))

@@ -4,7 +4,16 @@ import { lineOf, parseSource, readSources, type SourceFile, visit } from './proj
 
 const { SyntaxKind } = ts
 
-const CHECKED = ['src/common', 'src/store', 'src/server', 'src/client', 'src/app', 'src/adapters', 'cli']
+const CHECKED = [
+  'src/common',
+  'src/store',
+  'src/server',
+  'src/client',
+  'src/app',
+  'src/platform',
+  'src/adapters',
+  'cli',
+]
 
 function isAssignment(node: ts.Node): node is ts.BinaryExpression {
   if (!ts.isBinaryExpression(node)) return false

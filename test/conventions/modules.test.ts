@@ -15,9 +15,10 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/client': { imports: ['src/common'] },
   'src/server': { imports: ['src/common', 'src/store', 'src/client'] },
   'src/app': { imports: ['src/common', 'src/client', 'src/browser/protocol.ts'] },
-  'src/browser': { imports: ['src/app/entity/patch/apply.ts'], types: ['src/app/entity/types.ts'] },
+  'src/platform': { imports: ['src/common', 'src/client', 'src/app'] },
+  'src/browser': { imports: ['src/app/model/entity/patch/apply.ts'], types: ['src/app/model/entity/types.ts'] },
   'src/testing': { imports: ['src'] },
-  cli: { imports: ['src/common', 'src/client', 'src/app', 'src/server', 'src/store/storage/lock.ts'] },
+  cli: { imports: ['src/common', 'src/client', 'src/app', 'src/platform', 'src/server', 'src/store/storage/lock.ts'] },
 
   'src/common/base': { imports: [] },
   'src/common/protocol': { imports: [] },
@@ -35,26 +36,23 @@ const RULES: Readonly<Record<string, ImportRule>> = {
     types: ['src/store/storage'],
   },
 
-  'src/app/entity': {
+  'src/app/model/entity': {
     imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts', 'src/client/data/value-json.ts'],
   },
-  'src/app/limit': { imports: ['src/app/entity'] },
-  'src/app/workflow': {
-    imports: ['src/client/data/values.ts', 'src/app/entity', 'src/app/limit'],
-    types: ['src/client/types.ts', 'src/client/transactions/types.ts', 'src/app/host/types.ts'],
-  },
-  'src/app/consumer': { imports: ['src/app/entity'] },
-  'src/app/schedule': { imports: ['src/app/entity', 'src/app/limit', 'src/app/workflow'] },
-  'src/app/host': {
+  'src/app/model/limit': { imports: ['src/app/model/entity'] },
+  'src/app/model/workflow': {
     imports: [
-      'src/app/entity',
-      'src/app/workflow',
-      'src/app/consumer',
-      'src/app/schedule',
-      'src/app/limit',
-      'src/client/transactions/callback-scope.ts',
-      'src/common/protocol/release.ts',
+      'src/client/data/values.ts',
+      'src/client/data/value-json.ts',
+      'src/app/model/entity',
+      'src/app/model/limit',
     ],
+    types: ['src/client/types.ts', 'src/client/transactions/types.ts', 'src/app/model/app-types.ts'],
+  },
+  'src/app/model/consumer': { imports: ['src/app/model/entity'] },
+  'src/app/model/schedule': { imports: ['src/app/model/entity', 'src/app/model/limit', 'src/app/model/workflow'] },
+  'src/app/runtime': {
+    imports: ['src/app/model', 'src/client/transactions/callback-scope.ts', 'src/common/protocol/release.ts'],
     types: ['src/client', 'src/common/access'],
   },
 }
@@ -78,9 +76,19 @@ function forbiddenImports({ path, imports }: SourceFile): string[] {
 }
 
 describe('imports between folders', () => {
-  it('src has eight folders', () => {
+  it('src has nine folders', () => {
     const folders = new Set(readSources('src').map(({ path }) => path.split('/')[1]))
-    expect([...folders]).toEqual(['adapters', 'app', 'browser', 'client', 'common', 'server', 'store', 'testing'])
+    expect([...folders]).toEqual([
+      'adapters',
+      'app',
+      'browser',
+      'client',
+      'common',
+      'platform',
+      'server',
+      'store',
+      'testing',
+    ])
   })
 
   it('a folder imports only the layers below it', () => {
@@ -109,60 +117,78 @@ describe('imports between folders', () => {
   })
 })
 
-const REPLICAS = 'src/store/replicas'
-
-/** The layers of src/store/replicas, lowest first. Layers of the same level may not import each other. */
-const REPLICA_LEVELS: readonly (readonly string[])[] = [
-  ['base'],
-  ['replica'],
-  ['node'],
-  ['requests', 'background'],
-  ['loop'],
-]
-
-/** The folders between src/store/replicas and the file: its layer, and its subfolder if it has one. */
-function replicaFoldersOf(path: string): string[] {
-  return path.split('/').slice(REPLICAS.split('/').length, -1)
+/** The layers of a folder, lowest first. Layers of the same level may not import each other. */
+const LEVELS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  'src/store/replicas': [['base'], ['replica'], ['node'], ['requests', 'background'], ['loop']],
+  'src/app': [['model'], ['runtime'], ['http'], ['process'], ['index.ts', 'raw.d.ts']],
+  'src/app/runtime': [
+    ['base'],
+    ['routing'],
+    ['storage'],
+    ['caller', 'owner', 'worker'],
+    ['drivers', 'diagnostics'],
+    ['host'],
+  ],
+  'src/platform': [['deploy'], ['runner', 'console']],
 }
 
-function replicaImportsOf({ path, imports }: SourceFile): string[] {
+function importsUnder(folder: string, { path, imports }: SourceFile): string[] {
   const targets = imports.flatMap(({ specifier }) => resolveImport(path, specifier) ?? [])
-  return targets.filter((target) => isUnder(target, [REPLICAS]))
+  return targets.filter((target) => isUnder(target, [folder]))
 }
 
-function layerViolations(source: SourceFile): string[] {
-  const [layer = ''] = replicaFoldersOf(source.path)
-  const level = REPLICA_LEVELS.findIndex((layers) => layers.includes(layer))
-  if (level === -1) return [`${source.path} is in no layer: move it to one of ${REPLICA_LEVELS.flat().join(', ')}`]
-  const permitted = [layer, ...REPLICA_LEVELS.slice(0, level).flat()].map((each) => `${REPLICAS}/${each}`)
-  return replicaImportsOf(source)
+function layerViolations(folder: string, source: SourceFile): string[] {
+  const levels = LEVELS[folder] ?? []
+  const [layer = ''] = posix.relative(folder, source.path).split('/')
+  const level = levels.findIndex((layers) => layers.includes(layer))
+  if (level === -1) return [`${source.path} is in no layer: move it to one of ${levels.flat().join(', ')}`]
+  const permitted = [layer, ...levels.slice(0, level).flat()].map((each) => `${folder}/${each}`)
+  return importsUnder(folder, source)
     .filter((target) => !isUnder(target, permitted))
     .map((target) => `${source.path} may not import ${target}: move what it needs down, or inject a callback`)
 }
 
+const REPLICAS = 'src/store/replicas'
+
 /** Finds cycles between the subfolders of the layers. A file that is in no subfolder counts as one of its own. */
 function subfolderCycles(files: readonly SourceFile[]): string[] {
-  const partOf = (path: string) => (replicaFoldersOf(path).length > 1 ? posix.dirname(path) : path)
+  const isInSubfolder = (path: string) => posix.relative(REPLICAS, path).split('/').length > 2
+  const partOf = (path: string) => (isInSubfolder(path) ? posix.dirname(path) : path)
   const graph = new Map<string, string[]>()
   for (const file of files) {
     const part = partOf(file.path)
-    const targets = replicaImportsOf(file).map(partOf)
+    const targets = importsUnder(REPLICAS, file).map(partOf)
     graph.set(part, [...(graph.get(part) ?? []), ...targets.filter((target) => target !== part)])
   }
   return cyclesIn(graph)
 }
 
-describe('the layers of src/store/replicas', () => {
-  const files = readSources(REPLICAS)
+describe('layers', () => {
   const importing = (path: string, specifier: string) =>
     parseSource({ path: `${REPLICAS}/${path}`, text: `import type { B } from '${specifier}'` })
 
-  it('every file is in a layer, and imports only that layer and lower ones', () => {
-    expect(files.flatMap(layerViolations)).toEqual([])
+  it.each(Object.keys(LEVELS))(
+    'every file of %s is in a layer, and imports only that layer and lower ones',
+    (folder) => {
+      expect(readSources(folder).flatMap((source) => layerViolations(folder, source))).toEqual([])
+    },
+  )
+
+  it.each(['caller', 'worker'])('drivers run on the owner, so they do not import the %s', (role) => {
+    const drivers = readSources('src/app/runtime/drivers')
+    expect(drivers.flatMap((source) => importsUnder(`src/app/runtime/${role}`, source))).toEqual([])
   })
 
-  it('there are no cycles between subfolders', () => {
-    expect(subfolderCycles(files)).toEqual([])
+  it.each(['app', 'platform'])('the folders of test/%s mirror the layers', (folder) => {
+    const paths = readSources(`test/${folder}`).map(({ path }) => posix.dirname(path))
+    const subfolders = new Set(paths.flatMap((path) => path.split('/')[2] ?? []))
+    // This table crosses all layers.
+    subfolders.delete('user-code')
+    expect(LEVELS[`src/${folder}`]?.flat()).toEqual(expect.arrayContaining([...subfolders]))
+  })
+
+  it('there are no cycles between the subfolders of src/store/replicas', () => {
+    expect(subfolderCycles(readSources(REPLICAS))).toEqual([])
   })
 
   it.each([
@@ -172,7 +198,7 @@ describe('the layers of src/store/replicas', () => {
     ['a loose file', 'a.ts', './base/b.js', 'is in no layer'],
     ['a folder that is no layer', 'misc/a.ts', '../base/b.js', 'is in no layer'],
   ])('the check detects %s', (_, path, specifier, message) => {
-    expect(layerViolations(importing(path, specifier))).toEqual([expect.stringContaining(message)])
+    expect(layerViolations(REPLICAS, importing(path, specifier))).toEqual([expect.stringContaining(message)])
   })
 
   it('the check detects two subfolders that import each other through different files', () => {
@@ -205,7 +231,7 @@ const restrictedPackages: readonly {
       'src/client/grpc/',
       'src/server/api/',
       'src/server/peers/',
-      'src/app/host-network.ts',
+      'src/app/process/host-network.ts',
     ],
     instead: 'go through src/common/grpc',
   },
@@ -219,13 +245,13 @@ const restrictedPackages: readonly {
     permittedIn: [
       'src/store/storage/',
       'cli/',
-      'src/app/watchdog-worker.ts',
-      'src/app/console/assets.ts',
+      'src/app/process/watchdog-worker.ts',
+      'src/platform/console/assets.ts',
       'src/app/http/assets.ts',
-      'src/app/deploy/bundle.ts',
-      'src/app/deploy/packaging/',
-      'src/app/runner/node/',
-      'src/app/subprocess/main.ts',
+      'src/platform/deploy/bundle.ts',
+      'src/platform/deploy/packaging/',
+      'src/platform/runner/node/',
+      'src/app/process/subprocess/main.ts',
       'src/server/backup/stores/open.ts',
       'src/common/security/certificates.ts',
       'src/common/grpc/declared-permissions.ts',

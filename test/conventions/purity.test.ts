@@ -9,17 +9,17 @@ const PURE_MODULES = [
   'src/store/kv',
   'src/store/placement',
   'src/common/range',
-  'src/app/entity',
-  'src/app/workflow',
-  'src/app/limit',
-  'src/app/consumer',
+  'src/app/model/entity',
+  'src/app/model/workflow',
+  'src/app/model/limit',
+  'src/app/model/consumer',
 ]
 /** Deterministic except for their ports, but they may use await and Buffers. */
 const PORT_MODULES = [
   'src/store/replicas',
   'src/client',
-  'src/app/host',
-  'src/app/runner',
+  'src/app/runtime',
+  'src/platform/runner',
   'src/app/http',
   'src/server/backup',
   'src/testing',
@@ -111,7 +111,7 @@ describe('pure folders', () => {
 describe('folders that run in the simulator', () => {
   const exceptions: readonly { readonly path: string; readonly name: RegExp; readonly why: string }[] = [
     { path: 'src/client/grpc/auth-connection.ts', name: /./, why: 'real gRPC, which the simulator replaces' },
-    { path: 'src/app/runner/node', name: /./, why: 'real processes, which the simulator replaces' },
+    { path: 'src/platform/runner/node', name: /./, why: 'real processes, which the simulator replaces' },
     { path: 'src/client/real-ports.ts', name: /./, why: "the SDK's real clock and random numbers" },
     {
       path: 'src/testing/simulator/world/scheduler.ts',

@@ -2,8 +2,8 @@ import { expect, it } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
 import { runnerCommand } from '../../cli/commands/runner.js'
 import type { Context } from '../../cli/context.js'
-import { renderRunnerMetrics } from '../../src/app/runner/node/metrics.js'
-import type { Runner } from '../../src/app/runner/types.js'
+import { renderRunnerMetrics } from '../../src/platform/runner/node/metrics.js'
+import type { Runner } from '../../src/platform/runner/types.js'
 import { readDeployFile } from './manifests.js'
 
 const pod = parseAllDocuments(readDeployFile('kubernetes/runner.yaml')).at(-1)!.toJS().spec.template.spec

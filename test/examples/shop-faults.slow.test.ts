@@ -7,7 +7,7 @@ import { carrier, type Parcel } from '../../examples/shop/carrier.js'
 import { type Line, type Order, Sku, totalCents } from '../../examples/shop/catalog.js'
 import { listOrders } from '../../examples/shop/orders.js'
 import { INITIAL_STOCK } from '../../examples/shop/stock.js'
-import { ownerOf, workerOf } from '../app/durable/fixtures.js'
+import { ownerOf, workerOf } from '../app/runtime/workflows/fixtures.js'
 import { isFullVolume } from '../support/volume.js'
 
 const { Account, Cart, checkout, migrate, Stock } = definitions

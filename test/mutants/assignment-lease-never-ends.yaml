@@ -1,7 +1,7 @@
 breaks: a host that cannot read its plan takes no new work
 standsFor: old code that starts tasks while it is cut off from the store
 edits:
-  - file: src/app/deploy/assignment.ts
+  - file: src/platform/deploy/assignment.ts
     text: |-
       this.#confirmedMs < ASSIGNMENT_LEASE_MS
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a shard's new owner finds every run that has a pending task
 standsFor: a run that hangs after a takeover
 edits:
-  - file: src/app/host/runs/driver.ts
+  - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
       for (const entry of bufferedEntries) if (entry[0] === 'busy') ids.push(entry[1], entry[2])
     replacement: |-

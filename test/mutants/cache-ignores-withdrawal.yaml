@@ -1,7 +1,7 @@
 breaks: a withdrawal discards a cached execution
 standsFor: a retried step whose failure is thrown again
 edits:
-  - file: src/app/host/functions/journaled-execution.ts
+  - file: src/app/runtime/worker/functions/journaled-execution.ts
     text: |-
       this.entries > 0 && missed.some(isWithdrawal)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a canary must stay up before it replaces the old hosts
 standsFor: a deploy that succeeds although its release crashes a second later
 edits:
-  - file: src/app/runner/rollout.ts
+  - file: src/platform/runner/rollout.ts
     text: |-
       isRollback ? 0 : spec.minHealthyMs
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a release becomes the candidate only when it is completely stored
 standsFor: a runner that loads half a bundle
 edits:
-  - file: src/app/deploy/operations.ts
+  - file: src/platform/deploy/operations.ts
     text: |-
       ({ lastReserved }) => ({ lastReserved: lastReserved + 1, candidate: null }),
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a run is not deleted while it has undelivered messages
 standsFor: retention that looks only at a run's status
 edits:
-  - file: src/app/host/runs/retention.ts
+  - file: src/app/runtime/drivers/runs/retention.ts
     text: |2
         if (pending.messages.size > 0) return false
     replacement: ''

@@ -1,13 +1,13 @@
 breaks: a commit with an unknown outcome is retried unchanged
 standsFor: rows that count as written because the first attempt, which lacked them, succeeded
 edits:
-  - file: src/app/host/owner/fence.ts
+  - file: src/app/runtime/owner/fence.ts
     text: |-
       summary: ShardSummary
     replacement: |-
       summary: ShardSummary
         takeQueuedRows: () => readonly RowWrite[] = () => []
-  - file: src/app/host/owner/fence.ts
+  - file: src/app/runtime/owner/fence.ts
     text: |-
       try {
     replacement: |-
@@ -16,12 +16,12 @@ edits:
             return operations
           }
           try {
-  - file: src/app/host/owner/fence.ts
+  - file: src/app/runtime/owner/fence.ts
     text: |-
       db.batch(operations, growingTimeout(attempt)),
     replacement: |-
       db.batch(attempt === 0 ? operations : withQueuedRows(), growingTimeout(attempt)),
-  - file: src/app/host/owner/commit-batcher.ts
+  - file: src/app/runtime/owner/commit-batcher.ts
     text: |-
       this.#events = events
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a consumer commits its cursor, rows and messages atomically
 standsFor: a batch that is lost in a crash after its cursor was committed
 edits:
-  - file: src/app/host/consumers/driver.ts
+  - file: src/app/runtime/drivers/consumers/driver.ts
     text: |-
       const step = (ctx: PartitionContext) => {
             record(ctx)

@@ -1,7 +1,7 @@
 breaks: an entity's later commits wait behind its dead-lettered commit
 standsFor: a dead-letter queue that breaks ordering
 edits:
-  - file: src/app/host/consumers/driver.ts
+  - file: src/app/runtime/drivers/consumers/driver.ts
     text: |-
       const deadLetters = new Set((await this.#state()).deadLetters.map(({ id }) => id))
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a delta includes the changes inside the array items that it moves
 standsFor: a change tracker that loses a write to an object whose index has changed
 edits:
-  - file: src/app/entity/delta/builder.ts
+  - file: src/app/model/entity/delta/builder.ts
     text: |-
       at++) this.#addInnerEdit(edits, at, before[at - start])
     replacement: |-

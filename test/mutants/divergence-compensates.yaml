@@ -1,7 +1,7 @@
 breaks: only a deliberate error fails a run
 standsFor: a bad deploy that refunds every open order
 edits:
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
     replacement: |-

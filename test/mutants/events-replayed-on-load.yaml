@@ -1,7 +1,7 @@
 breaks: loading an entity applies the stored deltas, and runs no reducer
 standsFor: a deploy that changes a reducer, and with it the state that was acknowledged earlier
 edits:
-  - file: src/app/entity/machine.ts
+  - file: src/app/model/entity/machine.ts
     text: |-
       for (const delta of commit.deltas ?? []) this.#state = applyDelta(this.#state, decode(delta), this.#cost)
     replacement: |-

@@ -2,7 +2,7 @@ breaks: an id that has rows is in its owner's memory, in the filter of stored id
 standsFor: an evicted entity that starts again from its initial state
 quickSeed: 1
 edits:
-  - file: src/app/host/owner/shard.ts
+  - file: src/app/runtime/owner/shard.ts
     text: |-
       this.storedIds.onEvicted(key.id)
     replacement: ''

@@ -1,7 +1,7 @@
 breaks: the failure that defines a rollback's generation stays in the plan
 standsFor: an app that never starts again after an outage of its database
 edits:
-  - file: src/app/runner/rollout.ts
+  - file: src/platform/runner/rollout.ts
     text: |-
       return isRollback ? plan : fail(observation, release)
     replacement: |-

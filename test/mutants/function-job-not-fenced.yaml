@@ -1,12 +1,12 @@
 breaks: only the current job of a function appends to its journal
 standsFor: a zombie whose turns are mixed with those of its successor
 edits:
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       if (job.host !== report.host || job.serial !== report.serial) return 'fenced'
     replacement: |-
       if (job.host !== report.host || job.serial !== report.serial) return 'new'
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       report.sequence === 1 && report.claimId === claimId && report.entries === entries ? 'new' : 'fenced'
     replacement: |-

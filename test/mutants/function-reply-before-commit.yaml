@@ -3,7 +3,7 @@ standsFor: a charge that a cancellation does not know of
 simulation: functions
 quickSeed: 1
 edits:
-  - file: src/app/host/runs/driver.ts
+  - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
       this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
     replacement: |-

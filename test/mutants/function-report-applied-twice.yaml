@@ -1,12 +1,12 @@
 breaks: a repeated report of a function only gets the current state
 standsFor: a turn that is committed twice after a lost reply
 edits:
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       report.sequence > job.sequence ? 'new' : 'repeated'
     replacement: |-
       report.sequence >= job.sequence ? 'new' : 'repeated'
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       turn.node === undefined ? needsFirstTurn(state) : delivered?.delivery === 'ready'
     replacement: |-

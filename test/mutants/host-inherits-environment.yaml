@@ -1,7 +1,7 @@
 breaks: a host inherits nothing from the runner's environment
 standsFor: an app that finds the runner's password in its variables
 edits:
-  - file: src/app/runner/node/child-process.ts
+  - file: src/platform/runner/node/child-process.ts
     text: |-
       const child = spawnNodeGroup(args, env)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a host is killed when its resident memory exceeds the limit
 standsFor: a leak of buffers, which no heap limit covers, that exhausts the machine
 edits:
-  - file: src/app/runner/node/child-process.ts
+  - file: src/platform/runner/node/child-process.ts
     text: |-
       if (usedMb <= limitMb) return
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a call whose idempotency key has no time is looked up before it runs
 standsFor: a retried payment that is charged twice after a failover
 edits:
-  - file: src/app/host/owner/search.ts
+  - file: src/app/runtime/owner/search.ts
     text: |-
       return found === null || recent.mayHaveRun({ id: call.id, issuedAt: 0 }, searchedUpTo)
     replacement: |-

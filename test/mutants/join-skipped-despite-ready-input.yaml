@@ -1,7 +1,7 @@
 breaks: a task with optional inputs is skipped only if all its inputs are skipped
 standsFor: a skipped branch that also skips the join after it
 edits:
-  - file: src/app/workflow/advance.ts
+  - file: src/app/model/workflow/advance.ts
     text: |-
       return skipped > 0 && ready === 0 ? 'skipped' : 'ready'
     replacement: |-

@@ -2,7 +2,7 @@ breaks: a large value is kept as long as its root run
 standsFor: a parent that is stuck because its child was erased
 simulation: workflows
 edits:
-  - file: src/app/host/values/liveness.ts
+  - file: src/app/runtime/storage/values/liveness.ts
     text: |-
       if (child !== undefined) return !hasDropped(
     replacement: |-

@@ -3,7 +3,7 @@ standsFor: a store that grows with every run
 simulation: workflows
 quickSeed: 10
 edits:
-  - file: src/app/host/values/liveness.ts
+  - file: src/app/runtime/storage/values/liveness.ts
     text: |-
       if (root === undefined || root.startedAt
     replacement: |-

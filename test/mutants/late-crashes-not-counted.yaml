@@ -1,7 +1,7 @@
 breaks: repeated crashes of a new release roll it back
 standsFor: a memory leak that keeps an app crashing
 edits:
-  - file: src/app/runner/rollout.ts
+  - file: src/platform/runner/rollout.ts
     text: |-
       plan.bake.crashes + Number(hasServingHostCrashed(observation))
     replacement: |-

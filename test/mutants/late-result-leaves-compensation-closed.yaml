@@ -1,7 +1,7 @@
 breaks: a success that follows its compensation makes the run stuck
 standsFor: a charge that lands after its refund, unnoticed
 edits:
-  - file: src/app/workflow/compensation.ts
+  - file: src/app/model/workflow/compensation.ts
     text: |-
       node.missedLateResult = true
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: all runs acquire limits in the same order, those with keys first
 standsFor: two steps that wait for each other
 edits:
-  - file: src/app/workflow/permit-state.ts
+  - file: src/app/model/workflow/permit-state.ts
     text: |-
       isShared(a) - isShared(b) || (a.id < b.id ? -1 : 1)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a run that has ended holds no permit
 standsFor: a terminated run that blocks its limit for ever
 edits:
-  - file: src/app/workflow/permit-state.ts
+  - file: src/app/model/workflow/permit-state.ts
     text: |-
       if (number === undefined) return !isFinished(run.status)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a full queue loses no request
 standsFor: a step that waits for ever behind a long backlog
 edits:
-  - file: src/app/limit/limiter.ts
+  - file: src/app/model/limit/limiter.ts
     text: |-
       putRow(ctx, queue.front.at(-1)!)
     replacement: |-

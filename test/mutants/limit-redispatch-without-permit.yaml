@@ -1,7 +1,7 @@
 breaks: a job that is dispatched again needs a new permit
 standsFor: a rate that is exceeded after a crash
 edits:
-  - file: src/app/workflow/reducers.ts
+  - file: src/app/model/workflow/reducers.ts
     text: |-
       if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
     replacement: |-

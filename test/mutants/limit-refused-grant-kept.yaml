@@ -1,7 +1,7 @@
 breaks: a grant that its run refuses is freed
 standsFor: a permit that no run will release
 edits:
-  - file: src/app/limit/limiter.ts
+  - file: src/app/model/limit/limiter.ts
     text: |-
       else ctx.emit('released', name)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a cancelled attempt keeps its permit until its handler ends
 standsFor: two handlers under a concurrency of 1
 edits:
-  - file: src/app/workflow/advance.ts
+  - file: src/app/model/workflow/advance.ts
     text: |-
       Boolean(run.permits?.length)
     replacement: |-

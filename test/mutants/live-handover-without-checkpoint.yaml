@@ -2,7 +2,7 @@ breaks: a shard is released only after its last checkpoints
 standsFor: a match that jumps back at every deploy
 simulation: realtime
 edits:
-  - file: src/app/host/owner/live/ticker.ts
+  - file: src/app/runtime/owner/live/ticker.ts
     text: |-
       if (this.#shard.phase === 'owned') for
     replacement: |-

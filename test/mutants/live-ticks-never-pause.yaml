@@ -2,7 +2,7 @@ breaks: ticks pause while a write has been waiting for two seconds
 standsFor: a host without a store that plays on, and loses the whole match
 simulation: realtime
 edits:
-  - file: src/app/host/owner/live/ticker.ts
+  - file: src/app/runtime/owner/live/ticker.ts
     text: |-
       const WRITE_WAIT_MS_MAX = 2_000
     replacement: |-

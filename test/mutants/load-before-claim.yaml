@@ -1,14 +1,14 @@
 breaks: entities are loaded only after the claim of their shard is acknowledged
 standsFor: two histories with the same revision numbers (akka-core#30604)
 edits:
-  - file: src/app/host/owner/shard.ts
+  - file: src/app/runtime/owner/shard.ts
     text: |-
       const finish = (action: () => void) => {
     replacement: |-
       const earlyRead = this.phase === 'claiming' ? read() : null
           earlyRead?.catch(() => {})
           const finish = (action: () => void) => {
-  - file: src/app/host/owner/shard.ts
+  - file: src/app/runtime/owner/shard.ts
     text: |-
       retryTransient(this.host.ports, isOwned, () => read().catch(rethrowExpiredScan))
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: the results of a map are in the order of its items
 standsFor: results that are appended as they arrive
 edits:
-  - file: src/app/workflow/children.ts
+  - file: src/app/model/workflow/children.ts
     text: |-
       children.results[item] = result.value
     replacement: |-

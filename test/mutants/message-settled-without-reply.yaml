@@ -2,7 +2,7 @@ breaks: a message stays pending until its receiver has answered
 standsFor: a payment that is lost when its first attempt fails
 quickSeed: 2
 edits:
-  - file: src/app/host/owner/outbox.ts
+  - file: src/app/runtime/owner/outbox.ts
     text: |-
       if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
     replacement: |-

@@ -10,12 +10,9 @@ const SIMULATIONS = [
   ['ttl', /^src\/(client\/locks|store\/.*\bttl|server\/backup\/chunks)\b/],
   ['buckets', /^src\/client\/buckets\b/],
   ['tables', /^src\/client\/tables\b/],
-  ['serverless', /^src\/app\/(deploy|runner|schedule|host\/routing\/waker)\b/],
-  ['functions', /^src\/app\/(workflow|host)\/functions\b/],
-  [
-    'workflows',
-    /^src\/app\/(workflow|consumer|limit|host\/limits|host\/runs|host\/values|host\/consumers|entity\/shard-summary)\b/,
-  ],
+  ['serverless', /^src\/(platform|app\/model\/schedule|app\/runtime\/routing\/waker)\b/],
+  ['functions', /^src\/app\/.*\/(functions|journal-\w+|transaction-resolver)\b/],
+  ['workflows', /^src\/app\/.*\/(workflow|consumers?|limit|drivers|worker|values(?=\/)|step-key|shard-summary)\b/],
   ['entities', /^src\/app\//],
 ] as const
 

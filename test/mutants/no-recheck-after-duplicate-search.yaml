@@ -1,7 +1,7 @@
 breaks: recent calls are checked again after the log has been searched for a duplicate
 standsFor: two copies of a call that pass the duplicate check concurrently
 edits:
-  - file: src/app/host/owner/search.ts
+  - file: src/app/runtime/owner/search.ts
     text: |-
       if (found?.has(call.id)) return false
     replacement: |-

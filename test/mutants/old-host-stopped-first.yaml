@@ -1,7 +1,7 @@
 breaks: an old host stops only when its replacement is ready
 standsFor: downtime at every deploy
 edits:
-  - file: src/app/runner/plan.ts
+  - file: src/platform/runner/plan.ts
     text: |-
       : serving).slice(0, count - ready)
     replacement: |-

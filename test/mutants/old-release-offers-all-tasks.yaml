@@ -1,7 +1,7 @@
 breaks: an earlier release runs only the tasks that the active one lacks
 standsFor: a fixed bug that keeps happening
 edits:
-  - file: src/app/deploy/releases.ts
+  - file: src/platform/deploy/releases.ts
     text: |-
       return [release, ids]
     replacement: |-

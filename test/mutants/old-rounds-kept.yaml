@@ -1,7 +1,7 @@
 breaks: the rounds before the previous one are erased
 standsFor: an endless function that fills the disk
 edits:
-  - file: src/app/host/functions/journal-cleaner.ts
+  - file: src/app/runtime/drivers/runs/journal-cleaner.ts
     text: |-
       if (round < 2) return
     replacement: |-

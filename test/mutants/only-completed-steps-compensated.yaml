@@ -1,7 +1,7 @@
 breaks: every step that has started is compensated
 standsFor: a charge that timed out but went through, and is kept
 edits:
-  - file: src/app/workflow/compensation.ts
+  - file: src/app/model/workflow/compensation.ts
     text: |-
       if (spec.type === 'task') return 'run'
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a function gets a copy of each result
 standsFor: a change to a result that a later replay sees
 edits:
-  - file: src/app/host/functions/execution.ts
+  - file: src/app/runtime/worker/functions/execution.ts
     text: |-
       open?.promise.settle('fulfilled', cloneRunValue(value))
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a query is answered only if no newer owner of its shard has committed
 standsFor: a replaced owner that keeps answering from memory
 edits:
-  - file: src/app/host/owner/ownership-checker.ts
+  - file: src/app/runtime/owner/ownership-checker.ts
     text: |-
       if (epoch !== undefined && this.#epochs.get(shard) === epoch) confirmed(shard)
     replacement: |-

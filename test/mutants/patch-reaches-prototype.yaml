@@ -2,7 +2,7 @@ breaks: a patch changes only the value that it is applied to
 standsFor: a path through __proto__, which gives a view an inherited property instead of an error
 simulation: realtime
 edits:
-  - file: src/app/entity/patch/apply.ts
+  - file: src/app/model/entity/patch/apply.ts
     text: |-
       const child = Object.hasOwn(parent, name) ? parent[name] : undefined
     replacement: |-

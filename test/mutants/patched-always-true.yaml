@@ -1,7 +1,7 @@
 breaks: patched is false in a run that has passed it under older code
 standsFor: a guarded change that makes all open runs diverge
 edits:
-  - file: src/app/host/functions/execution.ts
+  - file: src/app/runtime/worker/functions/execution.ts
     text: |-
       this.#patches.set(name, this.#mark(name, true))
     replacement: |-

@@ -2,7 +2,7 @@ breaks: an owner counts sweeps instead of time
 standsFor: players who are disconnected because the host was paused
 simulation: realtime
 edits:
-  - file: src/app/host/owner/presence/sweeper.ts
+  - file: src/app/runtime/owner/presence/sweeper.ts
     text: |-
       this.#stopTimer ??= every(this.#ports.clock, SWEEP_MS, () => this.#sweep())
     replacement: |-

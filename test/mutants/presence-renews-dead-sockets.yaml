@@ -2,7 +2,7 @@ breaks: a server renews only the leases of clients that have recently responded
 standsFor: a player who stays in a room long after its connection has died
 simulation: realtime
 edits:
-  - file: src/app/host/caller/leases.ts
+  - file: src/app/runtime/caller/leases.ts
     text: |-
       state === 'held' && holder.isResponsive()
     replacement: |-

@@ -2,7 +2,7 @@ breaks: a new owner grants every stored caller a fresh lease
 standsFor: players who are disconnected by a failover
 simulation: realtime
 edits:
-  - file: src/app/host/owner/presence/entity-presence.ts
+  - file: src/app/runtime/owner/presence/entity-presence.ts
     text: |-
       untilSweep: this.#leases.sweeps + sweepsIn(LEASE_MS)
     replacement: |-

@@ -2,7 +2,7 @@ breaks: an entity with present callers has an entry in the timer index
 standsFor: ghosts in a room whose owner and players have vanished together
 simulation: realtime
 edits:
-  - file: src/app/entity/pending-work.ts
+  - file: src/app/model/entity/pending-work.ts
     text: |-
       if (this.present.size > 0) return 0
     replacement: |-

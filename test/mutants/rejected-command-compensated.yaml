@@ -1,7 +1,7 @@
 breaks: a command that was rejected is not compensated
 standsFor: a refund of a declined charge
 edits:
-  - file: src/app/workflow/compensation.ts
+  - file: src/app/model/workflow/compensation.ts
     text: |-
       if (status === 'completed') return 'run'
     replacement: |-

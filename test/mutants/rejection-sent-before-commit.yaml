@@ -2,7 +2,7 @@ breaks: no reply, not even a rejection, is sent before the state that it depends
 standsFor: a player told "not your turn" because of a bet that was never committed
 quickSeed: 2
 edits:
-  - file: src/app/host/owner/activation.ts
+  - file: src/app/runtime/owner/activation.ts
     text: |-
       this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes }))
     replacement: |-

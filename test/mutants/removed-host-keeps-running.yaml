@@ -1,7 +1,7 @@
 breaks: a host that is not in the plan drains by itself
 standsFor: old code that keeps answering while its runner is paused
 edits:
-  - file: src/app/deploy/assignment.ts
+  - file: src/platform/deploy/assignment.ts
     text: |-
       if (this.#hasSeenRows && !isWanted) {
     replacement: |-

@@ -2,7 +2,7 @@ breaks: a replay delivers outcomes in the order of the journal
 standsFor: a Promise.race that has another winner after a crash
 quickSeed: 2
 edits:
-  - file: src/app/host/functions/journaled-execution.ts
+  - file: src/app/runtime/worker/functions/journaled-execution.ts
     text: |-
       const turns = validTurns(missed).map(([, turn]) => turn)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a turn delivers exactly one outcome
 standsFor: parallel branches that interleave differently in a replay
 edits:
-  - file: src/app/host/functions/replay.ts
+  - file: src/app/runtime/worker/functions/replay.ts
     text: |-
       await execution.replayTurn(loaded === undefined ? turn : { ...turn, outcome: loaded })
     replacement: |-

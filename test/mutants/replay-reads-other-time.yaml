@@ -1,7 +1,7 @@
 breaks: a replayed turn has the time of the recorded one
 standsFor: a deadline that moves with every replay
 edits:
-  - file: src/app/host/functions/execution.ts
+  - file: src/app/runtime/worker/functions/execution.ts
     text: |-
       this.#runTurn(recorded.at, recorded.outcome, recorded)
     replacement: |-

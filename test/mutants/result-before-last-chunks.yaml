@@ -3,7 +3,7 @@ standsFor: an answer that lacks its last words
 simulation: workflows
 quickSeed: 3
 edits:
-  - file: src/app/host/runs/execution.ts
+  - file: src/app/runtime/worker/execution.ts
     text: |-
       this.#output === null || this.#output.isEmpty
     replacement: |-

@@ -30,14 +30,14 @@ describe('the tests that run against mutants', () => {
 describe('a mutant', () => {
   it.each([
     ['src/store/raft/', undefined],
-    ['src/app/entity/machine.ts', 'entities'],
-    ['src/app/host/owner/', 'entities'],
-    ['src/app/entity/shard-summary.ts', 'workflows'],
-    ['src/app/runner/', 'serverless'],
-    ['src/app/workflow/', 'workflows'],
-    ['src/app/consumer/', 'workflows'],
-    ['src/app/host/runs/', 'workflows'],
-    ['src/app/host/consumers/', 'workflows'],
+    ['src/app/model/entity/machine.ts', 'entities'],
+    ['src/app/runtime/owner/', 'entities'],
+    ['src/app/model/entity/shard-summary.ts', 'workflows'],
+    ['src/platform/runner/', 'serverless'],
+    ['src/app/model/workflow/', 'workflows'],
+    ['src/app/model/consumer/', 'workflows'],
+    ['src/app/runtime/drivers/runs/', 'workflows'],
+    ['src/app/runtime/drivers/consumers/', 'workflows'],
   ])('in %s is assigned the simulation that runs that code', (path, simulation) => {
     expect(existsSync(join(root, path))).toBe(true)
     expect(mutantOf(path).simulation).toBe(simulation)

@@ -1,7 +1,7 @@
 breaks: a sleeping app wakes for its timer index
 standsFor: timers that never fire after scaling to zero
 edits:
-  - file: src/app/runner/next-due.ts
+  - file: src/platform/runner/next-due.ts
     text: |-
       this.#first(keys.index(shard, 'timers')),
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: the work of a sleeping app is read again every minute
 standsFor: a late commit by a host that was taken for dead
 edits:
-  - file: src/app/runner/due-tracker.ts
+  - file: src/platform/runner/due-tracker.ts
     text: |-
       const ASLEEP_INTERVAL_MS = 60_000
     replacement: |-

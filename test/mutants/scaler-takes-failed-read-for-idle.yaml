@@ -1,7 +1,7 @@
 breaks: a failed read of an app's work is repeated
 standsFor: an app that sleeps through its work after a store outage
 edits:
-  - file: src/app/runner/due-tracker.ts
+  - file: src/platform/runner/due-tracker.ts
     text: |-
       throw error
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a signal leaves the queue only in the turn that delivers it
 standsFor: an acknowledged signal that is neither received nor listed as unread
 edits:
-  - file: src/app/workflow/functions/state.ts
+  - file: src/app/model/workflow/functions/state.ts
     text: |-
       if (node.delivery === 'ready') abandon(run, node)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: snapshots keep the old version until a handler of the new version has succeeded
 standsFor: a canary that has acknowledged nothing, but leaves entities that the old version cannot load
 edits:
-  - file: src/app/entity/machine.ts
+  - file: src/app/model/entity/machine.ts
     text: |-
       if (this.#unmigrated === null) return snapshot
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: only the result of a task's current job is accepted
 standsFor: a result from before a rerun, computed from the old inputs
 edits:
-  - file: src/app/workflow/jobs.ts
+  - file: src/app/model/workflow/jobs.ts
     text: |-
       run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: starting hosts count as capacity
 standsFor: a burst of processes at every cold start
 edits:
-  - file: src/app/runner/plan.ts
+  - file: src/platform/runner/plan.ts
     text: |-
       for (let hosts = current.length; hosts < wanted; hosts++)
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: suspending a function never rejects its promises
 standsFor: catch and finally blocks that run whenever a function waits
 edits:
-  - file: src/app/host/functions/execution.ts
+  - file: src/app/runtime/worker/functions/execution.ts
     text: |-
       isOpen(step: string): boolean {
     replacement: |-
@@ -10,7 +10,7 @@ edits:
       }
 
       isOpen(step: string): boolean {
-  - file: src/app/host/functions/function-job.ts
+  - file: src/app/runtime/worker/functions/function-job.ts
     text: |-
       this.#host.drop(this)
     replacement: |-

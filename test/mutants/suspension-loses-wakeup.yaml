@@ -2,12 +2,12 @@ breaks: an outcome that races with a suspension gets a new job
 standsFor: a run that waits forever for a result that it has
 quickSeed: 1
 edits:
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       if (report.state === 'idle' && hasMoreWork) return refusal
     replacement: |-
       if (report.state === 'idle' && hasMoreWork && run.function!.ready.length === 0) return refusal
-  - file: src/app/workflow/functions/reducers.ts
+  - file: src/app/model/workflow/functions/reducers.ts
     text: |-
       setStatus(run.nodes[FUNCTION_NODE]!, 'pending', at)
           advance(run, at)

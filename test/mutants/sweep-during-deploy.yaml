@@ -1,7 +1,7 @@
 breaks: no chunk is deleted while a deploy may be reusing it
 standsFor: a release that loses files because an older one was deleted during its upload
 edits:
-  - file: src/app/deploy/release-data.ts
+  - file: src/platform/deploy/release-data.ts
     text: |-
       if (isDeploying) return
     replacement: |-

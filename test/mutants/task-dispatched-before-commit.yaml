@@ -1,7 +1,7 @@
 breaks: a task is dispatched only after the step that scheduled it is committed
 standsFor: side effects of a run that was never started
 edits:
-  - file: src/app/host/runs/driver.ts
+  - file: src/app/runtime/drivers/runs/driver.ts
     text: |-
       this.#afterConfirmation(() => {
               for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)

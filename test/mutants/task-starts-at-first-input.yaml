@@ -2,7 +2,7 @@ breaks: a task starts only once all its inputs are ready
 standsFor: a join that is started by whichever input arrives first
 quickSeed: 1
 edits:
-  - file: src/app/workflow/advance.ts
+  - file: src/app/model/workflow/advance.ts
     text: |-
       if (missing > 0) return 'missing'
     replacement: |-

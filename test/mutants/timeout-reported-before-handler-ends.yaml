@@ -1,7 +1,7 @@
 breaks: an attempt ends only when its handler does
 standsFor: a refund that overtakes a charge which has timed out
 edits:
-  - file: src/app/host/runs/execution.ts
+  - file: src/app/runtime/worker/execution.ts
     text: |-
       this.#signal(fault.error)
     replacement: |-

@@ -1,13 +1,13 @@
 breaks: an entity has a timer index entry as long as it has pending work
 standsFor: reminders that never fire once their host is gone (dapr#6896)
 edits:
-  - file: src/app/entity/machine.ts
+  - file: src/app/model/entity/machine.ts
     text: |-
       write(pending.wakeAt, null)
     replacement: |-
       const wasSet = pending.wakeAt !== null
           write(pending.wakeAt, null)
-  - file: src/app/entity/machine.ts
+  - file: src/app/model/entity/machine.ts
     text: |-
       write(pending.wakeAt, NO_VALUE)
     replacement: |-

@@ -2,6 +2,6 @@ breaks: a transaction step fails only once the owner has found no result row
 standsFor: a function that is told of a failure, although the transaction has committed
 simulation: functions
 edits:
-  - file: src/app/workflow/reducers.ts
+  - file: src/app/model/workflow/reducers.ts
     text: if (e.isDeferral)
     replacement: delete node.isInDoubt; if (e.isDeferral)

@@ -1,12 +1,12 @@
 breaks: a stopping run accepts results, but no turns
 standsFor: a cancelled run that asks for further steps
 edits:
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       const isOpen = run.stop === undefined && isCurrentJob(run, report.jobId)
     replacement: |-
       const isOpen = isCurrentJob(run, report.jobId)
-  - file: src/app/workflow/functions/reports.ts
+  - file: src/app/model/workflow/functions/reports.ts
     text: |-
       delivered?.delivery === 'ready'
     replacement: |-

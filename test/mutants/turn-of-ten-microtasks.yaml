@@ -1,7 +1,7 @@
 breaks: a turn ends when the microtask queue is empty
 standsFor: a function that fails once it has a few more layers of async helpers
 edits:
-  - file: src/app/host/functions/microtasks.ts
+  - file: src/app/runtime/worker/functions/microtasks.ts
     text: |-
       void Promise.resolve().then(() => process.nextTick(action))
     replacement: |-

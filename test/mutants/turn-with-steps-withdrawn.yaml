@@ -1,12 +1,12 @@
 breaks: a turn that has asked for steps is never withdrawn
 standsFor: a retry that goes on as if nothing had been refunded
 edits:
-  - file: src/app/host/functions/replay.ts
+  - file: src/app/runtime/worker/functions/replay.ts
     text: |-
       if (delivery!.steps.length > 0) return null
     replacement: |-
       if (delivery === undefined) return null
-  - file: src/app/workflow/functions/reducers.ts
+  - file: src/app/model/workflow/functions/reducers.ts
     text: |-
       node.status !== 'completed' && askedForNothing &&
     replacement: |-

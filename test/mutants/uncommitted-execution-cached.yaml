@@ -1,7 +1,7 @@
 breaks: the cache holds only executions whose turns are all committed
 standsFor: a function that continues from a turn that its run has refused
 edits:
-  - file: src/app/host/functions/function-job.ts
+  - file: src/app/runtime/worker/functions/function-job.ts
     text: |-
       this.#end(isInStep && reply.isSuspended === true)
     replacement: |-

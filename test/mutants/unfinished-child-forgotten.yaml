@@ -1,7 +1,7 @@
 breaks: a parent undoes the work of a stopped child that has no compensations
 standsFor: a cancelled order that keeps what a child has taken
 edits:
-  - file: src/app/workflow/outgoing.ts
+  - file: src/app/model/workflow/outgoing.ts
     text: |-
       const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
     replacement: |-

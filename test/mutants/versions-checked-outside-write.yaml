@@ -1,7 +1,7 @@
 breaks: a release is checked against the spec that it replaces
 standsFor: a rollback below an entity version that a concurrent deploy has raised
 edits:
-  - file: src/app/deploy/operations.ts
+  - file: src/platform/deploy/operations.ts
     text: |-
       return updateSpec(context, change, () => markers)
     replacement: |-

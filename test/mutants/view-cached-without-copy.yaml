@@ -1,13 +1,13 @@
 breaks: a view is compared with a copy of its previous value
 standsFor: a view that shares objects with the state and so never appears to change (colyseus/schema#115)
 edits:
-  - file: src/app/host/owner/watchers.ts
+  - file: src/app/runtime/owner/watchers.ts
     text: |-
       readonly #feeds = new Map<string, WatchFeed>()
     replacement: |-
       readonly #feeds = new Map<string, WatchFeed>()
         readonly #lastValues = new WeakMap<WatchFeed, unknown>()
-  - file: src/app/host/owner/watchers.ts
+  - file: src/app/runtime/owner/watchers.ts
     text: |-
       const { view, args } = feed
     replacement: |-

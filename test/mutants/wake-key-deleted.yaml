@@ -1,7 +1,7 @@
 breaks: callers can tell that a sleeping app is deployed
 standsFor: a call during a shutdown that never gets a host
 edits:
-  - file: src/app/runner/scaler.ts
+  - file: src/platform/runner/scaler.ts
     text: |-
       { put: key, value: plan, ifVersion: basis.plan },
     replacement: |-

@@ -1,7 +1,7 @@
 breaks: a waiting caller keeps rewriting the wake key
 standsFor: requests that time out while an app scales down (knative/serving#2078)
 edits:
-  - file: src/app/host/routing/waker.ts
+  - file: src/app/runtime/routing/waker.ts
     text: |-
       if (nowMs >= this.#nextWakeMs) {
     replacement: |-

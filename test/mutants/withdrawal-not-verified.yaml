@@ -1,7 +1,7 @@
 breaks: a turn is withdrawn only if the rest of the journal replays without it
 standsFor: a retry that leaves a journal which no code can replay
 edits:
-  - file: src/app/host/functions/replay.ts
+  - file: src/app/runtime/worker/functions/replay.ts
     text: |-
       return trial.fault === null ? { step, withdraws } : null
     replacement: |-

@@ -3,7 +3,7 @@ standsFor: text of a worker that was presumed lost, mixed into that of its repla
 simulation: workflows
 quickSeed: 3
 edits:
-  - file: src/app/host/runs/outputs.ts
+  - file: src/app/runtime/drivers/runs/outputs.ts
     text: |-
       if (isWriter(node, report)) return 'append'
     replacement: |-

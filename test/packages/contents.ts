@@ -81,7 +81,7 @@ export function contentsSuite(): void {
 
     it('has stack traces that name its functions and source files', async () => {
       const { task } = await loadCopy(sdkOnly.path)
-      const stack = expect.stringMatching(/at expectName .*\/src\/app\/entity\/definition\.js:\d+/)
+      const stack = expect.stringMatching(/at expectName .*\/src\/app\/model\/entity\/definition\.js:\d+/)
       expect(() => task('no name', () => {})).toThrow(expect.objectContaining({ stack }))
     })
 
@@ -100,11 +100,6 @@ export function contentsSuite(): void {
       expect(await sdkOnly.run(`cd ${adapter}; node --input-type=commonjs -e "${code}"`)).toBe(`${exported}\n`)
       expect(readJson(join(modules, 'holdfast/package.json')).peerDependenciesMeta[peer]).toEqual({ optional: true })
     })
-
-    it('says which package toSvg needs', async () => {
-      const { toSvg } = await loadCopy(sdkOnly.path)
-      await expect(toSvg({ nodes: [], edges: [] } as never)).rejects.toThrow('npm install @dagrejs/dagre')
-    })
   })
 
   describe('the server', () => {
@@ -118,9 +113,8 @@ export function contentsSuite(): void {
       const inSdk = new Set(modulesIn('holdfast'))
       const repeated = modulesIn('holdfast-server').filter((module) => inSdk.has(module))
       expect(repeated.sort()).toEqual([
-        'src/app/console/drawing',
-        'src/app/monitoring/prometheus',
-        'src/app/monitoring/server',
+        'src/app/process/monitoring/prometheus',
+        'src/app/process/monitoring/server',
         'src/common/process/process-metrics',
       ])
     })

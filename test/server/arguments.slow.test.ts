@@ -7,7 +7,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import * as server from '../../src/server/index.js'
 import { checkLocality } from '../../src/server/node/locality.js'
 import * as testing from '../../src/testing/index.js'
-import { List } from '../app/host/fixtures.js'
+import { List } from '../app/runtime/entities/fixtures.js'
 import { ModelCluster } from '../client/model-cluster.js'
 
 type Args = readonly unknown[]

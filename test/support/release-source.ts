@@ -1,5 +1,5 @@
-import { type BundleOptions, bundleApp } from '../../src/app/deploy/bundle.js'
-import type { ReleaseSource } from '../../src/app/runner/ports.js'
+import { type BundleOptions, bundleApp } from '../../src/platform/deploy/bundle.js'
+import type { ReleaseSource } from '../../src/platform/runner/ports.js'
 
 /** Bundles a file, and presents it as a runner would get it from the store. */
 export async function releaseSourceOf(file: string, options?: BundleOptions): Promise<ReleaseSource> {

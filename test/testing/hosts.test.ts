@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { entity } from '../../src/app/entity/definition.js'
+import { entity } from '../../src/app/model/entity/definition.js'
 import { type SimulatedHost, simulate } from '../../src/testing/index.js'
 
 const Counter = entity(

@@ -16,17 +16,17 @@ export const SDK = {
     './langgraph': 'src/adapters/langgraph/index',
     './rate-limiter-flexible': 'src/adapters/rate-limiter-flexible',
   },
-  programs: ['src/app/subprocess/main', 'src/app/watchdog-worker'],
+  programs: ['src/app/process/subprocess/main', 'src/app/process/watchdog-worker'],
   files: ['proto/holdfast', 'src/app/raw.d.ts'],
   /** Large packages that one option or function needs. It loads them on demand, and says what to install. */
-  optionalPeers: ['@dagrejs/dagre', 'prom-client'],
+  optionalPeers: ['prom-client'],
 }
 
 export const SERVER = {
   name: 'holdfast-server',
   description: 'The Holdfast server: the command line tool, nodes, runners, the console and test clusters',
   exports: { '.': 'src/server/index', './testing': 'src/testing/index' },
-  programs: ['src/app/runner/node/child/main'],
+  programs: ['src/platform/runner/node/child/main'],
   files: ['assets', 'cli/holdfast.mjs'],
   optionalPeers: [],
 }

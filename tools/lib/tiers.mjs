@@ -13,7 +13,7 @@ export const CONVENTIONS = 'test/conventions/**/*.test.js'
 
 /** Tests of pure modules, and the checks of the project's conventions. */
 const UNIT = [
-  'test/app/entity/**/*.test.js',
+  'test/app/model/entity/**/*.test.js',
   'test/common/{access,base,range}/**/*.test.js',
   CONVENTIONS,
   'test/store/{kv,placement,raft}/**/*.test.js',
@@ -35,12 +35,12 @@ export const ISOLATED = [
   // These run real clusters and other programs for a long time, so what a failed test leaves behind could disturb others.
   'jepsen-like-tests/**/*.{slow,full}.test.js',
   'test/{cli,common,deploy,packages,server,site}/**/*.{slow,full}.test.js',
-  'test/app/{console,http}/*.{slow,full}.test.js',
-  'test/app/*.{slow,full}.test.js',
+  'test/app/{http,process}/*.{slow,full}.test.js',
+  'test/platform/console/*.{slow,full}.test.js',
   // These change global state that Vitest cannot restore.
   'test/adapters/frameworks.slow.test.js',
   'test/app/http/tracing.test.js',
   'test/store/storage/leveldb-files.*.test.js',
   // This counts the objects on the heap, which takes minutes among those of other tests.
-  'test/app/socket/uptime.full.test.js',
+  'test/app/http/socket/uptime.full.test.js',
 ]

@@ -1,7 +1,7 @@
 import { Table, type TableState } from '../../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../../examples/cards/wallet.js'
-import { definitionsIn } from '../../../src/app/entity/definition.js'
-import type { Commit, ShardKey } from '../../../src/app/entity/rows.js'
+import { definitionsIn } from '../../../src/app/model/entity/definition.js'
+import type { Commit, ShardKey } from '../../../src/app/model/entity/rows.js'
 import type { Change } from '../../../src/client/index.js'
 
 type State = TableState | { chips: number }

@@ -1,4 +1,4 @@
-import type { Commit } from '../../../src/app/entity/rows.js'
+import type { Commit } from '../../../src/app/model/entity/rows.js'
 import type { Holdfast } from '../../../src/client/index.js'
 
 interface Bet {

@@ -5,7 +5,7 @@ import { HoldfastError } from '../../../src/common/base/errors.js'
 const CHECKPOINTS_PER_SECOND = 1
 const KEYS_SHOWN = 5
 
-/** The rows that the whole cluster has written during some time. See src/app/entity/rows.ts for their keys. */
+/** The rows that the whole cluster has written during some time. See src/app/model/entity/rows.ts for their keys. */
 export class StoreWrites {
   /** The number of checkpoints of each room. */
   readonly #checkpoints = new Map<string, number>()

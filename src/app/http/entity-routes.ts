@@ -1,6 +1,6 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { EntityDefinition } from '../entity/definition.js'
+import type { EntityDefinition } from '../model/entity/definition.js'
 import { STREAM_MODES, sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { prepareCommand, viewCall } from './operations.js'

@@ -1,7 +1,7 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
-import { messageOf, RejectedError } from '../entity/outcome.js'
+import { messageOf, RejectedError } from '../model/entity/outcome.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {

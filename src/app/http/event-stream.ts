@@ -1,6 +1,6 @@
 import { valueToJson } from '../../client/data/value-json.js'
-import { type DiffOptions, diff } from '../entity/patch/diff.js'
-import { every } from '../host/timing.js'
+import { type DiffOptions, diff } from '../model/entity/patch/diff.js'
+import { every } from '../runtime/base/timing.js'
 import type { Access, Action } from './access.js'
 import type { ErrorResponse } from './errors.js'
 import type { Exchange } from './exchange.js'

@@ -4,12 +4,12 @@ import {
   invalidArgument,
   ONE_OPTIONS_OBJECT,
 } from '../../common/base/arguments.js'
-import { definitionOf, type EntityDefinition, expectName, handlerOf } from '../entity/definition.js'
-import { liveViewOf } from '../entity/live/definition.js'
-import type { Arguments, Entity, LiveTypes } from '../entity/types.js'
-import { expectPriority } from '../limit/priority.js'
-import type { Priority } from '../limit/types.js'
-import type { Workflow } from '../workflow/types.js'
+import { definitionOf, type EntityDefinition, expectName, handlerOf } from '../model/entity/definition.js'
+import { liveViewOf } from '../model/entity/live/definition.js'
+import type { Arguments, Entity, LiveTypes } from '../model/entity/types.js'
+import { expectPriority } from '../model/limit/priority.js'
+import type { Priority } from '../model/limit/types.js'
+import type { Workflow } from '../model/workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =

@@ -7,8 +7,8 @@ import { type HostPort, isLoopback } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
 import { type Authenticate, NO_CREDENTIALS, unauthenticated } from '../../common/security/credentials.js'
 import { credentialsOf } from '../../common/security/http.js'
-import { RejectedError } from '../entity/outcome.js'
-import { hash } from '../entity/rows.js'
+import { RejectedError } from '../model/entity/outcome.js'
+import { hash } from '../model/entity/rows.js'
 
 /** Authenticates, authorizes and audits the HTTP gateway's requests in a cluster with TLS. */
 export class GatewayGuard {

@@ -1,8 +1,8 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import { protectBuiltIns } from '../entity/isolation/built-ins.js'
-import { expectUnshared } from '../entity/isolation/shared-objects.js'
-import { callHandler, logUnhandledRejection } from '../host/call-handler.js'
-import type { AppPorts, HandlerScope } from '../host/ports.js'
+import { protectBuiltIns } from '../model/entity/isolation/built-ins.js'
+import { expectUnshared } from '../model/entity/isolation/shared-objects.js'
+import { callHandler, logUnhandledRejection } from '../runtime/base/call-handler.js'
+import type { AppPorts, HandlerScope } from '../runtime/base/ports.js'
 import type { GatewayLimits } from './limits.js'
 
 /** What it takes to run user code for an HTTP request. */

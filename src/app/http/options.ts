@@ -1,7 +1,7 @@
 import type { Holdfast } from '../../client/types.js'
 import type { ExpectedType } from '../../common/base/arguments.js'
 import type { Duration } from '../../common/base/duration.js'
-import type { App } from '../host/types.js'
+import type { App } from '../model/app-types.js'
 import type { Exposure } from './expose.js'
 import type { WrappedNodeHandler } from './node-handler.js'
 

@@ -1,7 +1,7 @@
 /** Serves a run's output as server-sent events. */
 import { valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { OutputBatch } from '../host/caller/output.js'
+import type { OutputBatch } from '../runtime/caller/output.js'
 import { HttpError } from './errors.js'
 import { sendEvents } from './event-stream.js'
 import { openOutput, publicFieldsOf } from './operations.js'

@@ -1,6 +1,6 @@
 import type { AppVerb } from '../../common/access/permissions.js'
 import type { Schema } from '../../common/base/schema.js'
-import type { App } from '../host/types.js'
+import type { App } from '../model/app-types.js'
 import type { Access } from './access.js'
 import type { Exchange } from './exchange.js'
 import type { ExposeOptions } from './expose.js'

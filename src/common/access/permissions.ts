@@ -106,7 +106,7 @@ export class Permissions {
   }
 
   /**
-   * Apps keep their data in ordinary rows (see src/app/entity/rows.ts), so an app permission implies key permissions:
+   * Apps keep their data in ordinary rows (see src/app/model/entity/rows.ts), so an app permission implies key permissions:
    *
    * - Every verb may read the list of apps and the app's own metadata, such as its hosts, and may wake the app.
    * - `inspect`, `repair` and `host` may also read the rows of the entities. For all types, they may also read the
@@ -128,7 +128,7 @@ export class Permissions {
     if (verb === 'host') this.#addKeys('write', rows, tupleKeySpan([[APP_KEY_TAG], app]))
   }
 
-  /** Both verbs include `inspect`, read the code, and write their own rows (see src/app/deploy/rows.ts). */
+  /** Both verbs include `inspect`, read the code, and write their own rows (see src/platform/deploy/rows.ts). */
   #addDeployment(verb: DeploymentVerb, app: string): boolean {
     if (app === '*') {
       this.#verbs.add('inspect')

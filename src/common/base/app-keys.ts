@@ -20,7 +20,7 @@ export const APP_ROWS_SPAN = {
   end: storedKey(KEYSPACES.tuple, `${PREFIX}\xff`),
 }
 
-/** The keys of the app rows that a restore reads or writes. src/app/entity/rows.ts describes these and all others. */
+/** The keys of the app rows that a restore reads or writes. src/app/model/entity/rows.ts describes these and all others. */
 export const appKeys = {
   apps: (...app: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG], ...app],
   restored: (app: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'restored'],
@@ -42,7 +42,7 @@ const RUNNERS = [APP_KEY_TAG, '$runners'] as const
 type Key = readonly TupleElement[]
 
 /**
- * The keys of deployed apps and runners, which src/app/deploy/rows.ts describes. Without its optional arguments, each
+ * The keys of deployed apps and runners, which src/platform/deploy/rows.ts describes. Without its optional arguments, each
  * function returns a prefix. No app name contains `$`, so these rows lie outside the spans that hosts may write.
  */
 export const deployKeys = {

@@ -2,7 +2,6 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { RESERVED_NAMES } from '../../../src/app/entity/definition.js'
 import { HttpGateway } from '../../../src/app/http/gateway.js'
 import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.js'
 import { fromNodeHandler, type NodeHandler } from '../../../src/app/http/node-handler.js'
@@ -16,7 +15,8 @@ import {
   RejectedError,
   type RunningApp,
 } from '../../../src/app/index.js'
-import { ProcessUserCodeRunner } from '../../../src/app/user-code.js'
+import { RESERVED_NAMES } from '../../../src/app/model/entity/definition.js'
+import { ProcessUserCodeRunner } from '../../../src/app/process/user-code.js'
 import { realClock } from '../../../src/client/real-ports.js'
 import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'

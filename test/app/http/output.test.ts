@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { RunHandle } from '../../../src/app/host/caller/run.js'
 import { expose, type HttpHandlerOptions, type RunningApp, task, workflow } from '../../../src/app/index.js'
+import { RunHandle } from '../../../src/app/runtime/caller/run.js'
 import { HoldfastError } from '../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { eventsOf, openApp, STREAM } from './fixtures.js'

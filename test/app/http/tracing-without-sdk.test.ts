@@ -1,6 +1,6 @@
 // This is a file of its own, because the other tests of tracing register an SDK for their whole process.
 import { expect, it } from 'vitest'
-import { openTracer } from '../../../src/app/monitoring/opentelemetry.js'
+import { openTracer } from '../../../src/app/process/monitoring/opentelemetry.js'
 
 it('tracing warns once if no SDK is registered', async () => {
   const lines: string[] = []

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { cloneValue, consumer, fn, RejectedError, task, workflow } from '../../../src/app/index.js'
 import { testEntity } from '../../../src/testing/index.js'
-import { errorOf, List, scenario } from '../host/fixtures.js'
+import { errorOf, List, scenario } from '../runtime/entities/fixtures.js'
 import { type Input, inputOf, type Output } from './misbehaviours.js'
 import { SEES } from './place.js'
 import { defineProfile, type ProfileContext } from './places/profile.js'

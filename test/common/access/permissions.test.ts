@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { parseKey } from '../../../cli/input/keys.js'
-import { keys } from '../../../src/app/entity/rows.js'
+import { keys } from '../../../src/app/model/entity/rows.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
 import { Permissions } from '../../../src/common/access/permissions.js'

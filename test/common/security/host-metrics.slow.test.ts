@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { keys } from '../../../src/app/entity/rows.js'
 import { consumer } from '../../../src/app/index.js'
-import { List } from '../../app/host/fixtures.js'
+import { keys } from '../../../src/app/model/entity/rows.js'
+import { List } from '../../app/runtime/entities/fixtures.js'
 import { Box, DEADLINE_MS, fails, TlsFixture, waiting } from './fixture.js'
 
 const fixture = new TlsFixture()

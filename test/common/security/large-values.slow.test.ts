@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { expose, fn, workflow } from '../../../src/app/index.js'
-import { digest, digestOf, KiB, MiB, produce, textOf } from '../../app/workflow/large-fixtures.js'
+import { digest, digestOf, KiB, MiB, produce, textOf } from '../../app/runtime/graphs/large-fixtures.js'
 import { TlsFixture } from './fixture.js'
 
 const INPUTS = '[["$app","app",null,"values","size",*]]'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
-import { startRunnerService } from '../../../src/app/runner/node/service.js'
+import { startRunnerService } from '../../../src/platform/runner/node/service.js'
 import { eventually } from '../../support/eventually.js'
 import { TlsFixture } from './fixture.js'
 

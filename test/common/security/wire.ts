@@ -1,7 +1,7 @@
 import type grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import { Packr } from 'msgpackr'
-import { type Envelope, HOST_PROTOCOL_VERSION } from '../../../src/app/host/messages.js'
+import { type Envelope, HOST_PROTOCOL_VERSION } from '../../../src/app/runtime/base/messages.js'
 import { protoFolder } from '../../../src/common/grpc/declared-permissions.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { keys as appKeys, type ShardKey } from '../../../src/app/entity/rows.js'
+import { keys as appKeys, type ShardKey } from '../../../src/app/model/entity/rows.js'
 import type { Holdfast, KeyInput, ScanOptions, Transaction } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { limits } from '../../../src/common/base/limits.js'

@@ -1,7 +1,7 @@
 // Scenarios that users of other stores have reported as bugs, each with the input of its report.
 import { expect, it } from 'vitest'
 import { limits } from '../../../src/common/base/limits.js'
-import { upTo } from '../../app/host/fixtures.js'
+import { upTo } from '../../app/runtime/entities/fixtures.js'
 import { MergeFixture } from '../ranges/merge-fixture.js'
 import { withPlacementFixture } from '../replication/placement-fixture.js'
 import { ManyWatches } from './many-watches.js'

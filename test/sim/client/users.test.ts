@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { every } from '../../../src/app/host/timing.js'
+import { every } from '../../../src/app/runtime/base/timing.js'
 import type { Policy } from '../../../src/common/access/policy.js'
 import type { Identity } from '../../../src/common/access/principal.js'
 import type { HoldfastError } from '../../../src/common/base/errors.js'

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/entity/outcome.js'
-import type { EntityAddress } from '../../../src/app/host/messages.js'
+import { type Outcome, RejectedError, rejectionOutcome } from '../../../src/app/model/entity/outcome.js'
+import type { EntityAddress } from '../../../src/app/runtime/base/messages.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { Operation } from '../../../src/testing/simulator/workload/operation.js'

@@ -1,4 +1,4 @@
-import { type AppLimitName, type AppLimits, appLimits } from '../../../src/app/entity/limits.js'
+import { type AppLimitName, type AppLimits, appLimits } from '../../../src/app/model/entity/limits.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import { FaultInjector } from '../../../src/testing/simulator/faults/fault-injector.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'

@@ -6,9 +6,9 @@ import type {
   ShardKey,
   ShardRecord,
   Snapshot,
-} from '../../../src/app/entity/rows.js'
-import { entityName } from '../../../src/app/entity/rows.js'
-import { decode } from '../../../src/app/entity/values.js'
+} from '../../../src/app/model/entity/rows.js'
+import { entityName } from '../../../src/app/model/entity/rows.js'
+import { decode } from '../../../src/app/model/entity/values.js'
 import { decodeKey } from '../../../src/client/data/keys.js'
 import type { Key } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'

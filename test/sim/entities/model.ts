@@ -1,9 +1,9 @@
 /**
  * The entities of the simulated workload. Every call carries a unique token, which identifies its commit in the log.
  */
-import { entity } from '../../../src/app/entity/definition.js'
-import { RejectedError } from '../../../src/app/entity/outcome.js'
-import type { Context, Entity } from '../../../src/app/entity/types.js'
+import { entity } from '../../../src/app/model/entity/definition.js'
+import { RejectedError } from '../../../src/app/model/entity/outcome.js'
+import type { Context, Entity } from '../../../src/app/model/entity/types.js'
 import type { EntityPlan } from './plan.js'
 
 export const APP = 'bank'

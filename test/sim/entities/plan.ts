@@ -1,4 +1,4 @@
-import type { AppLimitName } from '../../../src/app/entity/limits.js'
+import type { AppLimitName } from '../../../src/app/model/entity/limits.js'
 import { HOST_FAULTS, type HostFault } from '../../../src/testing/simulator/hosts/host-faults.js'
 import type { FaultPlan } from '../../../src/testing/simulator/plans/fault-plan.js'
 import { simulatedLimits } from '../../../src/testing/simulator/plans/random-limits.js'

@@ -1,5 +1,5 @@
-import type { AppLimitName } from '../../../src/app/entity/limits.js'
-import { readAppRegistry } from '../../../src/app/host/routing/directory.js'
+import type { AppLimitName } from '../../../src/app/model/entity/limits.js'
+import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import type { LimitName } from '../../../src/common/base/limits.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'

@@ -1,5 +1,5 @@
-import { keys, type RowKey } from '../../../src/app/entity/rows.js'
 import { type App, durable } from '../../../src/app/index.js'
+import { keys, type RowKey } from '../../../src/app/model/entity/rows.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { APP } from '../entities/model.js'
 import type { World } from '../entities/world.js'

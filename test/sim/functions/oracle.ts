@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { StepFailedError } from '../../../src/app/index.js'
-import type { StoredOutcome } from '../../../src/app/workflow/functions/journal.js'
-import { isLargeValue } from '../../../src/app/workflow/large-values.js'
+import type { StoredOutcome } from '../../../src/app/model/workflow/functions/journal.js'
+import { isLargeValue } from '../../../src/app/model/workflow/large-values.js'
 import { type Input, paddedReceiptOf, type Receipt, type Request, type Steps } from './interpreter.js'
 import type { IndexedTurn } from './journals.js'
 

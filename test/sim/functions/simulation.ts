@@ -1,4 +1,4 @@
-import { readLimits } from '../../../src/app/host/inspect/limits.js'
+import { readLimits } from '../../../src/app/runtime/storage/inspect/limits.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { Fleet } from '../entities/fleet.js'

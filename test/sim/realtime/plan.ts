@@ -1,4 +1,4 @@
-import type { AppLimitName } from '../../../src/app/entity/limits.js'
+import type { AppLimitName } from '../../../src/app/model/entity/limits.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { type EntityPlan, randomEntityPlan, randomStorePlan } from '../entities/plan.js'

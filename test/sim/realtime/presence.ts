@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
-import { PendingWork } from '../../../src/app/entity/pending-work.js'
 import { type App, type Context, entity, expose } from '../../../src/app/index.js'
+import { PendingWork } from '../../../src/app/model/entity/pending-work.js'
 import { Ledger } from '../entities/ledger.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'

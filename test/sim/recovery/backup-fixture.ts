@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { upTo } from '../../app/host/fixtures.js'
+import { upTo } from '../../app/runtime/entities/fixtures.js'
 import { BackupWorkload } from '../store/backups.js'
 import { checkRestores } from '../store/restore.js'
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { entity } from '../../../src/app/entity/definition.js'
+import { entity } from '../../../src/app/model/entity/definition.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'

@@ -1,6 +1,7 @@
 /** The files of simulated releases. A chunk's name serves as its hash and as its content. */
-import type { Chunk, DeployContext } from '../../../src/app/deploy/types.js'
+
 import { deployKeys } from '../../../src/common/base/app-keys.js'
+import type { Chunk, DeployContext } from '../../../src/platform/deploy/types.js'
 
 /** Each program shares one chunk with all others, one with its predecessor, and one with its successor. */
 export function chunkNames(code: Uint8Array): string[] {

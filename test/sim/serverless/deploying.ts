@@ -1,11 +1,12 @@
 /** Scenarios in which releases change. */
-import { deploy, rollback, updateEnv } from '../../../src/app/deploy/operations.js'
-import { readCode } from '../../../src/app/deploy/release-data.js'
-import { listReleases, readManifests } from '../../../src/app/deploy/releases.js'
-import { readSpec } from '../../../src/app/deploy/spec.js'
+
 import type { App } from '../../../src/app/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
+import { deploy, rollback, updateEnv } from '../../../src/platform/deploy/operations.js'
+import { readCode } from '../../../src/platform/deploy/release-data.js'
+import { listReleases, readManifests } from '../../../src/platform/deploy/releases.js'
+import { readSpec } from '../../../src/platform/deploy/spec.js'
 import { chunkNames, storedChunks } from './chunks.js'
 import { intercept } from './machine.js'
 import { CAUSES, type Model } from './model.js'

@@ -1,5 +1,5 @@
 /** Scenarios in which a release or a runner fails during a rollout. */
-import { rollback, setStopped, updateEnv } from '../../../src/app/deploy/operations.js'
+import { rollback, setStopped, updateEnv } from '../../../src/platform/deploy/operations.js'
 import { applyLoad } from './deploying.js'
 import type { Child, Machine, Program } from './machine.js'
 import type { Model } from './model.js'

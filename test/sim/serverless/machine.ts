@@ -1,9 +1,13 @@
-import { PlanFollower } from '../../../src/app/deploy/assignment.js'
-import { manifestOf, type ScalingSettings } from '../../../src/app/deploy/manifest.js'
-import { hasFunctions, replayOpenRuns } from '../../../src/app/deploy/replay-check.js'
-import type { Env, ManifestRow } from '../../../src/app/deploy/rows.js'
-import { messageOf } from '../../../src/app/entity/outcome.js'
-import { retryTransient } from '../../../src/app/host/timing.js'
+import { messageOf } from '../../../src/app/model/entity/outcome.js'
+import { tasksIn } from '../../../src/app/model/workflow/task.js'
+import type { ScalingSettings } from '../../../src/app/process/define-app.js'
+import { retryTransient } from '../../../src/app/runtime/base/timing.js'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
+import type { Holdfast } from '../../../src/client/types.js'
+import { PlanFollower } from '../../../src/platform/deploy/assignment.js'
+import { manifestOf } from '../../../src/platform/deploy/manifest.js'
+import { hasFunctions, replayOpenRuns } from '../../../src/platform/deploy/replay-check.js'
+import type { Env, ManifestRow } from '../../../src/platform/deploy/rows.js'
 import type {
   HostLaunch,
   HostProcess,
@@ -11,12 +15,9 @@ import type {
   ProcessEvents,
   Processes,
   ReleaseSource,
-} from '../../../src/app/runner/ports.js'
-import { startRunner } from '../../../src/app/runner/runner.js'
-import type { Runner, RunnerOptions } from '../../../src/app/runner/types.js'
-import { tasksIn } from '../../../src/app/workflow/task.js'
-import { HoldfastClient } from '../../../src/client/holdfast.js'
-import type { Holdfast } from '../../../src/client/types.js'
+} from '../../../src/platform/runner/ports.js'
+import { startRunner } from '../../../src/platform/runner/runner.js'
+import type { Runner, RunnerOptions } from '../../../src/platform/runner/types.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import type { SimProcess } from '../../../src/testing/simulator/world/process.js'

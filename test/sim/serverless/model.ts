@@ -1,5 +1,5 @@
-import type { ScalingSettings } from '../../../src/app/deploy/manifest.js'
 import { type App, consumer, type Entity, entity, fn, task, workflow } from '../../../src/app/index.js'
+import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import type { Program, Runtime } from './machine.js'
 import { MAX_HOSTS } from './platform.js'
 

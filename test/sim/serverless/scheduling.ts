@@ -1,5 +1,5 @@
-import { readSchedules } from '../../../src/app/host/inspect/schedules.js'
 import { fn, type Occurrence, schedule } from '../../../src/app/index.js'
+import { readSchedules } from '../../../src/app/runtime/storage/inspect/schedules.js'
 import { EPOCH_MS } from '../../../src/testing/simulator/world/process.js'
 import { injectFaults } from './faults.js'
 import { SETTINGS } from './model.js'

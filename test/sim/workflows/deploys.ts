@@ -1,6 +1,6 @@
 import { type App, task, type WorkflowBuilder, workflow } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { loop } from '../../app/workflow/earlier-builder.js'
+import { loop } from '../../app/runtime/graphs/earlier-builder.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
 

@@ -1,5 +1,4 @@
 import { isDeepStrictEqual as isEqual } from 'node:util'
-import { stepKeyOf } from '../../../src/app/host/runs/step-key.js'
 import {
   type App,
   type HistoryEvent,
@@ -13,6 +12,7 @@ import {
   task,
   workflow,
 } from '../../../src/app/index.js'
+import { stepKeyOf } from '../../../src/app/runtime/base/step-key.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'

@@ -1,7 +1,7 @@
 import { type App, durable, type RejectedError, task, workflow } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { digestOf, KiB, textOf, valueRows } from '../../app/workflow/large-fixtures.js'
+import { digestOf, KiB, textOf, valueRows } from '../../app/runtime/graphs/large-fixtures.js'
 import { APP } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'

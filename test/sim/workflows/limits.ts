@@ -1,6 +1,3 @@
-import { keys } from '../../../src/app/entity/rows.js'
-import { readLimits } from '../../../src/app/host/inspect/limits.js'
-import { shardsOf } from '../../../src/app/host/inspect/lists.js'
 import {
   type App,
   durable,
@@ -11,7 +8,10 @@ import {
   task,
   workflow,
 } from '../../../src/app/index.js'
-import { LIMITER } from '../../../src/app/limit/protocol.js'
+import { keys } from '../../../src/app/model/entity/rows.js'
+import { LIMITER } from '../../../src/app/model/limit/protocol.js'
+import { readLimits } from '../../../src/app/runtime/storage/inspect/limits.js'
+import { shardsOf } from '../../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../../src/client/types.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'

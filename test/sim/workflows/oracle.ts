@@ -1,4 +1,4 @@
-import { hash } from '../../../src/app/entity/rows.js'
+import { hash } from '../../../src/app/model/entity/rows.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 /**

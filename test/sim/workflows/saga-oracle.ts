@@ -1,5 +1,5 @@
-import { hash } from '../../../src/app/entity/rows.js'
 import type { HistoryEvent, RunGraph } from '../../../src/app/index.js'
+import { hash } from '../../../src/app/model/entity/rows.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 export const MAP_CONCURRENCY = 2

@@ -1,5 +1,5 @@
-import { applyPatch, type Patch } from '../../entity/patch/apply.js'
-import { diff, sizeOf } from '../../entity/patch/diff.js'
+import { applyPatch, type Patch } from '../../model/entity/patch/apply.js'
+import { diff, sizeOf } from '../../model/entity/patch/diff.js'
 import type { SocketRequest } from './request.js'
 
 interface PatchUpdate {

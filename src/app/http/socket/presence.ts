@@ -1,9 +1,9 @@
 import { onAbort } from '../../../common/base/abort.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
-import { leasesOf } from '../../host/app.js'
-import type { Lease } from '../../host/caller/leases.js'
-import type { EntityAddress } from '../../host/messages.js'
-import type { App } from '../../host/types.js'
+import type { App } from '../../model/app-types.js'
+import type { EntityAddress } from '../../runtime/base/messages.js'
+import type { Lease } from '../../runtime/caller/leases.js'
+import { leasesOf } from '../../runtime/host/app.js'
 import type { Access } from '../access.js'
 
 /** A client counts as responsive while it is known to have been there this recently. */

@@ -1,5 +1,5 @@
-import { definitionsIn, type EntityDefinition, listedDefinitions } from '../../../app/entity/definition.js'
-import { check } from '../../../app/host/inspect/check.js'
+import { definitionsIn, type EntityDefinition, listedDefinitions } from '../../../app/model/entity/definition.js'
+import { check } from '../../../app/runtime/diagnostics/check.js'
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { SimCluster } from '../cluster.js'

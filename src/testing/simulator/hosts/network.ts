@@ -1,4 +1,4 @@
-import type { HostConnection, HostConnectionEvents, HostNetwork } from '../../../app/host/ports.js'
+import type { HostConnection, HostConnectionEvents, HostNetwork } from '../../../app/runtime/base/ports.js'
 import type { SimCluster } from '../cluster.js'
 import type { SimEndpoint } from '../world/network.js'
 import type { SimProcess } from '../world/process.js'

@@ -1,6 +1,6 @@
-import type { AppLimits } from '../../../app/entity/limits.js'
-import type { AppPorts, Assignment } from '../../../app/host/ports.js'
-import type { App, AppDefinitions, AppOptions } from '../../../app/host/types.js'
+import type { App, AppDefinitions, AppOptions } from '../../../app/model/app-types.js'
+import type { AppLimits } from '../../../app/model/entity/limits.js'
+import type { AppPorts, Assignment } from '../../../app/runtime/base/ports.js'
 import type { Holdfast } from '../../../client/types.js'
 import type { Duration } from '../../../common/base/duration.js'
 

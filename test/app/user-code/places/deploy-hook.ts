@@ -1,6 +1,6 @@
 /**
  * The `migrate` hook of a deployed app. It runs in a process of its own that hosts nothing, so it can harm no call. The
- * active release stays unless the new one is accepted, as `test/app/deploy` shows.
+ * active release stays unless the new one is accepted, as `test/platform/deploy` shows.
  */
 import assert from 'node:assert/strict'
 import { cannotOccur, deploy, type Place } from '../place.js'

@@ -1,9 +1,9 @@
 /** The code around a live state. Nobody waits for a tick, so its failures appear in the log. */
 import assert from 'node:assert/strict'
-import type { Patch } from '../../../../src/app/entity/patch/apply.js'
-import { encode } from '../../../../src/app/entity/values.js'
-import { livePollerOf } from '../../../../src/app/host/app.js'
 import { applyPatch, type Schema } from '../../../../src/app/index.js'
+import type { Patch } from '../../../../src/app/model/entity/patch/apply.js'
+import { encode } from '../../../../src/app/model/entity/values.js'
+import { livePollerOf } from '../../../../src/app/runtime/host/app.js'
 import { valueFromJson } from '../../../../src/client/data/value-json.js'
 import { andThen, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'

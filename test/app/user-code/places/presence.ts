@@ -1,5 +1,5 @@
 /** Nobody waits for a presence handler, so its failures appear in the log. */
-import { leasesOf } from '../../../../src/app/host/app.js'
+import { leasesOf } from '../../../../src/app/runtime/host/app.js'
 import { inputOf } from '../misbehaviours.js'
 import { type Client, cannotOccur, type Place } from '../place.js'
 import { ENTITY_CELLS, emitOutput } from './entity-handlers.js'

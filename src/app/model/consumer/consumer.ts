@@ -1,0 +1,102 @@
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../../common/base/arguments.js'
+import { durationMs, timeoutMs } from '../../../common/base/duration.js'
+import { definitionOf, type EntityDefinition, type Handler, retentionMs } from '../entity/definition.js'
+import { partitionDefinition } from './partition.js'
+import type { ConsumedCommit, Consumer, ConsumerContext, ConsumerOptions } from './types.js'
+
+const MiB = 1024 * 1024
+const PARTITIONS_DEFAULT = 4
+const PARTITIONS_MAX = 1_024
+/** A partition stores its position in each of its source shards, and all positions must fit into one row. */
+const SHARDS_PER_PARTITION_MAX = 4_096
+
+/** The internal form of a `Consumer`, validated and with defaults applied. */
+export interface ConsumerDefinition extends EntityDefinition {
+  readonly category: 'consumer'
+  readonly source: EntityDefinition
+  readonly isFromNow: boolean
+  readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
+  readonly maxAttempts: number
+  readonly timeoutMs: number
+  /** Null for `'forever'`. */
+  readonly retentionHoldMs: number | null
+  readonly handler: Handler
+}
+
+/**
+ * Defines a consumer, which receives the events of all entities of one type, in batches and in order per entity. Writes
+ * and messages made through `ctx` take effect exactly once. The handler itself may see a commit again after an error or
+ * a crash.
+ *
+ * @example
+ * ```ts
+ * const lastSeen = consumer('last-seen', { source: Counter }, (batch, ctx) => {
+ *   for (const { id, timestamp } of batch) ctx.put([id], timestamp)
+ * })
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function consumer<E>(
+  name: string,
+  options: ConsumerOptions<E>,
+  handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
+): Consumer
+export function consumer<E>(
+  name: string,
+  options: ConsumerOptions<E>,
+  handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
+  ...extra: unknown[]
+): Consumer {
+  expectNoExtraArguments('consumer', extra, ONE_OPTIONS_OBJECT)
+  const count = 'a positive integer or undefined'
+  const duration = 'a duration or undefined'
+  expectOptions(options, {
+    source: 'an object',
+    from: 'a string or undefined',
+    partitions: count,
+    batch: 'an object or undefined',
+    maxAttempts: count,
+    timeout: duration,
+    retentionHold: 'a string or a number or undefined',
+  })
+  expectOptions(options.batch ?? {}, { maxSize: count, maxBytes: count, linger: duration })
+  expectArgument("the consumer's handler", handler, 'a function')
+  const source = definitionOf(options.source, 'source')
+  const { from = 'earliest', maxAttempts = 3, timeout = '1m', retentionHold = '7d' } = options
+  const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
+  const partitionsMax = Math.min(PARTITIONS_MAX, source.shards)
+  const partitionsMin = Math.ceil(source.shards / SHARDS_PER_PARTITION_MAX)
+  const { partitions = Math.max(partitionsMin, Math.min(PARTITIONS_DEFAULT, partitionsMax)) } = options
+  if (source.category !== 'entity')
+    throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
+  if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
+  if (partitions < partitionsMin || partitions > partitionsMax)
+    throw invalidArgument(
+      'partitions',
+      partitions,
+      `${partitionsMin} to ${partitionsMax}, given the number of shards of ${source.type}`,
+    )
+  if (maxBytes > 4 * MiB) throw invalidArgument('batch.maxBytes', maxBytes, `at most ${4 * MiB}`)
+  const definition: ConsumerDefinition = {
+    ...partitionDefinition(name, partitions),
+    category: 'consumer',
+    source,
+    isFromNow: from === 'now',
+    batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
+    maxAttempts,
+    timeoutMs: timeoutMs('timeout', timeout),
+    retentionHoldMs: retentionHold === 'forever' ? null : retentionMs('retentionHold', retentionHold),
+    handler: handler as Handler,
+  }
+  return definition
+}
+
+export function isConsumer(definition: EntityDefinition): definition is ConsumerDefinition {
+  return definition.category === 'consumer'
+}

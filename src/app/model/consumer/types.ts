@@ -1,0 +1,156 @@
+import type { Duration } from '../../../common/base/duration.js'
+import type { TupleElement } from '../../../common/base/tuple.js'
+import type { Context, Entity, EventOf } from '../entity/types.js'
+
+/** The options of {@link consumer}. */
+export interface ConsumerOptions<E> {
+  /** The entity type whose events are consumed. Fixed when the consumer is first hosted. */
+  readonly source: Entity<unknown, E>
+  /**
+   * Where a new consumer starts: at the oldest commits that the source still retains, or with new commits only.
+   * @defaultValue `'earliest'`
+   */
+  readonly from?: 'earliest' | 'now'
+  /**
+   * The number of partitions, which run concurrently on any hosts. Each reads 1 to 4,096 shards of the source. Fixed
+   * when the consumer is first hosted.
+   * @defaultValue 4, or the nearest number that the source's shards allow
+   */
+  readonly partitions?: number
+  /** How commits are grouped into batches. */
+  readonly batch?: {
+    /**
+     * The maximum number of commits in a batch.
+     * @defaultValue 500
+     */
+    readonly maxSize?: number
+    /**
+     * The maximum size of a batch in bytes, at most 4 MiB. A larger commit is delivered alone. Commits count with
+     * their stored size, which includes their changes to the state.
+     * @defaultValue 1 MiB
+     */
+    readonly maxBytes?: number
+    /**
+     * How long a batch that is not full waits for more commits, at most `'1m'`.
+     * @defaultValue 0
+     */
+    readonly linger?: Duration
+  }
+  /**
+   * After this many failed attempts, a batch is bisected until the failing commits are found and dead-lettered.
+   * @defaultValue 3
+   */
+  readonly maxAttempts?: number
+  /**
+   * The time limit for one call of the handler.
+   * @defaultValue `'1m'`
+   */
+  readonly timeout?: Duration
+  /**
+   * How long the source keeps commits beyond its `retention` while this consumer has not read them, at least one
+   * second. A consumer that falls further behind misses commits; see {@link ConsumerStatus.missed}.
+   * @defaultValue `'7d'`
+   */
+  readonly retentionHold?: Duration | 'forever'
+}
+
+/** One commit of a source entity. Commits without events are not delivered, unless they delete the entity. */
+export interface ConsumedCommit<E> {
+  /** The id of the entity. */
+  readonly id: string
+  /**
+   * The entity's revision, which increases with each commit. To update an external database exactly once, store the
+   * last `revision` of each `id` there.
+   */
+  readonly revision: number
+  /** When the commit was made: cluster time, in milliseconds since the Unix epoch. */
+  readonly timestamp: number
+  /** The commit's events in order, each as `[name, data]`. */
+  readonly events: readonly EventOf<E>[]
+  /** Set if the entity was deleted after these events. If it is created again, its revisions continue to increase. */
+  readonly deleted?: true
+}
+
+/**
+ * The second argument of a consumer's handler. If the handler succeeds, its writes and messages are committed
+ * atomically with the consumer's offset.
+ */
+export interface ConsumerContext extends Pick<Context<unknown, unknown>, 'send'> {
+  /**
+   * The partition number, starting at 0. An entity always maps to the same partition, and each partition has its own
+   * rows.
+   */
+  readonly partition: number
+  /** Aborted on timeout, and when the partition moves to another host. */
+  readonly signal: AbortSignal
+  /** Reads a row of this partition, including the writes of the current batch. Keys are limited to 1 KiB. */
+  get<T = unknown>(key: readonly TupleElement[]): Promise<T | undefined>
+  /** Writes a row of this partition. */
+  put(key: readonly TupleElement[], value: unknown): void
+  /** Deletes a row of this partition. */
+  delete(key: readonly TupleElement[]): void
+}
+
+/** A consumer definition, as returned by {@link consumer}. */
+export interface Consumer {
+  /** Distinguishes consumers from other definitions. */
+  readonly category: 'consumer'
+  /** The name given to `consumer`. */
+  readonly type: string
+}
+
+/** The progress of a consumer, summed over its partitions. */
+export interface ConsumerStatus {
+  /** The entity type that is consumed. */
+  readonly source: string
+  /** The number of partitions. */
+  readonly partitions: number
+  /** The number of commits that have not been delivered, including the `missed` ones. */
+  readonly lag: number
+  /** One entry per entity with a failed commit. That entity's later commits wait behind it. */
+  readonly deadLetters: readonly {
+    /** The id of the entity. */
+    readonly id: string
+    /** The revision of the commit that failed. */
+    readonly revision: number
+    /** The number of dead-lettered commits, including the one that failed. */
+    readonly commits: number
+    /** The handler's last error. */
+    readonly error: string
+  }[]
+  /**
+   * The number of commits that were deleted before the consumer read them, because it exceeded its `retentionHold`.
+   * They are counted when the consumer reaches the gap, and until {@link ConsumerHandle.acknowledgeMissed} is called.
+   */
+  readonly missed: number
+  /** The `retentionHold` in effect, in milliseconds, or null for `'forever'`. */
+  readonly retentionHoldMs: number | null
+}
+
+/** Inspects and repairs a consumer from any process. `status` and `rows` work even if no host is running. */
+export interface ConsumerHandle {
+  /** Reads the consumer's lag and dead letters. */
+  status(): Promise<ConsumerStatus>
+  /** Iterates over the rows that the handler has written under `prefix`, one partition after another. */
+  rows<T = unknown>(
+    prefix?: readonly TupleElement[],
+  ): AsyncIterable<{ partition: number; key: TupleElement[]; value: T }>
+  /** Retries all dead letters now. They are also retried automatically, with delays that grow to a minute. */
+  retry(): Promise<void>
+  /** Accepts the loss of the `missed` commits, which then no longer count in the status. */
+  acknowledgeMissed(): Promise<void>
+  /**
+   * Permanently drops an entity's dead-lettered commits up to and including `revision`.
+   *
+   * @throws RejectedError `NOT_FOUND` if there are none.
+   */
+  skip(id: string, revision: number): Promise<void>
+  /**
+   * Permanently deletes the consumer with its position, rows, dead letters and undelivered messages. Its source then no
+   * longer keeps commits for it. Resolves with false if there is no such consumer. A host that starts with the consumer
+   * later creates a new one, which begins at its `from`. It needs no host, and is safe to repeat after any error.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` while a live host runs the consumer.
+   */
+  delete(): Promise<boolean>
+}

@@ -1,0 +1,278 @@
+import { expectNoExtraArguments, ONE_VALUE } from '../../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../../common/base/duration.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import {
+  definitionOf,
+  type EntityCategory,
+  type EntityDefinition,
+  expectId,
+  type Handler,
+  handlerOf,
+  timerHandlerOf,
+} from './definition.js'
+import { protectBuiltIns } from './isolation/built-ins.js'
+import { ReadOnlyAccess } from './isolation/read-only.js'
+import { expectUnshared, type Owner } from './isolation/shared-objects.js'
+import type { AppLimits } from './limits.js'
+import { addMessage } from './message.js'
+import { messageOf } from './outcome.js'
+import type { PendingWork } from './pending-work.js'
+import { presentAfter } from './presence.js'
+import {
+  type Commit,
+  type EntityKey,
+  entityName,
+  type MessageContent,
+  type PendingMessage,
+  type RowWrite,
+} from './rows.js'
+import { decode, encodeChecked, expectSynchronous } from './values.js'
+
+/** The entity that a handler runs on. `nextRevision` is that of the current step's commit. */
+interface ContextEntity {
+  readonly definition: EntityDefinition
+  readonly limits: AppLimits
+  readonly key: EntityKey
+  readonly state: unknown
+  readonly exists: boolean
+  readonly nextRevision: number
+  readonly pending: PendingWork
+  /** The rows that the current step has written with `Sender.write`. */
+  readonly extraRows: RowWrite[]
+  changeState(reducer: (state: object) => void): Uint8Array | null
+}
+
+/** What the handlers of built-in types can do besides using their `Context`. */
+export interface Sender {
+  /** The entity's `type/id`. */
+  readonly name: string
+  /** The size of the undelivered messages, including those of the current step. */
+  readonly outboxBytes: number
+  /** The size of the current step's messages. */
+  readonly commitBytes: number
+  /** The part of `outboxBytes` that is for one type, or for one receiver. */
+  waitingBytes(type: string, to?: string): number
+  /** Sends a message by type name. Its arguments must be storable, and must not be changed afterwards. */
+  send(message: MessageContent): void
+  /** The host's definition of the entity's type. */
+  readonly definition: EntityDefinition
+  /** Where the entity is stored. */
+  readonly key: EntityKey
+  /** Writes or deletes a row of the entity's shard, atomically with the commit of the current step. */
+  write(row: RowWrite): void
+}
+
+const RETURNED_NEW_STATE = 'it returned a new state, which would be dropped; change the state in place'
+
+// A workflow's handlers may come from another copy of the SDK, whose classes cannot read this one's private fields.
+const SENDER = Symbol.for('holdfast.sender')
+const TRACEPARENT = Symbol.for('holdfast.traceparent')
+
+/** Implements the `Context` that handlers receive. It records their events, timers and messages in a commit. */
+export class HandlerContext {
+  readonly id: string
+  readonly state: unknown
+  readonly exists: boolean
+  readonly caller: string | null
+  readonly nowMs: number
+  readonly #entity: ContextEntity
+  readonly #commit: Commit
+  /** Null for built-in types, whose code is trusted. */
+  readonly #access: ReadOnlyAccess | null
+  readonly #owner: Owner
+  #present: ReadonlySet<string> | null = null
+  #hasReturned = false
+  #reducerError: HoldfastError | null = null
+
+  /**
+   * Runs a handler and returns its result. If this throws and the commit has events, the state may have been modified.
+   */
+  static run(
+    entity: ContextEntity,
+    commit: Commit,
+    handler: (ctx: HandlerContext) => unknown,
+    owner: Owner = Symbol(),
+  ): unknown {
+    const ctx = new HandlerContext(entity, commit, owner)
+    try {
+      const result = expectSynchronous('it', ctx.#access === null ? handler(ctx) : protectBuiltIns(() => handler(ctx)))
+      // A reducer that threw may have left the state half updated, so fail even if the handler caught the error.
+      if (ctx.#reducerError !== null) throw ctx.#reducerError
+      ctx.#access?.finish()
+      return result
+    } finally {
+      ctx.#hasReturned = true
+    }
+  }
+
+  /** Returns the `Sender` behind the context of a running handler. */
+  static senderOf(context: { readonly id: string }): Sender {
+    return (context as HandlerContext)[SENDER]()
+  }
+
+  /** Returns the trace context of the running command, if it is traced. */
+  static traceparentOf(context: { readonly id: string }): string | undefined {
+    return (context as HandlerContext)[TRACEPARENT]()
+  }
+
+  private constructor(entity: ContextEntity, commit: Commit, owner: Owner) {
+    this.id = entity.key.id
+    this.#access = entity.definition.category === 'entity' ? new ReadOnlyAccess() : null
+    this.state = this.#access?.wrap(entity.state) ?? entity.state
+    this.exists = entity.exists
+    this.caller = commit.call?.caller ?? commit.connected ?? commit.disconnected ?? null
+    this.nowMs = commit.timeMs
+    this.#entity = entity
+    this.#commit = commit
+    this.#owner = owner
+  }
+
+  /** The set is a copy, so a handler that changes or keeps it does no harm. */
+  get present(): ReadonlySet<string> {
+    const { definition, pending } = this.#entity
+    if (definition.presence === undefined)
+      throw new HoldfastError('COMMAND_FAILED', `${definition.type} does not track who is present; add presence: {}`)
+    this.#present ??= presentAfter(pending.present, this.#currentCommit())
+    return this.#present
+  }
+
+  [SENDER](): Sender {
+    const entity = this.#entity
+    const commit = this.#currentCommit()
+    const { messages, messageBytes, queues } = entity.pending
+    const settled = messages.get(commit.settled ?? '')
+    const commitBytes = (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, 0)
+    const sender = {
+      name: entityName(entity.key),
+      definition: entity.definition,
+      key: entity.key,
+      write: (row: RowWrite) => void entity.extraRows.push(row),
+      outboxBytes: messageBytes - (settled?.bytes ?? 0) + commitBytes,
+      commitBytes,
+      waitingBytes(type: string, to?: string) {
+        const bytesOf = (message?: PendingMessage) =>
+          message?.type === type && (to ?? message.to) === message.to ? message.bytes : 0
+        const queue = to === undefined ? queues.byType.get(type) : queues.queueOf({ type, to })
+        return (commit.sends ?? []).reduce((sum, each) => sum + bytesOf(each), (queue?.bytes ?? 0) - bytesOf(settled))
+      },
+      send(message: MessageContent) {
+        addMessage(entity, commit, message)
+        const { bytes } = commit.sends!.at(-1)!
+        sender.outboxBytes += bytes
+        sender.commitBytes += bytes
+      },
+    }
+    return sender
+  }
+
+  [TRACEPARENT](): string | undefined {
+    return this.#commit.traceparent
+  }
+
+  readonly emit = (name: string, data?: unknown, ...extra: unknown[]): void => {
+    const commit = this.#currentCommit()
+    if (this.#reducerError !== null) throw this.#reducerError
+    const { definition, limits } = this.#entity
+    const reducer = handlerOf(definition, 'events', name)
+    expectNoExtraArguments('ctx.emit', extra, ONE_VALUE)
+    // Built-in types need no validation or copy: they emit only values that were decoded, and never mutate them.
+    const bytes =
+      data === undefined || definition.category !== 'entity' ? null : encodeChecked('an event', data, limits)
+    if (bytes !== null) expectUnshared('an event', data, this.#owner)
+    const copy = () => (bytes === null ? data : decode(bytes))
+    commit.events ??= []
+    commit.events.push(data === undefined ? [name] : [name, copy()])
+    try {
+      // The reducer gets its own copy, because it may mutate the data.
+      const delta = this.#entity.changeState((state) => runReducer(reducer, state, copy()))
+      if (definition.category === 'entity') commit.deltas ??= []
+      if (delta !== null) commit.deltas!.push(delta)
+      this.#access?.refresh()
+    } catch (error) {
+      const message = `the reducer ${name} failed: ${messageOf(error)}`
+      this.#reducerError = new HoldfastError('COMMAND_FAILED', message, { cause: error })
+      throw this.#reducerError
+    }
+  }
+
+  readonly setTimer = (name: string, delay: Duration, ...extra: unknown[]): void => {
+    const commit = this.#currentCommit()
+    timerHandlerOf(this.#entity.definition, name)
+    expectNoExtraArguments('ctx.setTimer', extra, "a timer has no data, but its handler gets the key of 'name:key'")
+    // A delay computed from a time that has already passed is negative. The timer is then due immediately.
+    const clamped = typeof delay === 'number' ? Math.max(0, delay) : delay
+    const dueMs = commit.timeMs + durationMs(`the delay of the timer ${name}`, clamped)
+    commit.timers ??= []
+    commit.timers.push([name, dueMs])
+  }
+
+  readonly cancelTimer = (name: string, ...extra: unknown[]): void => {
+    const commit = this.#currentCommit()
+    expectId('the name of the timer', name)
+    expectNoExtraArguments('ctx.cancelTimer', extra, "a key is part of the name, as in 'name:key'")
+    commit.timers ??= []
+    commit.timers.push([name, null])
+  }
+
+  readonly delete = (...extra: unknown[]): void => {
+    expectNoExtraArguments('ctx.delete', extra, 'it deletes the whole entity, so emit an event to remove a part')
+    this.#currentCommit().deleted = true
+  }
+
+  readonly send = (
+    receiver: unknown,
+    to: string,
+    ...extra: unknown[]
+  ): Record<string, (...args: unknown[]) => void> => {
+    const { type, category, commands } = receiverOf(receiver, to, extra)
+    const sender = (name: string) => {
+      return (...values: unknown[]) => {
+        const commit = this.#currentCommit()
+        const { limits } = this.#entity
+        expectMessageArguments(category, name, values)
+        const args = decode<unknown[]>(encodeChecked('a message', values, limits))
+        if (this.#access !== null) expectUnshared('a message', values, this.#owner)
+        addMessage(this.#entity, commit, { type, to, name, args })
+      }
+    }
+    return Object.fromEntries([...commands.keys()].map((name) => [name, sender(name)]))
+  }
+
+  #currentCommit(): Commit {
+    if (!this.#hasReturned) return this.#commit
+    throw new HoldfastError(
+      'COMMAND_FAILED',
+      'the context was used after its handler returned; handlers must be synchronous',
+    )
+  }
+}
+
+/** Validates the arguments of `ctx.send`, and returns the definition of the receiver. */
+export function receiverOf(receiver: unknown, id: string, extra: readonly unknown[]): EntityDefinition {
+  const definition = definitionOf(receiver, 'the receiver')
+  expectId("the receiver's id", id)
+  expectNoExtraArguments('ctx.send', extra, 'write ctx.send(Type, id).command(...args)')
+  return definition
+}
+
+/** The commands of a run have further parameters for the SDK's own use, which would swallow a second value. */
+export function expectMessageArguments(receiver: EntityCategory, command: string, args: readonly unknown[]): void {
+  if (receiver === 'workflow' && (command === 'start' || command === 'signal'))
+    expectNoExtraArguments(`ctx.send(…).${command}`, args.slice(2), ONE_VALUE)
+}
+
+/** Calls a reducer, and throws if it is asynchronous or returns a new state. */
+export function runReducer(reducer: Handler, state: object, data: unknown): void {
+  const result = expectSynchronous('it', reducer(state, data))
+  if (isNewState(result, state)) throw new HoldfastError('COMMAND_FAILED', RETURNED_NEW_STATE)
+}
+
+/**
+ * Detects a Redux-style reducer, which returns a new state instead of mutating the old one. Other return values are
+ * allowed, because an arrow function returns the value of its assignment.
+ */
+function isNewState(result: unknown, state: object): boolean {
+  if (typeof result !== 'object' || result === null || result === state || Array.isArray(state)) return false
+  const fields = Object.keys(state)
+  return fields.length > 0 && fields.every((field) => field in result) && !Object.values(state).includes(result)
+}

@@ -1,0 +1,429 @@
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  formatArgument,
+  invalidArgument,
+} from '../../../common/base/arguments.js'
+import { COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
+import { durationMs, parseDuration } from '../../../common/base/duration.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { expectSchema, type Schema } from '../../../common/base/schema.js'
+import type { Backfill } from './fields.js'
+import { liveDefinitionOf } from './live/definition.js'
+import type { LiveDefinition } from './live/types.js'
+import { type Outcome, RejectedError } from './outcome.js'
+import { type PresenceDefinition, presenceDefinition } from './presence.js'
+import type {
+  Commands,
+  Context,
+  Entity,
+  EntityBehavior,
+  EntityModel,
+  LiveTypes,
+  LiveViews,
+  Reducers,
+  Views,
+} from './types.js'
+
+/** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
+export type Handler = (...args: unknown[]) => unknown
+
+/** Who implements an entity type. The code of workflow runs, consumer partitions, the scheduler and limiters is built in. */
+export type EntityCategory = 'entity' | 'workflow' | 'consumer' | 'scheduler' | 'limiter'
+
+/** The properties by which a shard indexes and counts an entity. Only workflow runs have a listing. */
+export interface Listing {
+  /** The run's status. `updatedAt` is the cluster time at which the run entered it. */
+  readonly status: string
+  readonly updatedAt: number
+  /** The run's fairness key while it has tasks to execute, otherwise null. */
+  readonly busyKey: string | null
+  /** Counters that include this run, besides the counter for its status. They change only with `status` or `tagsKey`. */
+  tags(): Iterable<string>
+  readonly tagsKey?: string
+}
+
+/** The internal form of an {@link Entity}: validated, with defaults applied and type parameters erased. */
+export interface EntityDefinition {
+  readonly category: EntityCategory
+  readonly type: string
+  readonly schemaVersion: number
+  /** The `version` option of a workflow. A host can list several versions of one workflow. */
+  readonly workflowVersion?: number
+  readonly shards: number
+  readonly retentionMs: number
+  /** Infinity if idle entities never expire. */
+  readonly expireAfterMs: number
+  readonly initialState: Handler
+  readonly migrations: ReadonlyMap<string, Handler>
+  /** A host takes these from the type's registration. They exist only in a cluster of `holdfast dev`. */
+  readonly backfills?: readonly Backfill[]
+  /**
+   * Set by a host for a workflow that an older release has hosted. Such a host would take the implicit snapshot of a run
+   * for one of its own version, so each run needs a stored snapshot to keep it away (decision 0114).
+   */
+  readonly needsStoredSnapshot?: true
+  readonly events: ReadonlyMap<string, Handler>
+  readonly commands: ReadonlyMap<string, Handler>
+  readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
+  readonly timers: ReadonlyMap<string, Handler>
+  readonly views: ReadonlyMap<string, Handler>
+  readonly onRejected: Handler | undefined
+  /** Undefined if the type does not track who watches its entities. */
+  readonly presence: PresenceDefinition | undefined
+  readonly live: LiveDefinition | undefined
+  /**
+   * For built-in types: receives the context, each settled `PendingMessage` and its `Outcome`, even a successful or
+   * unknown one. Such a type has no dead letters.
+   */
+  readonly onSettled?: (ctx: never, message: never, outcome: Outcome) => void
+  /** Returns the trace that all the entity's messages belong to, whichever call causes them. Only runs have one. */
+  readonly traceparentOf?: (state: unknown) => string | undefined
+  /** For built-in types: returns the warning to log once an event is committed, if there is one. */
+  readonly warningOf?: (event: string, data: unknown, id: string) => string | undefined
+  /** Computes the listing. Set only for types that are indexed by status, whose initial state must be `{}`. */
+  readonly listing?: (state: unknown, createdMs: number) => Listing
+}
+
+/** Names that commands cannot have: the methods of a handle, and properties that JavaScript looks up on any object. */
+export const RESERVED_NAMES: readonly string[] = [
+  'as',
+  'query',
+  'stateAt',
+  'watch',
+  'withOptions',
+  'then',
+  'toJSON',
+  'toString',
+  'valueOf',
+  'constructor',
+]
+
+/** The caller name with which the SDK invokes built-in commands. Neither `as()` nor an HTTP request can use it. */
+export const INTERNAL_CALLER = '/'
+
+export const TASK_BRAND = Symbol.for('holdfast.task')
+export const SCHEDULE_BRAND = Symbol.for('holdfast.schedule')
+export const LIMIT_BRAND = Symbol.for('holdfast.limit')
+const BRAND = Symbol.for('holdfast.entity')
+const SHARDS_DEFAULT = 64
+const SHARDS_MAX = 65_536
+const ID_LENGTH_MAX = 256
+
+/**
+ * Defines an entity type: a durable, event-sourced object that lives in the memory of one host at a time.
+ *
+ * The definition is split into two objects so that TypeScript has inferred the state and the events by the time it
+ * checks the commands.
+ *
+ * @param type - The name of the type, unique in the app: 1 to 64 letters, digits, `_`, `.` or `-`.
+ * @param model - The state, and the events that change it.
+ * @param behavior - The commands, timers and views.
+ * @throws HoldfastError `INVALID_ARGUMENT`, naming the part of the definition that is wrong.
+ * @example
+ * ```ts
+ * const Counter = entity(
+ *   'counter',
+ *   { initialState: () => ({ count: 0 }), events: { added: (state, by: number) => (state.count += by) } },
+ *   { commands: { add: (ctx, by: number) => ctx.emit('added', by) }, views: { count: (state) => state.count } },
+ * )
+ * ```
+ */
+export function entity<
+  // The compiler checks named functions before it infers a state from an `initialState` with a parameter. Until then, it
+  // assumes the default, and every function accepts `never`.
+  S = never,
+  E = unknown,
+  C extends Commands<S, E> = Commands<S, E>,
+  V extends Views<S> = Views<S>,
+  W = never,
+  I = unknown,
+  LV extends LiveViews<W> = LiveViews<W>,
+  Type extends string = string,
+>(
+  type: Type,
+  // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
+  // `Reducers` comes first in the intersection, so that a truncated type error about a reducer still mentions it.
+  model: { readonly events: Reducers<S> } & EntityModel<S, E>,
+  behavior: EntityBehavior<S, E, C, V, W, I, LV>,
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type }
+export function entity<
+  S,
+  E extends Reducers<S>,
+  C extends Commands<S, E>,
+  V extends Views<S>,
+  W,
+  I,
+  LV extends LiveViews<W>,
+>(
+  type: string,
+  model: EntityModel<S, E>,
+  behavior: EntityBehavior<S, E, C, V, W, I, LV>,
+  ...extra: unknown[]
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> {
+  expectNoExtraArguments('entity', extra, 'settings such as retention belong in the second argument')
+  expectName('the entity type', type)
+  expectOptions(model, {
+    initialState: 'a function',
+    events: 'an object',
+    version: 'a positive integer or undefined',
+    migrations: 'an object or undefined',
+    retention: 'a string or a number or undefined',
+    expireAfter: 'a duration or undefined',
+    shards: 'a positive integer or undefined',
+  })
+  expectOptions(behavior, {
+    commands: 'an object',
+    schemas: 'an object or undefined',
+    timers: 'an object or undefined',
+    views: 'an object or undefined',
+    onRejected: 'a function or undefined',
+    presence: 'an object or undefined',
+    live: 'an object or undefined',
+  })
+  const { version: schemaVersion = 1, shards = SHARDS_DEFAULT, retention = '1h', migrations = {} } = model
+  if (shards > SHARDS_MAX) throw invalidArgument('shards', shards, `at most ${SHARDS_MAX}`)
+  const reserved = RESERVED_NAMES.find((name) => Object.hasOwn(behavior.commands, name))
+  if (reserved !== undefined) {
+    throw invalidArgument(`a command of ${type}`, reserved, `a name other than ${RESERVED_NAMES.join(', ')}`)
+  }
+  const badMigration = Object.keys(migrations).find((old) => !/^[1-9]\d*$/.test(old) || Number(old) >= schemaVersion)
+  if (badMigration !== undefined)
+    throw invalidArgument('a key of migrations', badMigration, `a version below ${schemaVersion}`)
+  const badTimer = Object.keys(behavior.timers ?? {}).find((name) => name === '' || name.includes(':'))
+  if (badTimer !== undefined)
+    throw invalidArgument(`a timer of ${type}`, badTimer, 'a name without ":", which separates the name from a key')
+  const definition: EntityDefinition = {
+    category: 'entity',
+    type,
+    schemaVersion,
+    shards,
+    retentionMs: retentionMs('retention', retention),
+    expireAfterMs:
+      model.expireAfter === undefined
+        ? Number.POSITIVE_INFINITY
+        : durationMs('expireAfter', model.expireAfter, { minMs: 1_000 }),
+    initialState: model.initialState as Handler,
+    migrations: handlerMap('migrations', migrations),
+    events: handlerMap('events', model.events),
+    commands: handlerMap('commands', behavior.commands),
+    commandSchemas: schemaMap(behavior.commands, behavior.schemas),
+    timers: handlerMap('timers', behavior.timers),
+    views: handlerMap('views', behavior.views),
+    onRejected: behavior.onRejected as Handler | undefined,
+    presence: (behavior.presence ?? behavior.live) && presenceDefinition((behavior.presence ?? {}) as never),
+    live: behavior.live && liveDefinitionOf(behavior.live),
+  }
+  return Object.assign(definition, { [BRAND]: COPY_VERSION })
+}
+
+/**
+ * Defines the entity type behind a workflow or consumer. Its commands accept only calls from run and consumer handles
+ * and messages from entities, both of which have a slash in the caller name.
+ */
+export function builtInEntity<S, E extends Reducers<S>>(
+  category: EntityCategory,
+  type: string,
+  model: EntityModel<S, E>,
+  behavior: EntityBehavior<S, E, Commands<S, E>, Views<S>>,
+): EntityDefinition {
+  expectName(`the name of the ${category}`, type)
+  const guarded = Object.entries(behavior.commands).map(([name, command]) => {
+    const handler = (ctx: Context<S, E>, ...args: never[]) => {
+      if (ctx.caller?.includes('/')) return command(ctx, ...args)
+      throw new RejectedError('NOT_AN_ENTITY', `${type} is a ${category}, and cannot be called as an entity`)
+    }
+    return [name, handler] as const
+  })
+  return { ...definitionOf(entity(type, model, { ...behavior, commands: Object.fromEntries(guarded) })), category }
+}
+
+/**
+ * Returns the internal form of an entity type.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the value was not created by `entity()`.
+ */
+export function definitionOf(value: unknown, name = 'the entity'): EntityDefinition {
+  if (isDefinition(value)) return value
+  throw invalidArgument(name, value, 'the result of entity()')
+}
+
+/** The options that list definitions of a single category, and the function that creates such definitions. */
+const DEFINITION_LISTS = {
+  entities: 'entity',
+  workflows: 'workflow',
+  tasks: 'task',
+  consumers: 'consumer',
+  schedules: 'schedule',
+} as const
+
+/** The expected types of all options that list definitions, for `expectOptions`. */
+export const DEFINITION_OPTION_TYPES = {
+  entities: 'an array or undefined',
+  workflows: 'an array or undefined',
+  tasks: 'an array or undefined',
+  consumers: 'an array or undefined',
+  schedules: 'an array or undefined',
+  modules: 'an array or undefined',
+} as const
+
+/**
+ * Merges the options that list definitions into one list of definitions and modules.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an item is in the wrong list, such as a task in `entities`.
+ */
+export function listedDefinitions(
+  options: { readonly [Name in keyof typeof DEFINITION_OPTION_TYPES]?: readonly object[] | undefined },
+): readonly object[] {
+  const all = [...(options.modules ?? [])]
+  for (const [option, category] of Object.entries(DEFINITION_LISTS)) {
+    for (const [at, item] of (options[option as keyof typeof DEFINITION_LISTS] ?? []).entries()) {
+      if (!isCreatedBy(category, item)) throw invalidArgument(`${option}[${at}]`, item, `the result of ${category}()`)
+      all.push(item)
+    }
+  }
+  return all
+}
+
+function isCreatedBy(factory: string, item: object): boolean {
+  if (factory === 'schedule') return hasBrand(item, SCHEDULE_BRAND)
+  return factory === 'task' ? hasBrand(item, TASK_BRAND) : isDefinition(item) && item.category === factory
+}
+
+/**
+ * Collects the entity types, workflows and consumers from a list of definitions and modules, keyed by type name. Of a
+ * workflow, it returns the highest version.
+ */
+export function definitionsIn(modules: readonly object[]): ReadonlyMap<string, EntityDefinition> {
+  const workflows = workflowsIn(modules)
+  const isSuperseded = ({ type, workflowVersion = Number.POSITIVE_INFINITY }: EntityDefinition) =>
+    workflows.some((other) => other.type === type && other.workflowVersion! > workflowVersion)
+  const isCurrent = (value: unknown): value is EntityDefinition => isDefinition(value) && !isSuperseded(value)
+  return exportedBy(modules, isCurrent, ({ type }) => type)
+}
+
+/** Collects all versions of all workflows from a list of definitions and modules. */
+export function workflowsIn(modules: readonly object[]): EntityDefinition[] {
+  const isWorkflow = (value: unknown): value is EntityDefinition => isDefinition(value) && value.category === 'workflow'
+  return [...exportedBy(modules, isWorkflow, ({ type, workflowVersion }) => `${type}@${workflowVersion}`).values()]
+}
+
+export function isRunnable(value: unknown): boolean {
+  return isDefinition(value) || [TASK_BRAND, SCHEDULE_BRAND, LIMIT_BRAND].some((brand) => hasBrand(value, brand))
+}
+
+/** Collects the definitions that match a predicate from a list of definitions and modules, keyed by name. */
+export function exportedBy<T>(
+  modules: readonly object[],
+  matches: (value: unknown) => value is T,
+  nameOf: (definition: T) => string,
+): ReadonlyMap<string, T> {
+  const found = new Map<string, T>()
+  for (const [at, item] of modules.entries()) {
+    const all: unknown[] = isRunnable(item) ? [item] : Object.values(item ?? {}).filter(isRunnable)
+    if (all.length === 0) {
+      throw invalidArgument(
+        `modules[${at}]`,
+        item,
+        'an entity, workflow, task or consumer, or a module that exports one',
+      )
+    }
+    for (const definition of all.filter(matches)) {
+      if ((found.get(nameOf(definition)) ?? definition) !== definition) {
+        throw new HoldfastError(
+          'INVALID_ARGUMENT',
+          `the app has two different definitions of ${nameOf(definition)}; rename or remove one`,
+        )
+      }
+      found.set(nameOf(definition), definition)
+    }
+  }
+  return found
+}
+
+type HandlerSection = 'events' | 'commands' | 'timers' | 'views'
+
+/**
+ * Looks up a reducer, command, timer handler or view by name.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is none. The message lists the names that exist.
+ */
+export function handlerOf(definition: EntityDefinition, section: HandlerSection, name: string): Handler {
+  const handler = definition[section].get(name)
+  if (handler !== undefined) return handler
+  throw new HoldfastError(
+    'INVALID_ARGUMENT',
+    `${definition.type} has no ${section.slice(0, -1)} ${formatArgument(name)}; ${adviceFor(definition, section, name)}`,
+  )
+}
+
+function adviceFor(definition: EntityDefinition, section: HandlerSection, name: string): string {
+  if (section === 'commands' && definition.views.has(name)) return `it is a view, which query('${name}') reads`
+  if (section === 'views' && definition.commands.has(name)) return 'it is a command'
+  const names = [...definition[section].keys()]
+  return names.length === 0 ? `it has no ${section}` : `expected ${names.join(', ')}`
+}
+
+/**
+ * Looks up the handler of a timer named `handler` or `handler:key`.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name is malformed, or there is no such handler.
+ */
+export function timerHandlerOf(definition: EntityDefinition, name: string): { handler: Handler; key: string } {
+  expectId('the name of the timer', name)
+  const [handlerName = ''] = name.split(':', 1)
+  return { handler: handlerOf(definition, 'timers', handlerName), key: name.slice(handlerName.length + 1) }
+}
+
+/**
+ * Validates the name of an app or a type. The alphabet is restricted because names appear in URLs and shell commands.
+ */
+export function expectName(what: string, name: unknown): void {
+  if (typeof name === 'string' && /^\w[\w.-]{0,63}$/.test(name)) return
+  throw invalidArgument(what, name, '1 to 64 letters, digits, "_", "." or "-"')
+}
+
+export function isId(id: unknown): boolean {
+  return typeof id === 'string' && id.length > 0 && id.length <= ID_LENGTH_MAX && id.isWellFormed()
+}
+
+export function expectId(what: string, id: unknown): void {
+  if (isId(id)) return
+  throw invalidArgument(what, id, `a string of 1 to ${ID_LENGTH_MAX} characters`)
+}
+
+/**
+ * Validates a caller name. Names with a slash are reserved for entities, so the sender of a message cannot be forged.
+ */
+export function expectCaller(caller: string): void {
+  expectId('the caller', caller)
+  if (caller.includes('/')) throw invalidArgument('the caller', caller, 'a name without "/", which only entities have')
+}
+
+function isDefinition(value: unknown): value is EntityDefinition {
+  return hasBrand(value, BRAND)
+}
+
+function handlerMap(section: string, functions: object = {}): ReadonlyMap<string, Handler> {
+  const entries = Object.entries(functions)
+  for (const [name, handler] of entries) expectArgument(`${section}.${name}`, handler, 'a function')
+  return new Map(entries.map(([name, handler]) => [name, (handler as Handler).bind(functions)]))
+}
+
+function schemaMap(commands: object, schemas: object = {}): ReadonlyMap<string, readonly Schema[]> {
+  const entries = Object.entries(schemas) as [string, Schema[]][]
+  for (const [name, list] of entries) {
+    if (!Object.hasOwn(commands, name)) throw invalidArgument('a key of schemas', name, 'the name of a command')
+    if (!Array.isArray(list)) throw invalidArgument(`schemas.${name}`, list, 'an array with one schema per argument')
+    for (const [at, schema] of list.entries()) expectSchema(`schemas.${name}[${at}]`, schema ?? null)
+  }
+  return new Map(entries)
+}
+
+/** Validates the retention option `name` and returns it in milliseconds. `'forever'` becomes Infinity. */
+export function retentionMs(name: string, value: unknown): number {
+  const ms = value === 'forever' ? Number.POSITIVE_INFINITY : parseDuration(value)
+  if (ms >= 1_000) return ms
+  throw invalidArgument(name, value, "'forever', or a duration of at least one second, such as '90s', '1h' or '30d'")
+}

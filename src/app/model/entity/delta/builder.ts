@@ -1,0 +1,174 @@
+import { bytesEqual } from '../../../../common/base/bytes.js'
+import { type DeltaCost, DeltaTag, type Edits, REMOVAL, replacementBy, spliceCost } from './format.js'
+import { piecesOf, spliceOf } from './sequences.js'
+import { hasKey, type UndoLog, valueAt } from './undo-log.js'
+
+export const UNCHANGED = Symbol('unchanged')
+
+/** A shorter string or byte array is stored whole, because a splice would save little. */
+const SPLICE_LENGTH_MIN = 32
+
+/** How a reducer has used one container of the state. */
+export interface Usage {
+  /** Includes every key from which the reducer has read an object. */
+  readonly usedKeys: ReadonlyMap<unknown, unknown> | null
+  /** Null if the reducer has not written to the container itself. */
+  readonly undoLog: UndoLog | null
+}
+
+/** What is known about a reducer that has returned. */
+export interface ReducerTrace {
+  /** Returns undefined for a container that the reducer has not reached. */
+  usageOf(container: object): Usage | undefined
+  /** Returns a date or bytes as they were before the reducer, which may have changed them in place. */
+  originalOf(leaf: Date | Uint8Array): Date | Uint8Array
+}
+
+/**
+ * Derives the delta of a reducer that has changed a state in place. It visits only what the reducer has used or stored.
+ * A container that was replaced is compared with its successor, so `s.list = [...s.list, item]` gives as small a delta
+ * as `s.list.push(item)`. An object that moves to another container is stored again.
+ */
+export class DeltaBuilder {
+  readonly #trace: ReducerTrace
+  readonly #cost: DeltaCost
+
+  /** Adds the cost of its splices to `cost`. The reducer's own operations already cover the items that it has moved. */
+  constructor(trace: ReducerTrace, cost: DeltaCost) {
+    this.#trace = trace
+    this.#cost = cost
+  }
+
+  /**
+   * Returns the delta from what `before` was when the reducer started to what `after` is now, or `UNCHANGED`. The delta
+   * refers to objects of the state, so it must be encoded before the next reducer runs.
+   */
+  between(before: unknown, after: unknown): unknown {
+    if (typeof before !== 'object' || typeof after !== 'object' || before === null || after === null) {
+      if (Object.is(before, after)) return UNCHANGED
+      const isLongText = typeof before === 'string' && typeof after === 'string' && after.length >= SPLICE_LENGTH_MIN
+      return isLongText ? this.#spliced(before, after) : replacementBy(after)
+    }
+    if (before instanceof Date || before instanceof Uint8Array)
+      return this.#leafDelta(this.#trace.originalOf(before), after)
+    const usage = this.#trace.usageOf(before)
+    if (before === after) return usage === undefined ? UNCHANGED : this.#changedInPlace(after, usage)
+    const undoLog = usage?.undoLog ?? null
+    if (Array.isArray(before) && Array.isArray(after)) {
+      const items = originalItems(before, undoLog, { start: 0, end: undoLog?.length ?? before.length })
+      return this.#rearranged(items, after, { start: 0, length: after.length }, [])
+    }
+    const isComparable = undoLog === null && Object.getPrototypeOf(before) === Object.getPrototypeOf(after)
+    return isComparable ? this.#replaced(before, after) : replacementBy(after)
+  }
+
+  #changedInPlace(container: object, { usedKeys, undoLog }: Usage): unknown {
+    if (undoLog?.wasCleared) return container
+    if (Array.isArray(container)) return this.#arrayChangedInPlace(container, { usedKeys, undoLog })
+    const edits: Edits = []
+    for (const key of usedKeys?.keys() ?? []) {
+      if (!undoLog?.originals.has(key)) this.#addInnerEdit(edits, key, valueAt(container, key))
+    }
+    for (const [key, { existed, value, wasRemoved }] of undoLog?.originals ?? []) {
+      if (existed && wasRemoved) edits.push(key, REMOVAL)
+      if (!hasKey(container, key)) continue
+      if (existed && !wasRemoved) this.#addEdit(edits, key, value, valueAt(container, key))
+      else edits.push(key, replacementBy(valueAt(container, key)))
+    }
+    return editDelta(edits)
+  }
+
+  #arrayChangedInPlace(array: readonly unknown[], { usedKeys, undoLog }: Usage): unknown {
+    const written = [...(undoLog?.originals.keys() ?? [])] as number[]
+    written.sort((a, b) => a - b)
+    const oldLength = undoLog?.length ?? array.length
+    const start = written[0] ?? 0
+    const end = (written.at(-1) ?? -1) + 1
+    // Methods such as `shift`, `splice` and `sort` overwrite every item of a span, mostly with its neighbours.
+    const mayHaveMoved = written.length > 1 && start < oldLength && 2 * written.length > end - start
+    const edits: Edits = []
+    for (const key of usedKeys?.keys() ?? []) {
+      const at = Number(key)
+      const isCovered = mayHaveMoved ? at >= start && at < end : undoLog?.originals.has(at)
+      if (!isCovered) this.#addInnerEdit(edits, at, array[at])
+    }
+    if (mayHaveMoved) {
+      const before = originalItems(array, undoLog, { start, end: Math.min(end, oldLength) })
+      return this.#rearranged(before, array.slice(start, end), { start, length: array.length }, edits)
+    }
+    for (const at of written) {
+      if (at >= array.length) break
+      if (at < oldLength) this.#addEdit(edits, at, undoLog!.originals.get(at)!.value, array[at])
+      else edits.push(at, replacementBy(array[at]))
+    }
+    if (array.length < oldLength) edits.push('length', array.length)
+    return editDelta(edits)
+  }
+
+  /** `before` and `after` are the items from `start` on that may differ, and `length` is that of the whole array. */
+  #rearranged(before: unknown[], after: unknown[], { start, length }: { start: number; length: number }, edits: Edits) {
+    const pieces = piecesOf(before, after, start)
+    const runs = pieces.filter((piece) => typeof piece === 'number')
+    if (runs.length === 0 && after.length === length) return replacementBy(after)
+    for (let run = 0; run < runs.length; run += 2) {
+      const from = runs[run]!
+      for (let at = from; at < from + runs[run + 1]!; at++) this.#addInnerEdit(edits, at, before[at - start])
+    }
+    return [DeltaTag.rearrange, start, length, pieces, ...edits]
+  }
+
+  /** Compares two objects, maps or sets. Edits can only append keys, so another order of the keys replaces the whole. */
+  #replaced(before: object, after: object): unknown {
+    const oldKeys = keysOf(before)
+    const newKeys = keysOf(after)
+    const kept = oldKeys.filter((key) => hasKey(after, key))
+    if (2 * kept.length <= oldKeys.length || kept.some((key, at) => !Object.is(key, newKeys[at]))) return after
+    const edits: Edits = []
+    for (const key of oldKeys) {
+      if (hasKey(after, key)) this.#addEdit(edits, key, valueAt(before, key), valueAt(after, key))
+      else edits.push(key, REMOVAL)
+    }
+    for (const key of newKeys.slice(kept.length)) edits.push(key, replacementBy(valueAt(after, key)))
+    return editDelta(edits)
+  }
+
+  #leafDelta(before: Date | Uint8Array, after: object): unknown {
+    if (before === after) return UNCHANGED
+    if (before instanceof Date && after instanceof Date) return Object.is(+before, +after) ? UNCHANGED : after
+    if (!(before instanceof Uint8Array && after instanceof Uint8Array)) return replacementBy(after)
+    if (bytesEqual(before, after)) return UNCHANGED
+    return after.length >= SPLICE_LENGTH_MIN ? this.#spliced(before, after) : after
+  }
+
+  #spliced<T extends string | Uint8Array>(before: T, after: T): unknown {
+    this.#cost.operations += spliceCost(before, after.length)
+    return spliceOf(before, after)
+  }
+
+  #addEdit(edits: Edits, key: unknown, before: unknown, after: unknown): void {
+    const delta = this.between(before, after)
+    if (delta !== UNCHANGED) edits.push(key, delta)
+  }
+
+  /** Adds the changes inside a value that is still the same object. */
+  #addInnerEdit(edits: Edits, key: unknown, value: unknown): void {
+    this.#addEdit(edits, key, value, value)
+  }
+}
+
+function editDelta(edits: Edits): unknown {
+  return edits.length === 0 ? UNCHANGED : [DeltaTag.edit, ...edits]
+}
+
+function originalItems(array: readonly unknown[], undoLog: UndoLog | null, span: { start: number; end: number }) {
+  const items: unknown[] = []
+  for (let at = span.start; at < span.end; at++) {
+    const original = undoLog?.originals.get(at)
+    items.push(original === undefined ? array[at] : original.value)
+  }
+  return items
+}
+
+function keysOf(container: object): unknown[] {
+  return container instanceof Map || container instanceof Set ? [...container.keys()] : Object.keys(container)
+}

@@ -1,0 +1,114 @@
+/**
+ * Detects user code that changes an object which several users share, as `{ ...DEFAULTS }.tags.push(tag)` does. Nothing
+ * tells a module-level constant from a new object, except that it turns up again. So we record the contents of every
+ * object that user code gives us, and refuse the object if it comes back changed. See decision 0082.
+ */
+import { isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
+import type { HoldfastError } from '../../../../common/base/errors.js'
+import { type Contents, contentsOf, hasContents, restoreContents } from './contents.js'
+import { createObjectTags } from './object-tags.js'
+import { isObject, stateError, targetOf } from './state-proxy.js'
+
+/**
+ * Identifies code that works for one user: a single call of a handler, or all the tasks of one run. It may change an
+ * object between two uses.
+ */
+export type Owner = symbol | string
+
+/** An object as it was when user code first gave it to us. */
+export interface ObjectRecord {
+  readonly contents: Contents
+  /** Null if nobody may change the object. */
+  owner: Owner | null
+  /** Whether the contents were recorded before any handler ran. Other records may include a user's data. */
+  readonly isRestorable: boolean
+}
+
+const records = createObjectTags<ObjectRecord>()
+
+export function findRecord(object: object): ObjectRecord | undefined {
+  return records.get(object)
+}
+
+/** Records an object that has no record yet, and returns its contents. */
+export function addRecord(object: object, owner: Owner | null, isRestorable = false): Contents {
+  const contents = contentsOf(object)
+  records.add(object, { contents, owner, isRestorable })
+  return contents
+}
+
+/**
+ * Records a result of `initialState` when a host starts. If it contains a module-level constant, the first handler that
+ * changes and then uses the constant fails, and the constant is restored. Otherwise every new entity would start with
+ * that handler's data.
+ */
+export function recordInitialState(value: unknown): void {
+  if (!isObject(value) || findRecord(value) !== undefined) return
+  const contents = addRecord(value, null, true)
+  if (Array.isArray(contents)) for (const inner of contents) recordInitialState(inner)
+}
+
+/**
+ * Checks a value that user code wants stored or sent, and records its objects. `what` names the value in the error.
+ *
+ * @returns Whether `owner` has changed one of the objects since it first gave them to us.
+ * @throws HoldfastError `COMMAND_FAILED` if an object has been changed since somebody else gave it to us.
+ */
+export function expectUnshared(what: string, value: unknown, owner: Owner = Symbol()): boolean {
+  if (!isObject(value)) return false
+  const pending = [value]
+  let revisited: Set<object> | undefined
+  let hasOwnChange = false
+  let hasForeignChange = false
+  for (const object of pending) {
+    // The parts of a state are protected by their proxies.
+    if (targetOf(object) !== undefined || !isContainer(object) || revisited?.has(object)) continue
+    const record = findRecord(object)
+    const contents = record === undefined ? addRecord(object, owner) : contentsOf(object)
+    for (const inner of contents) if (isObject(inner)) pending.push(inner)
+    if (record === undefined) continue
+    revisited ??= new Set()
+    revisited.add(object)
+    if (hasContents(object, record.contents)) continue
+    hasOwnChange ||= record.owner === owner
+    if (record.owner === owner) continue
+    hasForeignChange = true
+    // The first owner may still be running, and its value now holds somebody else's data.
+    record.owner = null
+    if (record.isRestorable) restoreContents(object, record.contents)
+  }
+  if (hasForeignChange) throw changedConstantError(`${what} contains`)
+  return hasOwnChange
+}
+
+/** Like `expectUnshared`, but leaves the children of a new object to the caller, which is visiting them anyway. */
+export function expectUnsharedPart(what: string, object: object, owner: Owner): void {
+  const record = findRecord(object)
+  if (record === undefined) {
+    if (isContainer(object)) addRecord(object, owner)
+  } else if (record.owner !== owner && !hasContents(object, record.contents)) expectUnshared(what, object, owner)
+}
+
+/** Excludes dates and bytes, which programs reuse on purpose, and objects that cannot be stored anyway. */
+function isContainer(object: object): boolean {
+  return object.constructor === Object || Array.isArray(object) || isPlain(object) || isMap(object) || isSet(object)
+}
+
+/** Records all objects in a value, and returns a function that tells whether any has been changed since. */
+export function watchForChanges(value: unknown): () => boolean {
+  const recorded = new Map<object, Contents>()
+  const visit = (part: unknown) => {
+    if (!isObject(part) || recorded.has(part)) return
+    const contents = contentsOf(part)
+    recorded.set(part, contents)
+    if (Array.isArray(contents)) for (const inner of contents) visit(inner)
+  }
+  visit(value)
+  return () => [...recorded].some(([object, contents]) => !hasContents(object, contents))
+}
+
+/** `subject` is the start of the message, such as `'it stored'`. */
+export function changedConstantError(subject: string): HoldfastError {
+  const advice = 'create a new object each time, or copy the shared one with cloneValue() before changing it'
+  return stateError(`${subject} a shared object, such as a module-level constant, that has been changed; ${advice}`)
+}

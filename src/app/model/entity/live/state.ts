@@ -1,0 +1,163 @@
+import { invalidArgument } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { type HandlerContext, runReducer } from '../context.js'
+import { applyBackfills } from '../fields.js'
+import { isObject, stateError } from '../isolation/state-proxy.js'
+import type { EntityMachine, Step } from '../machine.js'
+import { messageOf } from '../outcome.js'
+import { checkpointRow, type EntityKey, liveOriginRow, type RowWrite } from '../rows.js'
+import { cloneValue, encode, encodeStrictly, expectSynchronous } from '../values.js'
+import { freeze } from './freeze.js'
+import { addNewFields, findNaN } from './new-fields.js'
+import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
+import { WorkingCopy } from './working-copy.js'
+
+const STATE_BYTES_MAX = 256 * 1024
+const NAN_ADVICE =
+  "if it is computed from a field that a deploy has added, give that a default or raise the entity's version"
+
+/** The state on which ticks begin, and the row of its origin if that is new. */
+interface Start {
+  readonly state: object
+  readonly originRow?: RowWrite
+}
+
+/**
+ * The live state of one entity. It runs ticks on the `EntityMachine`, and returns the rows of checkpoints. A tick is
+ * atomic: one that fails leaves `value` as it was (decision 0097).
+ */
+export class LiveState {
+  /** The frozen state after the last successful tick. Null until there is one, or a checkpoint of this version. */
+  value: object | null = null
+  /** The encoded size of the last checkpoint. */
+  bytes = 0
+  readonly #key: EntityKey
+  readonly #schemaVersion: number
+  /** A checkpoint that another version has written, until a tick has converted it. */
+  #foreign: Checkpoint | undefined
+  /** The origin of a restored checkpoint, until a tick has compared it with this code. */
+  #unchecked: LiveOrigin | undefined
+  /** The row of a new origin, which is written with the next checkpoint. */
+  #originRow: RowWrite | undefined
+  /** The `value` of the last checkpoint. */
+  #saved: object | null = null
+  /** Null before the first tick, and after a failed one, which may have left it half changed. */
+  #working: WorkingCopy | null = null
+  /** All ticks count as one user of an object, because they may change a part of the state between two events. */
+  readonly #owner = Symbol()
+
+  constructor(key: EntityKey, schemaVersion: number, { checkpoint, origin }: StoredLiveState = {}) {
+    this.#key = key
+    this.#schemaVersion = schemaVersion
+    if (checkpoint?.schemaVersion === schemaVersion) {
+      this.value = freeze(checkpoint.state)
+      this.#saved = this.value
+      this.#unchecked = origin
+    } else this.#foreign = checkpoint
+  }
+
+  /**
+   * Runs one tick. Returns its step, or null if it has nothing to commit.
+   *
+   * @throws HoldfastError if the tick fails. The machine may then be stale.
+   */
+  tick(machine: EntityMachine, inputs: ReadonlyMap<string, unknown>, nowMs: number): Step | null {
+    const { tick } = machine.definition.live!
+    let working = this.#working
+    let next = this.value
+    let originRow = this.#originRow
+    const handler = (ctx: HandlerContext) => {
+      if (working === null) {
+        const start = this.value === null ? this.#create(machine, ctx.state) : this.#resume(machine, this.value)
+        working = new WorkingCopy(start.state, this.#owner)
+        originRow = start.originRow ?? originRow
+      }
+      runReducer((state) => tick(Object.assign(ctx, { inputs }), state), working.root, undefined)
+      next = this.#capture(working)
+    }
+    this.#working = null
+    const step = machine.tick(handler, nowMs, this.#owner)
+    this.#working = working
+    this.#foreign = undefined
+    this.#unchecked = undefined
+    this.#originRow = originRow
+    this.value = next
+    // If the checkpoint came later, a crash in between would repeat whatever has caused this commit.
+    if (step !== null && !step.commit.deleted) step.rows.push(...this.checkpoint())
+    return step
+  }
+
+  /** Returns the row of a checkpoint, which the caller must write, or no row if the state has not changed. */
+  checkpoint(): RowWrite[] {
+    if (this.value === this.#saved) return []
+    this.#saved = this.value
+    const value = encode({ schemaVersion: this.#schemaVersion, state: this.value! } satisfies Checkpoint)
+    this.bytes = value.length
+    const rows = [checkpointRow(this.#key, value), ...(this.#originRow === undefined ? [] : [this.#originRow])]
+    this.#originRow = undefined
+    return rows
+  }
+
+  #create(machine: EntityMachine, durableState: unknown): Start {
+    const state = this.#initialState(machine, durableState)
+    // A state that was converted from an older one does not show what this code starts with.
+    const initialState = this.#foreign === undefined ? state : sampleOf(machine, machine.state)
+    return { state, originRow: this.#encodeOrigin(machine, machine.state, initialState) }
+  }
+
+  /** Gives a restored checkpoint the fields that the code has gained since it was written. */
+  #resume(machine: EntityMachine, value: object): Start {
+    if (this.#unchecked === undefined) return { state: value }
+    const { durableState, initialState } = this.#unchecked
+    applyBackfills(durableState, machine.state, machine.definition.backfills ?? [])
+    const state = cloneValue(value)
+    const changed = addNewFields(state, initialState, () => sampleOf(machine, durableState))
+    return changed === null ? { state } : { state, originRow: this.#encodeOrigin(machine, durableState, changed) }
+  }
+
+  /** An origin that cannot be stored is deleted, and new fields of this live state are then not found. */
+  #encodeOrigin({ limits }: EntityMachine, durableState: unknown, initialState: unknown): RowWrite {
+    try {
+      const value = encodeStrictly({ durableState, initialState } satisfies LiveOrigin).slice()
+      return liveOriginRow(this.#key, value.length <= limits.rowBytesMax ? value : null)
+    } catch {
+      return liveOriginRow(this.#key, null)
+    }
+  }
+
+  #initialState({ definition }: EntityMachine, durableState: unknown): object {
+    const { schemaVersion = 0, state: old } = this.#foreign ?? {}
+    if (schemaVersion > this.#schemaVersion)
+      throw stateError(`its live state was stored by version ${schemaVersion}; run that version or a later one`)
+    try {
+      const state = expectSynchronous('it', definition.live!.initialState(durableState, cloneValue(old)))
+      if (isObject(state)) return state
+      throw invalidArgument('its result', state, 'an object or an array, which ticks can change')
+    } catch (error) {
+      throw new HoldfastError('COMMAND_FAILED', `live.initialState failed: ${messageOf(error)}`, { cause: error })
+    }
+  }
+
+  /** Checks what a tick has left, so that no later checkpoint can fail, and returns its frozen copy. */
+  #capture(working: WorkingCopy): object {
+    working.adopt()
+    // Only ticks know the objects that they create. If those lack a new field, this is the first sign of it.
+    const place = working.hasNaN ? findNaN(working.root) : null
+    if (place !== null) throw stateError(`state${place} is NaN; ${NAN_ADVICE}`)
+    working.hasNaN = false
+    const next = freeze(working.root, this.value)
+    const bytes = next !== this.value && working.bytesMax > STATE_BYTES_MAX ? encode(next).length : 0
+    if (bytes <= STATE_BYTES_MAX) return next
+    const advice = `expected at most ${STATE_BYTES_MAX}: keep what rarely changes in the durable state`
+    throw new HoldfastError('TOO_LARGE', `the live state would take ${bytes} bytes; ${advice}`)
+  }
+}
+
+/** Returns what `live.initialState` makes of a durable state, or null if it fails, which a running game need not notice. */
+function sampleOf({ definition }: EntityMachine, durableState: unknown): unknown {
+  try {
+    return cloneValue(expectSynchronous('it', definition.live!.initialState(cloneValue(durableState), undefined)))
+  } catch {
+    return null
+  }
+}

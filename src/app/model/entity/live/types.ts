@@ -1,0 +1,37 @@
+import type { Schema } from '../../../../common/base/schema.js'
+
+/** A function of the live options, with its types erased. */
+export type LiveHandler = (...args: unknown[]) => unknown
+
+/** The internal form of `LiveOptions`. */
+export interface LiveDefinition {
+  readonly input: Schema | undefined
+  readonly initialState: LiveHandler
+  readonly tick: LiveHandler
+  readonly views: ReadonlyMap<string, LiveHandler>
+  /** The views that cannot depend on their viewer, so that all watchers share one value. */
+  readonly sharedViews: ReadonlySet<string>
+  readonly intervalMs: number
+  readonly ticksPerCheckpoint: number
+}
+
+/** The stored form of a live state. */
+export interface Checkpoint {
+  /** The `version` of the entity type that wrote it. */
+  readonly schemaVersion: number
+  readonly state: object
+}
+
+/** A call of `live.initialState`, which a later release repeats to find its new fields. See new-fields.ts. */
+export interface LiveOrigin {
+  /** The durable state when the live state was created. */
+  readonly durableState: unknown
+  /** The result of the release that last changed the fields. */
+  readonly initialState: unknown
+}
+
+/** The rows of a live state. */
+export interface StoredLiveState {
+  readonly checkpoint?: Checkpoint | undefined
+  readonly origin?: LiveOrigin | undefined
+}

@@ -1,0 +1,41 @@
+import { formatArgument } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { EntityDefinition } from '../definition.js'
+import { protectBuiltIns } from '../isolation/built-ins.js'
+import { messageOf, RejectedError } from '../outcome.js'
+import { type EntityKey, entityName } from '../rows.js'
+import { expectSynchronous } from '../values.js'
+import { liveViewOf } from './definition.js'
+import { freeze, lend } from './freeze.js'
+
+/** One live view of one entity, as one viewer sees it. */
+export interface LiveViewTarget {
+  readonly definition: EntityDefinition
+  readonly key: EntityKey
+  readonly view: string
+  readonly viewer: string | null
+}
+
+/**
+ * Evaluates a live view on a frozen state. The result is frozen too, and shares its unchanged parts with `previous`.
+ *
+ * @throws RejectedError if the view does, or else a HoldfastError if it fails.
+ */
+export function evaluateLiveView(target: LiveViewTarget, state: object, previous?: unknown): unknown {
+  const view = liveViewOf(target.definition, target.view)
+  try {
+    return protectBuiltIns(() =>
+      freeze(expectSynchronous('it', view(lend(state), target.viewer)), previous, 'its value'),
+    )
+  } catch (error) {
+    if (error instanceof RejectedError) throw error
+    const what = `the live view ${formatArgument(target.view)} of ${entityName(target.key)}`
+    const advice = isWriteError(error) ? '; only the tick may change the live state, so work on a copy' : ''
+    throw new HoldfastError('COMMAND_FAILED', `${what} failed: ${messageOf(error)}${advice}`, { cause: error })
+  }
+}
+
+/** Recognizes the errors that the engine throws for a change to a frozen object. */
+function isWriteError(error: unknown): boolean {
+  return error instanceof TypeError && /read.?only|not extensible|delete property/.test(error.message)
+}

@@ -1,0 +1,55 @@
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { type EntityDefinition, isId } from './definition.js'
+import { type Commit, type EntityKey, entityName, keys, type MessageContent, type RowKey } from './rows.js'
+import { encode } from './values.js'
+
+/** Identifies a message among those of its sender: the commit that sent it, and its index in that commit. */
+export interface MessagePosition {
+  readonly revision: number
+  readonly position: number
+}
+
+/** Adds a message to the commit that an entity is building. */
+export function addMessage(
+  {
+    definition,
+    key,
+    state,
+    nextRevision: revision,
+  }: {
+    readonly definition: EntityDefinition
+    readonly key: EntityKey
+    readonly state: unknown
+    readonly nextRevision: number
+  },
+  commit: Commit,
+  content: MessageContent,
+): void {
+  commit.sends ??= []
+  // A run that reuses the id of a deleted run also reuses its revisions, but has later timestamps.
+  const sender = definition.category === 'workflow' ? `${entityName(key)}@${commit.timeMs}` : entityName(key)
+  const id = `${sender}#${revision}.${commit.sends.length}`
+  // The message contains its own size. Measure it with a placeholder whose encoding is as long as that of any real
+  // size.
+  const message = { id, revision, issuedAt: commit.timeMs, bytes: 2 ** 24, ...content }
+  const traceparent = definition.traceparentOf?.(state) ?? commit.traceparent
+  if (traceparent !== undefined) Object.assign(message, { traceparent })
+  message.bytes = encode(message).length
+  commit.sends.push(message)
+}
+
+/**
+ * Splits a message id into its sender and its position.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if it is malformed.
+ */
+export function parseMessageId(messageId: string): MessagePosition & { readonly type: string; readonly id: string } {
+  const match = typeof messageId === 'string' ? /^([^/]+)\/(.+)#(\d{1,15})\.(\d{1,9})$/s.exec(messageId) : null
+  const [, type, id, revision, position] = match ?? []
+  if (!isId(id)) throw invalidArgument('the message id', messageId, "the id of a dead letter, as in 'room/lobby#17.0'")
+  return { type: type!, id: id!, revision: Number(revision), position: Number(position) }
+}
+
+export function deadLetterKey({ shard, id }: EntityKey, { revision, position }: MessagePosition): RowKey {
+  return keys.index(shard, 'deadLetters', id, revision, position)
+}

@@ -1,0 +1,437 @@
+/**
+ * The storage format of an app. Keys are tuples, and values are MessagePack.
+ *
+ * `A` stands for `['$app', app]`, and `S` for `['$app', app, type, shard]`. All rows of a shard have the same first key
+ * element, so they form a key group, which a range split never divides.
+ *
+ * | key | value |
+ * |---|---|
+ * | `[S]` | `ShardRecord` |
+ * | `[S, id]` | `Suspension`, while the entity is suspended or has quarantined inputs |
+ * | `[S, id, -revision]` | `Commit`; negated, so that a scan returns the newest first |
+ * | `[S, id, -revision, 'state']` | `Snapshot`, after the first commit and then periodically |
+ * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
+ * | `[S, ['retention'], ms, id]` | null: retention index; the log has commits before this time that will expire |
+ * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
+ * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
+ * | `[S, ['suspended'], id]` | null: index of suspended entities |
+ * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
+ * | `[S, ['live'], id]` | `Checkpoint`: the entity's live state, which each checkpoint overwrites |
+ * | `[S, ['live'], id, 'origin']` | `LiveOrigin`: how the live state began |
+ * | `[S, ['deadLetters'], id, revision, position]` | `DeadLetterMessage` |
+ * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
+ * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
+ * | `[S, ['waiters'], id, ...position, permit]` | `Waiter`: a request in the overflow of a limiter's queue |
+ * | `[S, ['journal'], id, startedAt, round, 'entries', index]` | `JournalEntry[]`: turns of a durable function |
+ * | `[S, ['journal'], id, startedAt, round, 'values', step]` | a result that did not fit into the run's state |
+ * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on; 0 while callers are present |
+ * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
+ * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
+ * | `[S, ['output'], id, revision, offset]` | the events of a run's output up to this position; see output-rows.ts |
+ * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
+ * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
+ * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
+ * | `[A, 'deletedConsumers', name]` | the `EntityTypeRow` of a deleted consumer, until its rows are purged |
+ * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
+ * | `[A, 'heartbeats', name]` | `HeartbeatRow` |
+ * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
+ * | `[A, 'hosts', name]` | `HostRow` |
+ * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedTypes` or `hosts` |
+ * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
+ * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
+ * | `[['$app', app, null, 'values', workflow, …]]` | the bucket for the large values of the workflow's runs |
+ * | `[['$app'], app]` | null: index of apps |
+ *
+ * The three tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
+ */
+import { APP_KEY_TAG, appKeys } from '../../../common/base/app-keys.js'
+import { utf8FromText } from '../../../common/base/text.js'
+import type { TupleElement } from '../../../common/base/tuple.js'
+import type { EntityCategory } from './definition.js'
+import type { Backfill, Field } from './fields.js'
+import type { Outcome } from './outcome.js'
+import type { Message } from './types.js'
+import { encode } from './values.js'
+
+/** Identifies a shard: the unit of ownership and of write batching. Entities are assigned to shards by hash. */
+export type ShardKey = readonly [app: string, type: string, shard: number]
+export type RowKey = readonly TupleElement[]
+
+/** Where an entity is stored. */
+export interface EntityKey {
+  readonly shard: ShardKey
+  readonly id: string
+}
+
+/** An entry in one of the two indexes of workflow runs: by status and time, or of runs with tasks to execute. */
+export type RunIndexEntry =
+  | readonly ['status', status: string, ms: number, id: string]
+  | readonly ['busy', key: string, id: string]
+
+/** The stored form of `ShardSummary`. Omitted fields are 0 or empty. */
+export interface StoredShardSummary {
+  /** The latest timestamp of any commit in the shard. */
+  readonly lastCommitAt?: number
+  /** The latest timestamp of any commit of an entity that has since been erased. */
+  readonly erasedAt?: number
+  /** The highest revision of any entity whose log has been purged. New logs start above it. */
+  readonly purgedRevision?: number
+  /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
+  readonly expireAfterMs?: number
+  /** No entity of the shard needs reducers to be loaded. Holdfast 0.2.0 drops this field when it claims the shard. */
+  readonly hasDeltas?: boolean
+  /** The consumers that have ever exceeded their `retentionHold`, so that unread commits were deleted. */
+  readonly overrunConsumers?: readonly string[]
+  /** The total number of commits with events that the shard has ever had. */
+  readonly changes?: number
+  /** The number of runs with each status and each tag. */
+  readonly counts?: Readonly<Record<string, number>>
+  /** The number of entities with each kind of `EntityFailure`. */
+  readonly failures?: Readonly<Partial<Record<FailureKind, number>>> | undefined
+  /** Index entries that have not been written as rows yet. Read these before scanning an index. */
+  readonly bufferedEntries?: readonly RunIndexEntry[]
+}
+
+/** The row that names a shard's owner. Every batch of the owner checks and rewrites it. See `Fence`. */
+export interface ShardRecord extends StoredShardSummary {
+  /** Identifies the claim that owns the shard, as `hostName.counter`. */
+  readonly claimId: string
+  /** Increases with every batch. */
+  readonly sequence: number
+  /** The highest definition version that has claimed the shard. See `Router.minVersionOf`. */
+  readonly schemaVersion: number
+}
+
+export type StoredEvent = readonly [name: string, data?: unknown]
+
+/** A message in an entity's outbox. It stays there from the commit that sends it until the commit that settles it. */
+export interface PendingMessage extends Message {
+  /** Has the form `type/id#revision.position`. The receiver uses it as the call id, to deduplicate deliveries. */
+  readonly id: string
+  /** The revision of the commit that sent the message. `issuedAt` is that commit's timestamp. */
+  readonly revision: number
+  readonly issuedAt: number
+  /** The encoded size that counts toward the limits of the outbox. */
+  readonly bytes: number
+  /** Which of its commit's overflow rows holds the message. Without this, the message is stored in snapshots. */
+  overflowRow?: number
+  /** Marks a dead letter that an operator has sent again. */
+  readonly isResent?: true
+  /** See `Commit.traceparent`. */
+  readonly traceparent?: string
+  /** See `Call.receipt`. */
+  readonly receipt?: 'keep' | 'release'
+  /** For a message of a workflow run, the index of the step that waits for it. */
+  readonly node?: number
+}
+
+/** The part of a message that its sender chooses. */
+export type MessageContent = Message & Pick<PendingMessage, 'isResent' | 'receipt' | 'node'>
+
+/** One record in an entity's log, holding everything that one step did. Empty fields are omitted. */
+export interface Commit {
+  /** Cluster time in milliseconds. Never earlier than the previous commit, or than the call's `issuedAt`. */
+  timeMs: number
+  call?: {
+    readonly id: string
+    readonly name: string
+    readonly caller: string | null
+    /** Set if the call has an idempotency key, to detect a reuse of the key with other arguments. */
+    readonly argsHash?: string
+  }
+  /** The W3C trace context of this step, if it is traced. Its messages continue that trace. */
+  traceparent?: string
+  /** The outcome of `call`. */
+  outcome?: Outcome
+  /** The name of the timer that fired. It is no longer pending, unless `timers` sets it again. */
+  fired?: string
+  /** Marks the commit of a tick. */
+  ticked?: true
+  /** The id of a message whose receiver has responded. It is no longer pending. */
+  settled?: string
+  /** An operator has discarded the `settled` message, so its receiver has not responded. */
+  isDiscarded?: true
+  /** The caller that has become present. `disconnected` names one that no longer is. */
+  connected?: string
+  disconnected?: string
+  /** Nobody is present any more, because a deploy has removed `presence`. No handler has run. */
+  presenceCleared?: true
+  events?: StoredEvent[]
+  /**
+   * What the events did to the state, as encoded deltas (see delta/format.ts). Null if the commit's snapshot records that
+   * instead. Built-in types and Holdfast 0.2.0 store no deltas, so their events are replayed.
+   */
+  deltas?: Uint8Array[] | null
+  timers?: (readonly [name: string, dueMs: number | null])[]
+  sends?: PendingMessage[]
+  /** The new time of the entity's timer index entry. Null means that the entry was deleted. */
+  wakeAt?: number | null
+  /** Marks a first commit that has no snapshot because the state before it is `{}`. */
+  isOrigin?: true
+  /** Marks the first commit of a log that does not start at revision 1. See `purgedRevision`. */
+  isFirst?: true
+  /** The commit deletes the entity's state, timers and present callers. It always has a snapshot, and `events`, which may be empty. */
+  deleted?: true
+  /** An operator has rebuilt the state from the events. The commit always has a snapshot. */
+  rebuilt?: true
+}
+
+/** Returns whether the effect of a commit on the state can be found only by running reducers. */
+export function needsReducers({ events = [], deltas }: Commit): boolean {
+  return events.length > 0 && deltas === undefined
+}
+
+/** Returns whether a commit is the first that its log ever had. */
+export function startsLog(revision: number, { isFirst }: Commit): boolean {
+  return revision === 1 || isFirst === true
+}
+
+/** The state and pending work of an entity as of one commit. */
+export interface Snapshot {
+  /** The version that `state` has. It is 1 without a state, so that every version can load the entity. */
+  readonly schemaVersion: number
+  /** Stored as null while the entity does not exist. */
+  readonly state: unknown
+  readonly timers: readonly (readonly [name: string, dueMs: number])[]
+  readonly messages: readonly PendingMessage[]
+  /** The callers who are present, if there are any. */
+  readonly present?: readonly string[]
+  /** The number of further pending messages that were in overflow rows. */
+  readonly overflowCount?: number
+  readonly wakeAt: number | null
+  /** The timestamp of the log's first commit. */
+  readonly createdAt: number
+  /**
+   * The revision that created the entity, or null if it is deleted or no command has succeeded yet. Every commit that
+   * changes this has a snapshot. It is 0 for workflow runs.
+   */
+  readonly createdRevision: number | null
+  /** The timestamp of the last activity that postpones expiry. Only types with `expireAfter` store it. */
+  readonly activeAt?: number
+  /** How many of the type's backfills `state` has had, if any. */
+  readonly backfilled?: number
+}
+
+/**
+ * The version of the state and events of workflow runs. It keeps hosts with an older library from owning them, but only
+ * in a stored snapshot. See `EntityDefinition.needsStoredSnapshot`.
+ */
+export const RUN_SCHEMA_VERSION = 3
+
+/** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
+export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
+  return {
+    schemaVersion: RUN_SCHEMA_VERSION,
+    state: {},
+    timers: [],
+    messages: [],
+    wakeAt: null,
+    createdAt: timeMs,
+    createdRevision: 0,
+  }
+}
+
+/** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
+export interface Suspension {
+  readonly reason: string
+  /** Set for a provisional suspension or a quarantine, which expires this long after the row was written. */
+  readonly ttlMs?: number
+  /** If set, the entity keeps running, and only these invocations fail. */
+  readonly quarantined?: readonly QuarantinedInput[]
+}
+
+/** A timer, tick or presence handler that throws, a receiver that does not take messages, or a state that the code cannot load. */
+export type FailureKind = 'timer' | 'tick' | 'presence' | 'outbox' | 'load'
+
+/** Why an entity cannot make progress. See `FailureIndex`. */
+export interface EntityFailure {
+  readonly kind: FailureKind
+  /** The name of the timer or caller, or the receiver as `type/id`. It is empty for a tick or a load. */
+  readonly subject: string
+  /** The oldest message that waits for the receiver. */
+  readonly messageId?: string
+  /** When the timer was due, the message was sent, or the first load failed. */
+  readonly since: number
+  readonly error: string
+  readonly stack?: string
+}
+
+/** An invocation that has blocked a host: its handler, and a hash of its input. */
+export interface QuarantinedInput {
+  readonly handler: string
+  readonly hash: string
+}
+
+/** A message that did not succeed, and that no `onRejected` has handled. See `EntityMachine.settleMessage`. */
+export interface DeadLetterMessage {
+  readonly message: PendingMessage
+  /** See `DeadLetter`. */
+  readonly code: string
+  readonly reason: string
+}
+
+/** A host's registration. It is rewritten only when the host expires or comes back. */
+export interface HostRow {
+  readonly address: string
+  readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
+  /** The tasks that the host can execute. */
+  readonly taskIds: readonly string[]
+  /** Missing for a host of release 0.2.0, which would give the attempts of a newer run other idempotency keys. */
+  readonly hashesKeys?: true
+  /** For a host that a runner has started, its id in the plan and its generation. */
+  readonly planned?: { readonly id: number; readonly generation: number }
+  /** How long the host may be silent before its tasks are restarted elsewhere. 0 without tasks or consumers. */
+  readonly livenessTimeoutMs: number
+  /** Null while the host is alive. Once it has expired, the cluster time of its last heartbeat. */
+  readonly silentSinceMs: number | null
+}
+
+/** A host's current load. The host rewrites the row every second, so never scan these rows: each has many versions. */
+export interface HeartbeatRow {
+  /** The number of shards that the host owns. `activations` is the number of entities in its memory. */
+  readonly shards: number
+  readonly activations: number
+  /** For each task id that the host can execute: its concurrency limit, and the number of attempts now running. */
+  readonly tasks: Readonly<Record<string, { readonly concurrency: number; readonly running: number }>>
+  /** For each task id: the number of attempts in the host's shards that are waiting for a worker slot. */
+  readonly queued: Readonly<Record<string, number>>
+  /** See `HostLoad.isDraining`. */
+  readonly isDraining?: true
+}
+
+/** A task attempt that blocked the event loop until the watchdog killed its host. */
+export interface BlockedJob {
+  /** The name of the job, which is unique within the app. */
+  readonly name: string
+  readonly host: string
+  readonly maxAttempts: number
+  readonly durationMs: number
+  readonly error: string
+}
+
+/** The registration of an entity type, workflow or consumer. */
+export interface EntityTypeRow {
+  readonly category: EntityCategory
+  /** For a consumer, the entity type that it reads. */
+  readonly source?: string
+  /** For a consumer, its `retentionHold`, or null for `'forever'`. The host that started last has set it. */
+  readonly retentionHoldMs?: number | null
+  readonly shards: number
+  /** The highest version that any host has run. `members` names the state fields, events and timers of that version. */
+  readonly schemaVersion: number
+  readonly members: readonly string[]
+  /** The fields of that version's initial state, including nested ones. Holdfast 0.2.0 does not record them. */
+  readonly fields?: readonly Field[]
+  /** What `holdfast dev` has added to the stored states, oldest first. Snapshots count them, so none is ever removed. */
+  readonly backfills?: readonly Backfill[]
+  /** The versions for which some host has had a migration. */
+  readonly migrations?: readonly number[]
+  /**
+   * The highest version that may replay events without deltas: the last one that Holdfast 0.2.0 ran. If it is
+   * missing, it equals `schemaVersion`.
+   */
+  readonly replayVersion?: number
+}
+
+/** A row to put, with its encoded value, or to delete (null). */
+export interface RowWrite {
+  readonly key: RowKey
+  readonly value: Uint8Array | null
+  /** Set if several steps may write this key. A batch keeps only the last write with the same `dedupKey`. */
+  readonly dedupKey?: string
+}
+
+export type ShardIndex =
+  | 'all'
+  | 'deadLetters'
+  | 'failures'
+  | 'idempotency'
+  | 'intents'
+  | 'journal'
+  | 'live'
+  | 'outbox'
+  | 'output'
+  | 'receipts'
+  | 'waiters'
+  | 'suspended'
+  | 'timers'
+  | 'retention'
+  | RunIndexEntry[0]
+  | 'failedCommits'
+  | 'rows'
+
+/** Builds the keys that are listed at the top of this file. */
+export const keys = {
+  shardRecord: (shard: ShardKey): RowKey => [[APP_KEY_TAG, ...shard]],
+  /** The key of the entity's `Suspension`, and the prefix of its log. */
+  entity: ({ shard, id }: EntityKey): RowKey => [[APP_KEY_TAG, ...shard], id],
+  commit: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision],
+  snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
+  index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
+  ...appKeys,
+  largeValues: (app: string, workflow: string): RowKey => [[APP_KEY_TAG, app, null, 'values', workflow]],
+  blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
+  deletedConsumer: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'deletedConsumers', name],
+  epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
+  registryChanged: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsChanged'],
+  entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],
+  /**
+   * The key includes the source and partition count because the row is written before the `EntityTypeRow`, and a
+   * competing definition with other settings may still win the registration.
+   */
+  origin([app, consumer, partition]: ShardKey, source: string, partitions: number): RowKey {
+    return [[APP_KEY_TAG, app], 'origins', consumer, source, partitions, partition]
+  },
+}
+
+/** The shard that a row belongs to. For a row of the app as a whole, the result has no entity type or number. */
+export function shardOfRow(key: RowKey): ShardKey {
+  return (key[0] as RowKey).slice(1) as unknown as ShardKey
+}
+
+/** Returns `type/id`, the name of an entity in messages and logs. */
+export function entityName({ shard, id }: EntityKey): string {
+  return `${shard[1]}/${id}`
+}
+
+/** Compares entity ids in the order of their keys, that is by UTF-8 bytes. */
+export function compareIds(a: string, b: string): number {
+  return a === b ? 0 : utf8FromText(a)! < utf8FromText(b)! ? -1 : 1
+}
+
+/** Returns the shard that an entity belongs to. This mapping is part of the stored format. */
+export function shardNumber(id: string, shards: number): number {
+  return hash(id) % shards
+}
+
+/** A 32-bit hash: FNV-1a over UTF-16 code units, followed by the finalizer of MurmurHash3. */
+export function hash(text: string): number {
+  let bits = 0x811c9dc5
+  for (let at = 0; at < text.length; at++) bits = Math.imul(bits ^ text.charCodeAt(at), 0x01000193)
+  bits = Math.imul(bits ^ (bits >>> 16), 0x85ebca6b)
+  bits = Math.imul(bits ^ (bits >>> 13), 0xc2b2ae35)
+  return (bits ^ (bits >>> 16)) >>> 0
+}
+
+/** The value of index rows. */
+export const NO_VALUE = encode(null)
+
+/** Returns the write that stores an encoded checkpoint, or deletes it. */
+export function checkpointRow({ shard, id }: EntityKey, value: Uint8Array | null): RowWrite {
+  return { key: keys.index(shard, 'live', id), value, dedupKey: `live ${id}` }
+}
+
+/** Returns the write that stores an encoded `LiveOrigin`, or deletes it. */
+export function liveOriginRow({ shard, id }: EntityKey, value: Uint8Array | null): RowWrite {
+  return { key: keys.index(shard, 'live', id, 'origin'), value, dedupKey: `live-origin ${id}` }
+}
+
+/** Returns the writes that suspend an entity, or that resume it if `suspension` is null. */
+export function suspensionRows(entity: EntityKey, suspension: Suspension | null): RowWrite[] {
+  const { shard, id } = entity
+  const indexValue = suspension !== null && suspension.quarantined === undefined ? NO_VALUE : null
+  return [
+    { key: keys.entity(entity), value: suspension && encode(suspension), dedupKey: `suspension ${id}` },
+    { key: keys.index(shard, 'suspended', id), value: indexValue, dedupKey: `suspended-index ${id}` },
+  ]
+}

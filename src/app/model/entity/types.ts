@@ -1,0 +1,283 @@
+import type { Duration } from '../../../common/base/duration.js'
+import type { Schema } from '../../../common/base/schema.js'
+import type { RejectedError } from './outcome.js'
+
+/** `T`, read-only at every depth. */
+export type Immutable<T> = T extends Date | Uint8Array
+  ? T
+  : T extends ReadonlyMap<infer Key, infer Value>
+    ? ReadonlyMap<Key, Immutable<Value>>
+    : T extends ReadonlySet<infer Member>
+      ? ReadonlySet<Member>
+      : T extends object
+        ? { readonly [Name in keyof T]: Immutable<T[Name]> }
+        : T
+
+/** The parameters of a function after its first. */
+export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unknown ? Rest : never
+/** The return type of a function. */
+export type Result<F> = F extends (...args: never) => infer R ? R : never
+
+/** One schema for each of the arguments `Args`, which are `never[]` until the compiler has inferred the commands. */
+export type Schemas<Args> = never[] extends Args ? readonly Schema[] : { readonly [At in keyof Args]: Schema<Args[At]> }
+
+/** Reducers by event name. Each mutates the state `S` in place. */
+export type Reducers<S> = Record<string, (state: S, event: never) => void>
+/** Command handlers by name, for the state `S` and the reducers `E`. */
+export type Commands<S, E> = Record<string, (ctx: Context<S, E>, ...args: never[]) => unknown>
+/** Views by name. Each computes a value from the state `S`. */
+export type Views<S> = Record<string, (state: Immutable<S>, ...args: never[]) => unknown>
+
+/** An event that the reducers `E` accept, as a tuple of its name and its data. */
+export type EventOf<E> = { [Name in keyof E & string]: [name: Name, ...data: Arguments<E[Name]>] }[keyof E & string]
+
+/**
+ * The first argument of a command, a timer handler or `onRejected`. Everything that a handler does through it is
+ * committed atomically with the reply. It is valid only until the handler returns.
+ */
+export interface Context<S, E> {
+  /** The id of this entity. */
+  readonly id: string
+  /** The current state, including the effects of the events emitted so far. Only reducers may change it. */
+  readonly state: Immutable<S>
+  /**
+   * Whether the entity existed before this handler started. If not, `state` is the initial state, and the command
+   * creates the entity unless it throws.
+   */
+  readonly exists: boolean
+  /** The name that the caller passed to `as()`, the sender's `type/id` for a message, or the caller of a presence handler. Otherwise null. */
+  readonly caller: string | null
+  /** The cluster's time in milliseconds since the Unix epoch. Never decreases for one entity. */
+  readonly nowMs: number
+  /**
+   * The names of the callers who are present, in the order in which they connected. It includes the caller of
+   * `onConnect`, but not that of `onDisconnect`. Reading it throws if the entity has no option `presence`.
+   */
+  readonly present: ReadonlySet<string>
+  /** Records an event and applies its reducer immediately. The data is one value, such as an object, and is copied. */
+  emit<Name extends keyof E & string>(name: Name, ...data: Immutable<Arguments<E[Name]>>): void
+  /**
+   * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name
+   * in `timers` runs exactly once, and never early. A negative number counts as 0.
+   *
+   * A name of the form `handler:key` lets many timers share one handler, which receives the key. A name has at most 256
+   * characters, and timers count toward the size of the state.
+   *
+   * @example
+   * ```ts
+   * ctx.setTimer('hold:42', '10m') // Runs timers.hold(ctx, '42').
+   * ```
+   */
+  setTimer(name: string, delay: Duration): void
+  /** Cancels the timer with this name. Does nothing if the timer is not set. */
+  cancelTimer(name: string): void
+  /**
+   * Deletes the entity when the handler returns: its state and timers at once, and its log after the retention. The
+   * handler's reply and events are committed, and all messages that the entity has sent are still delivered. A later
+   * command starts from the initial state.
+   *
+   * @example
+   * ```ts
+   * ctx.send(Wallet, 'ann').credit(ctx.state.balance)
+   * ctx.delete()
+   * ```
+   */
+  delete(): void
+  /**
+   * Sends a message, which calls a command of another entity after this handler's changes are committed. Messages are
+   * delivered exactly once, and in order per receiver. The reply is discarded. A rejection or failure is passed to the
+   * sender's `onRejected`. While more than 1 MiB of messages are undelivered, further commands that send wait.
+   *
+   * @example
+   * ```ts
+   * ctx.send(Wallet, 'ann').credit(50)
+   * ```
+   */
+  send<C>(
+    to: Entity<unknown, unknown, C>,
+    id: string,
+  ): { readonly [Name in keyof C]: (...args: Immutable<Arguments<C[Name]>>) => void }
+}
+
+/** A command call that one entity has sent to another with {@link Context.send}. */
+export interface Message {
+  /** The receiver's entity type. */
+  readonly type: string
+  /** The receiver's id. */
+  readonly to: string
+  /** The name of the command. */
+  readonly name: string
+  /** The command's arguments. */
+  readonly args: readonly unknown[]
+}
+
+/** The data model of an entity type: its state, the events that change the state, and how they are stored. */
+export interface EntityModel<S, E> {
+  /** Creates the state of a new entity: an object or array of values that `db.put` accepts, at most 900 KiB encoded. */
+  readonly initialState: (id: string) => S
+  /**
+   * One reducer per event name, which mutates the state in place. The change is stored with the event, so a later deploy
+   * does not alter it. Only `App.rebuildEntity` runs reducers again, and it needs them to be deterministic. A reducer
+   * fails if it leaves a value that cannot be stored, or one object in two places of the state.
+   */
+  readonly events: E
+  /**
+   * The version of the state and events. Increase it when you add or change a field, an event or a timer. A host with a
+   * lower version cannot load an entity once a handler of this version has succeeded on it.
+   *
+   * @defaultValue 1
+   */
+  readonly version?: number
+  /**
+   * `migrations[n]` converts a state from version n to version n + 1. Without an entry, the state is kept as it is. It
+   * runs on every load until a handler succeeds, which stores the result. An entity that needs a migration that has been
+   * removed fails with `SUSPENDED`.
+   */
+  readonly migrations?: Readonly<Record<number, (old: never) => unknown>>
+  /**
+   * The minimum time for which commits are kept, at least one second. `stateAt`, event watchers and the deduplication
+   * of retries depend on this history. The current state is kept until the entity is deleted. With `'forever'`, the
+   * log of a deleted entity is kept for one day.
+   *
+   * @defaultValue `'1h'`
+   */
+  readonly retention?: Duration | 'forever'
+  /**
+   * Deletes an entity that has had no call, message or timer for this long, at least one second. Queries and watchers
+   * do not count as activity. An entity does not expire while it has timers or undelivered messages.
+   *
+   * @defaultValue Entities never expire.
+   */
+  readonly expireAfter?: Duration
+  /**
+   * The number of shards, from 1 to 65,536. It cannot be changed once the type has been hosted. A shard lives on one
+   * host and in one range, and its entities share write batches.
+   *
+   * @defaultValue 64
+   */
+  readonly shards?: number
+}
+
+/**
+ * Tells an entity who watches it. A named caller is present while one of its sockets watches a view of the entity, and
+ * the entity exists. For each caller the two handlers alternate, even across crashes. A handler that throws is retried
+ * like a timer.
+ *
+ * @example
+ * ```ts
+ * entity('lobby', { initialState: () => ({}), events: {} }, {
+ *   commands: { open() {} },
+ *   presence: {
+ *     onDisconnect(ctx) {
+ *       if (ctx.present.size === 0) ctx.delete()
+ *     },
+ *   },
+ * })
+ * ```
+ */
+export interface PresenceOptions<S, E> {
+  /** Called when a caller becomes present. Further tabs, a reload or a deploy do not call it again. */
+  readonly onConnect?: (ctx: Context<S, E>, caller: string) => void
+  /** Called when a present caller has been gone for `grace`. It is not called if the entity is deleted. */
+  readonly onDisconnect?: (ctx: Context<S, E>, caller: string) => void
+  /**
+   * How long a caller stays present after closing its last tab, at least one second. If its connection breaks instead,
+   * it stays for up to 15 seconds more.
+   *
+   * @defaultValue `'3s'`
+   */
+  readonly grace?: Duration
+}
+
+/** The first argument of a tick. Using it to emit, send, set a timer or delete makes the tick a commit. */
+export interface TickContext<S, E, I> extends Context<S, E> {
+  /** The latest input of each present caller that has one. It is read-only. */
+  readonly inputs: ReadonlyMap<string, Immutable<I>>
+}
+
+/** Live views by name. Each computes a value from the live state `W`, for a caller or an anonymous viewer. */
+export type LiveViews<W> = Record<string, (state: Immutable<W>, viewer: string | null) => unknown>
+
+/**
+ * A second state `W` beside the durable one, which a tick changes at a fixed rate while someone is present. It is stored
+ * only in checkpoints. A crash rewinds it by at most `checkpoint` plus two seconds, and never past a tick's commit.
+ */
+export interface LiveOptions<S, E, W, I, LV> {
+  /** The schema of what a caller holds down, such as a direction: one value of at most 1 KiB. Without it, there are no inputs. */
+  readonly input?: Schema<I>
+  /**
+   * Creates the live state from the durable one: an object or array of values that `db.put` accepts, at most 256 KiB
+   * encoded. It runs again when the entity's `version` increases, and then gets the last live state as `old`. It is also
+   * called whenever a checkpoint is loaded, which gains the fields that a deploy has added to the result.
+   */
+  initialState(state: Immutable<S>, old: unknown): W
+  /**
+   * Changes the live state in place. It is never replayed, so it may use randomness. A tick that throws changes nothing,
+   * and is retried like a timer. It also fails if it leaves NaN, a value that cannot be stored, or one object in two
+   * places.
+   */
+  readonly tick: (ctx: TickContext<S, E, I>, state: NoInfer<W>) => void
+  /** Read-only functions of the live state, for pages to watch. One without a `viewer` is computed once for all. */
+  readonly views: LV
+  /**
+   * The time between ticks, from 10 ms to one minute.
+   *
+   * @defaultValue `'50ms'`
+   */
+  readonly interval?: Duration
+  /**
+   * How often a changed live state is stored, at least `interval`.
+   *
+   * @defaultValue `'1s'`, or `interval` if that is longer
+   */
+  readonly checkpoint?: Duration
+}
+
+/** The handlers of an entity type. All of them must be synchronous. */
+export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = LiveViews<W>> {
+  /**
+   * The commands, by name. A command returns its reply or throws {@link RejectedError}. Commands are not replayed when
+   * the entity is loaded, so they may use randomness.
+   */
+  readonly commands: C
+  /**
+   * Schemas by command name, one for each argument. The host validates every call and message, and passes the parsed
+   * values to the command. An invalid call fails with `INVALID_ARGUMENT`, which names the field.
+   *
+   * For `add(ctx, sku: string, count: number)`, write `{ add: [z.string(), z.int().positive()] }`.
+   */
+  readonly schemas?: NoInfer<{ readonly [Name in keyof C]?: Schemas<Arguments<C[Name]>> }>
+  /** The handlers for {@link Context.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */
+  readonly timers?: Readonly<Record<string, (ctx: Context<S, E>, key: string) => void>>
+  /**
+   * Read-only functions of the state, for `query` and `watch`. Over HTTP, the argument after the state is the caller.
+   */
+  readonly views?: V
+  /**
+   * Called when the receiver of a message rejects it or fails. Without this handler, or if it throws five times, the
+   * message is dead-lettered.
+   */
+  readonly onRejected?: (ctx: Context<S, E>, message: Message, error: RejectedError) => void
+  /** Tracks which callers watch the entity. Pass `{}` if {@link Context.present} is all that you need. */
+  readonly presence?: PresenceOptions<S, E>
+  /** Adds a live state and a game loop. It implies `presence`. */
+  readonly live?: LiveOptions<S, E, W, I, LV>
+}
+
+/** An entity type, as returned by {@link entity}. */
+export interface Entity<S = unknown, E = unknown, C = unknown, V = unknown, L = unknown> {
+  /** The name of the entity type. */
+  readonly type: string
+  /** Carries the type parameters for the compiler. It is undefined at run time. */
+  readonly types?: { readonly state: S; readonly events: E; readonly commands: C; readonly views: V; readonly live: L }
+}
+
+/** The types of an entity's live state, its input and its live views. */
+export interface LiveTypes<W = unknown, I = unknown, LV = unknown> {
+  /** The live state. */
+  readonly state: W
+  /** The input of one caller. */
+  readonly input: I
+  /** The live views, by name. */
+  readonly views: LV
+}

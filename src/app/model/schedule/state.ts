@@ -1,0 +1,97 @@
+/** The state and events of an app's scheduler. The limits keep that state within one row. */
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { RejectedError } from '../entity/outcome.js'
+import type { Context } from '../entity/types.js'
+import type { Schedule, ScheduledRun, ScheduleStatus } from './types.js'
+
+const SCHEDULES_MAX = 100
+export const INPUT_BYTES_MAX = 2_048
+export const QUEUED_MAX = 100
+export const RUNNING_MAX = { schedule: 100, app: 1_000 }
+export const ERROR_LENGTH_MAX = 300
+
+export interface SchedulerState {
+  /** The highest generation whose schedules were stored, or 0 if the app was never deployed. */
+  generation: number
+  readonly schedules: Map<string, ScheduleStatus>
+}
+
+export type SchedulerContext = Context<SchedulerState, typeof reducers>
+
+export interface Skip {
+  readonly name: string
+  readonly count: number
+  readonly timestamp: number
+  readonly reason: string
+}
+
+const INITIAL = {
+  isPaused: false,
+  nextAt: null,
+  started: 0,
+  skipped: 0,
+  failed: 0,
+  running: [],
+  queued: [],
+  lastRun: null,
+  lastSkip: null,
+}
+
+export const reducers = {
+  deployed(state: SchedulerState, generation: number) {
+    state.generation = generation
+  },
+  defined({ schedules }: SchedulerState, definition: Schedule) {
+    const { input: _, priority: __, ...kept } = { ...INITIAL, ...schedules.get(definition.name) }
+    schedules.set(definition.name, { ...kept, ...definition })
+  },
+  deleted: ({ schedules }: SchedulerState, name: string) => void schedules.delete(name),
+  paused: updating(() => ({ isPaused: true, nextAt: null, queued: [] })),
+  planned: updating<{ nextAt: number | null }>((_, { nextAt }) => ({ isPaused: false, nextAt })),
+  queued: updating<{ times: number[] }>(({ queued }, { times }) => ({
+    queued: [...queued, ...times].slice(-QUEUED_MAX),
+  })),
+  skipped: updating<Skip>(({ skipped }, { count, timestamp, reason }) => ({
+    skipped: skipped + count,
+    lastSkip: { timestamp, reason },
+  })),
+  started: updating<{ run: ScheduledRun; isTriggered: boolean }>(
+    ({ started, running, queued }, { run, isTriggered }) => ({
+      started: started + 1,
+      running: [...running, run],
+      queued: isTriggered ? queued : queued.slice(1),
+    }),
+  ),
+  ended: updating<{ run: NonNullable<ScheduleStatus['lastRun']> }>(({ running, failed }, { run }) => ({
+    running: running.filter(({ id }) => id !== run.id),
+    failed: failed + Number(run.status !== 'completed'),
+    lastRun: run,
+  })),
+}
+
+/** Makes the reducer of an event that changes one schedule. */
+function updating<Event>(change: (schedule: ScheduleStatus, event: Event) => Partial<ScheduleStatus>) {
+  return ({ schedules }: SchedulerState, event: Event & { name: string }): void => {
+    const schedule = schedules.get(event.name)!
+    schedules.set(event.name, { ...schedule, ...change(schedule, event) })
+  }
+}
+
+/** @throws RejectedError `NOT_FOUND` */
+export function requireSchedule(
+  { schedules }: { readonly schedules: ReadonlyMap<string, ScheduleStatus> },
+  name: string,
+): ScheduleStatus {
+  const schedule = schedules.get(name)
+  if (schedule !== undefined) return schedule
+  throw new RejectedError('NOT_FOUND', `there is no schedule ${name}; see \`holdfast schedule list\``)
+}
+
+export function expectScheduleCount(count: number): void {
+  if (count > SCHEDULES_MAX)
+    throw invalidArgument(
+      'the number of schedules',
+      count,
+      `at most ${SCHEDULES_MAX} per app; use entity timers for more`,
+    )
+}

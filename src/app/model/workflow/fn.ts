@@ -1,0 +1,47 @@
+import { expectArgument } from '../../../common/base/arguments.js'
+import { optionsAndFunction, TASK_OPTION_TYPES, task } from './task.js'
+import type { Task, TaskContext, TaskOptions } from './task-types.js'
+import type { Workflow, WorkflowOptions } from './types.js'
+import { workflow } from './workflow.js'
+
+/**
+ * The options of {@link fn}: those of a task and those of a workflow. Three defaults differ: `maxAttempts` is 1,
+ * `onFailure` is `'fail'`, and `retention` is `'1d'`.
+ */
+export interface FnOptions<Input = unknown> extends TaskOptions, Omit<WorkflowOptions<Input>, 'signals' | 'limit'> {}
+
+/** A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can. */
+export interface Fn<Input = never, Result = unknown> extends Task<[Input], Result>, Workflow<Input, Result> {}
+
+/**
+ * Defines a function: a task, and a workflow of the same name whose only step is that task. Call it with
+ * `app.invoke`, or asynchronously with `app.start`. Like any task, it runs again from the start if its
+ * host crashes. For code that resumes, use `durable`.
+ *
+ * @example
+ * ```ts
+ * const greet = fn('greet', (ctx, name: string) => `Hello, ${name}`)
+ * console.log(await app.invoke(greet, 'Ada'))
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function fn<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
+): Fn<Input, Result> & { readonly type: Name }
+/** Defines a function with its own timeout, retry policy or retention. See {@link FnOptions}. */
+export function fn<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  options: FnOptions<Input>,
+  handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
+): Fn<Input, Result> & { readonly type: Name }
+export function fn(name: string, ...rest: unknown[]): Fn {
+  const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
+  expectArgument('the options', options, 'an object')
+  const given = Object.entries(options).filter(([, value]) => value !== undefined)
+  const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
+  const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
+  const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
+  const defaults: WorkflowOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
+  return { ...workflow(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input)), ...step }
+}

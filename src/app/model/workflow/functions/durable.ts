@@ -1,0 +1,52 @@
+import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
+import { copyIntoRun } from '../builder.js'
+import { functionTask, optionsAndFunction } from '../task.js'
+import type { AnySignals, Workflow } from '../types.js'
+import { defineWorkflow } from '../workflow.js'
+import type { DurableContext, DurableOptions } from './types.js'
+
+const CONCURRENCY_DEFAULT = 1_000
+
+/**
+ * Defines a durable function: a workflow written as ordinary async code. The result of each step is recorded, and after
+ * a crash or a long wait the function is replayed with those results.
+ *
+ * Code outside steps therefore runs again. It may use only the input, the results of steps and `ctx`, and may await
+ * only steps and promises made from them. Cancellation runs compensations, not `catch` or `finally` blocks.
+ *
+ * @example
+ * ```ts
+ * const remind = durable('remind', async (ctx, user: string) => {
+ *   await ctx.step('welcome', () => mail.send(user, 'Welcome'))
+ *   const reply = await ctx.waitForSignal<string>('reply', { timeout: '3d' })
+ *   if (reply === undefined) await ctx.step('remind', () => mail.send(user, 'Are you there?'))
+ * })
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function durable<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  handler: (ctx: DurableContext<Input>, input: Input) => PromiseLike<Result>,
+): Workflow<Input, Result> & { readonly type: Name }
+/** Defines a durable function with its own failure policy, signals or version. See {@link DurableOptions}. */
+export function durable<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+  name: Name,
+  options: DurableOptions<Input, Signals>,
+  handler: (ctx: DurableContext<Input, Signals>, input: Input) => PromiseLike<Result>,
+): Workflow<Input, Result, Signals> & { readonly type: Name }
+export function durable(name: string, ...rest: unknown[]): Workflow {
+  const [options, handler] = optionsAndFunction<DurableOptions>('durable', rest)
+  expectArgument('the options', options, 'an object')
+  const { concurrency = CONCURRENCY_DEFAULT, ...workflowOptions } = options
+  expectOptions({ concurrency }, { concurrency: 'a positive integer' })
+  expectArgument('the durable function', handler, 'a function')
+  if (handler.length > 2)
+    throw invalidArgument(`the number of parameters of ${name}`, handler.length, 'ctx and one input, such as an object')
+  const definition = defineWorkflow(name, workflowOptions, (settings, input) => {
+    // A schema may transform the input or add a random default, so the run stores what it has made of it.
+    const inputs = options.input === undefined ? [] : [{ value: copyIntoRun('the input', input) }]
+    return { nodes: [{ type: 'task', target: task.id, inputs }], result: { node: 0 }, isFunction: true, ...settings }
+  })
+  const task = functionTask(name, { version: definition.workflowVersion, concurrency }, handler)
+  return { ...task, ...definition }
+}

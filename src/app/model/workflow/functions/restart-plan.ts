@@ -1,0 +1,90 @@
+/**
+ * Works out from a journal what a restart takes back (decision 0083). Commands are synchronous and cannot read the
+ * journal, so the caller does this, and the run accepts the plan only if its journal has not changed since.
+ */
+import { formatArgument } from '../../../../common/base/arguments.js'
+import { rejection } from '../commands.js'
+import type { NodeSpec } from '../graph.js'
+import { FUNCTION_NODE, nodesOf, type RunState } from '../run.js'
+import type { JournalStep } from '../types.js'
+import { type JournalEntry, type StoredTurn, validTurns } from './journal.js'
+import type { Redelivery } from './restart-reducer.js'
+
+const NAMES_SHOWN = 20
+
+export interface RestartPlan {
+  /** The journal on which the plan is based. */
+  readonly basis: { readonly startedAt: number; readonly round: number; readonly entries: number }
+  /** The step that the operator has named, if any, and the step after which the function asked for it. */
+  readonly step?: string
+  readonly askedAfter?: string
+  /** The index of the first withdrawn turn, and the number of the first withdrawn step. */
+  readonly firstEntry: number
+  readonly firstNumber: number
+  readonly redeliveries: readonly Redelivery[]
+  /** Some of the withdrawn steps that the function has received, and that run again only if the restart is forced. */
+  readonly repeated: readonly string[]
+  /** The withdrawn steps that the function has received, and that may have added to the run's output. */
+  readonly writers: readonly string[]
+}
+
+/** @throws RejectedError `UNKNOWN_NAME` if the function has not asked for the step in its current round. */
+export function planRestart(run: RunState, entries: readonly JournalEntry[], step: string | undefined): RestartPlan {
+  const turns = validTurns(entries)
+  const position =
+    step === undefined ? 0 : turns.findIndex(([, turn]) => stepsOf(turn).some(({ name }) => name === step))
+  if (position < 0) throw unknownStep(turns, step!)
+  const withdrawn = turns.slice(position)
+  const [firstEntry = entries.length, firstTurn] = withdrawn[0] ?? []
+  const asked = new Map(withdrawn.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)))
+  const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
+  besideStep.delete(step!)
+
+  const numbers = nodesOf(run).flatMap(({ name, number }) => (asked.has(name) ? [number!] : []))
+  const redeliveries: Redelivery[] = []
+  const repeated: string[] = []
+  const writers: string[] = []
+  for (const [entry, { outcome, shown, hasOutput }] of withdrawn) {
+    if (outcome === undefined) continue
+    const { step: name, node: number, error } = outcome
+    const kind = asked.get(name)
+    if (kind === undefined) {
+      redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
+      continue
+    }
+    numbers.push(number)
+    if (error?.mayHaveBeenApplied !== false && needsForce(kind, besideStep.has(name))) repeated.push(name)
+    if (hasOutput) writers.push(name)
+  }
+
+  const { round } = run.function!
+  return {
+    basis: { startedAt: run.startedAt, round, entries: entries.length },
+    ...(step !== undefined && { step }),
+    ...(firstTurn?.outcome && { askedAfter: firstTurn.outcome.step }),
+    firstEntry,
+    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(...numbers),
+    redeliveries,
+    repeated: repeated.slice(0, NAMES_SHOWN),
+    writers,
+  }
+}
+
+/**
+ * Whether the operator must confirm that a step runs again. That holds for work which otherwise happens exactly once,
+ * and for work that is repeated only because it was asked for together with the named step.
+ */
+export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
+  if (type === 'timer' || type === 'signal') return false
+  return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
+}
+
+function stepsOf({ steps }: StoredTurn): JournalStep[] {
+  return steps.filter(({ compensates }) => compensates === undefined)
+}
+
+function unknownStep(turns: ReturnType<typeof validTurns>, step: string): Error {
+  const names = turns.flatMap(([, turn]) => stepsOf(turn)).map(({ name }) => name)
+  const last = names.slice(-NAMES_SHOWN).join(', ') || 'none'
+  return rejection('UNKNOWN_NAME', `the function has no step ${formatArgument(step)}; its last steps are ${last}`)
+}

@@ -1,0 +1,153 @@
+import type { Transaction } from '../../../../client/transactions/types.js'
+import type { Duration } from '../../../../common/base/duration.js'
+import type { LeveledLogger } from '../../../../common/base/logger.js'
+import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
+import type { CompensationBuilder, CompensationOptions, MapOptions } from '../builder-types.js'
+import type { Task, TaskContext, TaskOptions } from '../task-types.js'
+import type { AnySignals, Workflow, WorkflowOptions } from '../types.js'
+
+/** The options of {@link durable}. */
+export interface DurableOptions<Input = unknown, Signals = AnySignals> extends WorkflowOptions<Input, Signals> {
+  /**
+   * How many runs of this function each host executes at once. A run counts while its code or one of its inline steps
+   * is running, and not while it only waits for other steps.
+   * @defaultValue 1,000
+   */
+  readonly concurrency?: number
+}
+
+/** The options of an inline step. They have the same meanings and defaults as those of a task. */
+export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency' | 'isolated' | 'memoryMb'> {}
+
+/** The options of `ctx.transaction`. */
+export interface TransactionStepOptions extends Pick<StepOptions, 'maxAttempts' | 'backoff' | 'limit'> {
+  /**
+   * How long an attempt may take, including its repetitions after conflicts. At most ten minutes.
+   * @defaultValue `'30s'`
+   */
+  readonly timeout?: Duration
+  /**
+   * How long the transaction may keep other writers away from the keys that it has read, from 1 to 30 seconds, as in
+   * `db.transaction`. Raise it for a slow body on busy keys.
+   * @defaultValue `'3s'`
+   */
+  readonly reserveFor?: Duration
+}
+
+/** The result of a step that does work. It rejects with `StepFailedError` if the step fails permanently. */
+export interface Step<T, Item = unknown> extends Promise<T> {
+  /**
+   * Declares how to undo this step if the run fails or is cancelled, and returns the step. Call it before awaiting
+   * anything, so that the compensation is stored together with its step.
+   *
+   * @example
+   * ```ts
+   * const sell = durable('sell', async (ctx) => {
+   *   await ctx.call(Counter, 'sales').add(1).compensate((undo) => undo.call(Counter, 'refunds').add(1))
+   * })
+   * ```
+   */
+  compensate(define: (undo: CompensationBuilder<T, Item>) => void, options?: CompensationOptions): Step<T, Item>
+}
+
+/** Waits for a signal whose data has the type `T`. */
+interface WaitForAnySignal {
+  <T>(name: string): Promise<T>
+  <T>(name: string, options: { readonly timeout?: Duration }): Promise<T | undefined>
+}
+
+/** Waits for one of the signals that the function has declared. */
+interface WaitForDeclaredSignal<Signals> {
+  <Name extends keyof Signals>(name: Name): Promise<Signals[Name]>
+  <Name extends keyof Signals>(name: Name, options: { readonly timeout?: Duration }): Promise<Signals[Name] | undefined>
+}
+
+/**
+ * The first argument of a durable function. A name that is used again becomes `name#2`, `name#3` and so on. Invalid
+ * arguments cannot be caught: they make the run stuck, so that a fixed deploy can continue it.
+ */
+export interface DurableContext<Input = unknown, Signals = AnySignals> {
+  /** The id of the run. */
+  readonly runId: string
+  /** The cluster time at which the function last received a result, in milliseconds since the Unix epoch. */
+  readonly nowMs: number
+  /** The host's logger, with the fields `workflow` and `runId`. It is silent during replay. */
+  readonly log: LeveledLogger
+  /** Becomes true once the round has used half of its 10,000 steps or 64 MiB of results. See `continueAsNew`. */
+  readonly shouldContinueAsNew: boolean
+  /**
+   * Runs `body` on the function's host, and records its result. Like a task, it may do any I/O, runs at least once, and
+   * is retried. It must pass data out only by returning it, and cannot use the function's `ctx` to start steps.
+   *
+   * @example
+   * ```ts
+   * const look = durable('look', (ctx, item: string) => ctx.step(`price ${item}`, () => catalog.priceOf(item)))
+   * ```
+   */
+  step<T>(name: string, body: (context: TaskContext) => T | PromiseLike<T>): Step<T>
+  /** Runs an inline step with its own timeout or retry policy. */
+  step<T>(name: string, options: StepOptions, body: (context: TaskContext) => T | PromiseLike<T>): Step<T>
+  /**
+   * Runs `body` as in `db.transaction`, and commits its result with its writes, so both take effect exactly once. If the
+   * step fails, nothing was written, and nothing will be. `body` may be called several times, so it must have no effects
+   * outside `tx`. If it throws, it is retried like any step; throw `NonRetryableError` to fail at once.
+   *
+   * To undo the step exactly once, compensate it with a child function that runs the opposite transaction.
+   *
+   * @example
+   * ```ts
+   * const release = durable('release', (ctx, n: number) => ctx.transaction('add', (tx) => tx.increment('seats', n)))
+   * const reserve = durable('reserve', async (ctx, n: number) => {
+   *   await ctx.transaction('take', (tx) => tx.increment('seats', -n)).compensate((undo) => undo.child(release, n))
+   * })
+   * ```
+   */
+  transaction<T>(name: string, body: (tx: Transaction) => T | PromiseLike<T>): Step<T>
+  /** Runs a transaction with its own timeout or retry policy. */
+  transaction<T>(name: string, options: TransactionStepOptions, body: (tx: Transaction) => T | PromiseLike<T>): Step<T>
+  /** Runs a task, on any host that has it. */
+  run<Args extends readonly unknown[], Result>(task: Task<Args, Result>, ...args: NoInfer<Args>): Step<Result>
+  /** Calls a command of an entity exactly once. A rejection fails the step, with the rejection's `code`. */
+  call<C>(
+    entity: Entity<unknown, unknown, C>,
+    id: string,
+  ): { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Step<Reply<C[Name]>> }
+  /** Starts a child run of a function or graph, and waits for its result. */
+  child<ChildInput, Result>(workflow: Workflow<ChildInput, Result>, input: NoInfer<ChildInput>): Step<Result>
+  /** Starts a child run for each of up to 10,000 items, as one step. The results are in the order of the items. */
+  map<Item, Result>(
+    workflow: Workflow<Item, Result>,
+    items: NoInfer<readonly Item[]>,
+    options?: MapOptions & { readonly collect?: true },
+  ): Step<Result[], Item>
+  /** With `collect: false` the results are dropped, and so do not count toward the limit of 128 MiB. */
+  map<Item>(
+    workflow: Workflow<Item>,
+    items: NoInfer<readonly Item[]>,
+    options: MapOptions & { readonly collect: false },
+  ): Step<void, Item>
+  /** Waits on a durable timer. The run takes no slot on any host meanwhile. */
+  sleep(name: string, duration: Duration): Promise<void>
+  /**
+   * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. Only one wait for a name
+   * can be open at a time, and one that loses a `Promise.race` stays open. So use `timeout`, or await its promise again.
+   */
+  readonly waitForSignal: string extends keyof Signals ? WaitForAnySignal : WaitForDeclaredSignal<Signals>
+  /**
+   * Guards a change to the function's steps. Returns false in runs that passed this point under older code, and true in
+   * all others. The answer for a name stays the same for the rest of the round.
+   *
+   * @example
+   * ```ts
+   * const sell = durable('sell', async (ctx) => {
+   *   if (ctx.patched('count')) await ctx.call(Counter, 'sales').add(1)
+   * })
+   * ```
+   */
+  patched(name: string): boolean
+  /**
+   * Return this to start a new *round*: the function is called again with `input` and an empty journal, under its
+   * newest version. The run keeps its id and unread signals, and forgets its compensations.
+   */
+  continueAsNew(input: Input): never
+}

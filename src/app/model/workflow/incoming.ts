@@ -1,0 +1,251 @@
+/** Turns the replies to a run's messages, and the outcomes of its children, into events. */
+
+import { HoldfastError } from '../../../common/base/errors.js'
+import { HandlerContext } from '../entity/context.js'
+import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
+import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
+import type { PendingMessage } from '../entity/rows.js'
+import { LIMITER } from '../limit/protocol.js'
+import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
+import { type ChildResult, childId, largeBytesOf } from './children.js'
+import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } from './commands.js'
+import { describeFailure } from './failure.js'
+import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from './large-values.js'
+import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
+import { linkChildOutput } from './output.js'
+import { onLimiterResponse } from './permits.js'
+import {
+  errorKindOf,
+  FUNCTION_NODE,
+  feedsCommand,
+  isRefused,
+  isStopping,
+  type NodeState,
+  type RunEntityState,
+  type RunState,
+} from './run.js'
+import { VERSION_CHANGED, type Versions } from './versions.js'
+
+/** A run no longer knows how often a step was retried once that has left its state. */
+const FORGOTTEN_ATTEMPTS_MAX = 100
+
+export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
+  if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
+  const run = requireRun(ctx)
+  const { node } = message
+  const step = run.nodes[node ?? -1]
+  const endsRefusal =
+    step !== undefined && isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
+  if (step?.hasNoWorker || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node: node! })
+  if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
+  const failure = failureOf(outcome)
+  if (failure === null) return
+  const isUnknown = 'failed' in outcome && outcome.failed === 'OUTCOME_UNKNOWN'
+  // Repeating the old report could undo a later one.
+  if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
+  // All other messages are idempotent, and a rejection means that their receiver has ended.
+  if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
+  const event = openChildEvent(ctx, node!, `${message.type}/${message.to}`)
+  if (event === null) return
+  if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
+    return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
+  // The child does not exist (see child-protocol.ts). A start that is resent would arrive after its cancellation.
+  if (isUnknown && !isStopping(run, run.nodes[node!]!)) resend(ctx, message)
+  else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
+}
+
+/** The command with which a child reports its outcome. Its tag is the index of its node. */
+export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number): void {
+  const event = openChildEvent(ctx, index, ctx.caller!)
+  if (event === null) return
+  const run = requireRun(ctx)
+  const node = run.nodes[index]!
+  if (outcome.status === 'completed' && node.spec.collect === false)
+    return ctx.emit('childCompleted', { ...event, value: undefined, bytes: 0 })
+  if ('error' in outcome) {
+    const { step, message } = outcome.error
+    const failed = {
+      ...event,
+      error: step ? `${step}: ${message}` : message,
+      failure: { ...errorKindOf(outcome.error), message },
+    }
+    if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
+    const isExpected = outcome.status === 'cancelled' && isStopping(run, node)
+    return ctx.emit('childFailed', {
+      ...failed,
+      ...(outcome.isUndone && { isDefinite: true }),
+      ...(outcome.needsUndo && { needsUndo: true }),
+      ...(outcome.startedAt !== undefined && { childStartedAt: outcome.startedAt }),
+      ...(outcome.repeatedSteps && { repeatedSteps: outcome.repeatedSteps }),
+      ...(isExpected && { isExpected }),
+    })
+  }
+  const result = checked(() => childResultOf(run, node, outcome))
+  if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
+  else if (result !== null)
+    ctx.emit('childCompleted', { ...event, ...result, ...newVersionsOf(node, outcome.versions) })
+  else
+    ctx.emit('childFailed', {
+      ...event,
+      needsUndo: true,
+      repeatedSteps: 'every step',
+      error: `a round of ${node.name} must return either { next } or { done }`,
+    })
+}
+
+/** The command with which a child reports that it has begun to write output. */
+export function childWrote(ctx: RunContext, index: number): void {
+  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+  if (event !== null) linkChildOutput(ctx, event)
+}
+
+/** The command with which a child reports whether it is stuck. */
+export function childStuck(ctx: RunContext, report: StuckReport | null, index: number): void {
+  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+  if (event === null) return
+  const { stuck } = requireRun(ctx).nodes[index]!.children!
+  if (report !== null) ctx.emit('childStuck', { ...event, report })
+  else if (stuck?.some(([item]) => item === event.item)) ctx.emit('childResumed', event)
+}
+
+/** The command with which a parent passes on a retry. It assumes success, so it needs a report even if nothing changes. */
+export function retryForParent(ctx: RunContext): void {
+  const run = requireRun(ctx)
+  if (run.parent === undefined || ctx.caller !== `${run.parent.type}/${run.parent.id}`) return
+  retrySafeSteps(ctx, run)
+  reportStuck(ctx, run)
+}
+
+/** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */
+export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, index: number): void {
+  const event = anyChildEvent(ctx, index, ctx.caller ?? '')
+  if (event === null) return
+  const run = requireRun(ctx)
+  const { execution, resultIds } = run.nodes[event.node]!
+  const { resultId } = notice
+  // The message is repeated if its outcome is unknown.
+  if (resultIds?.includes(resultId)) return
+  // The outcome of a child that is still open will account for the effect.
+  const isHandled = notice.isHandled || openChildEvent(ctx, index, ctx.caller!) !== null
+  const error = `its result was not used by the child run ${notice.run}`
+  ctx.emit('discarded', { ...event, execution, error, resultId, ...(isHandled && { isHandled }) })
+  reportLateResult(ctx, run, event.node, { ...notice, isHandled })
+}
+
+function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
+  const node = run.nodes[message.node!]!
+  const isExpired = 'rejected' in outcome && outcome.rejected === MESSAGE_EXPIRED
+  if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
+  if (run.status === 'terminated') return
+  if (isExpired) return resend(ctx, message)
+  const event = { at: ctx.nowMs, node: message.node! }
+  const failure = failureOf(outcome)
+  if (failure !== null) return ctx.emit('failed', { ...event, ...failure, dueAt: null })
+  const value = unwrapOutcome(outcome)
+  const bytes = checked(() => resultBytes(run, node, value))
+  if (bytes instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(bytes) })
+  else ctx.emit('completed', { ...event, value, bytes })
+}
+
+/** Returns the versions that a round of a loop has used, unless earlier rounds have used all of them. */
+function newVersionsOf({ spec, children }: NodeState, versions: Versions = {}): { versions?: Versions } {
+  const isNew = Object.keys(versions).some((key) => children!.versions?.[key] === undefined)
+  return spec.type === 'loop' && isNew ? { versions } : {}
+}
+
+/** Returns null if a round of a loop has returned a value of the wrong shape. */
+function childResultOf(
+  run: RunState,
+  node: NodeState,
+  { value, isSkipped }: { value: unknown; isSkipped?: true },
+): ChildResult | null {
+  const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
+  if (node.spec.type === 'map') return mapResultOf(run, node, sized(value))
+  if (node.spec.type === 'child')
+    return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
+  if (isLargeValue(value))
+    throw new HoldfastError(
+      'TOO_LARGE',
+      `a round of ${node.name} returned ${largeBytesOf(value)} bytes, but a loop passes on at most ${INLINE_BYTES_MAX}; use a durable function`,
+    )
+  const round = Object(value) as { next?: unknown; done?: unknown }
+  if (Object.hasOwn(round, 'next') === Object.hasOwn(round, 'done')) return null
+  return Object.hasOwn(round, 'next') ? sized(round.next) : { ...sized(round.done), ends: 'completed' }
+}
+
+/** @throws HoldfastError if the results of the map would be too large together. */
+function mapResultOf(run: RunState, node: NodeState, result: ChildResult): ChildResult {
+  const { bytes: heldBytes, largeBytes = 0 } = node.children!
+  const bytes = largeBytes + heldBytes + result.bytes + largeBytesOf(result.value)
+  if (bytes > COLLECTED_BYTES_MAX) {
+    const advice = 'return less from each child, or pass collect: false'
+    throw new HoldfastError(
+      'TOO_LARGE',
+      `the results of ${node.name} take over ${COLLECTED_BYTES_MAX} bytes; ${advice}`,
+    )
+  }
+  const needsPages = isLargeValue(result.value) || (bytes > INLINE_BYTES_MAX && !feedsCommand(run, node))
+  return needsPages ? { ...result, needsPages } : result
+}
+
+/** @throws HoldfastError if the run has no room for the value. */
+function resultBytes(run: RunState, node: NodeState, value: unknown): number {
+  // The results of a map are nested one level deeper than other values.
+  const bytes = sizeOf(`the result of ${node.name}`, [value])
+  const error = sizeLimitError(run, node, bytes + (node.spec.type === 'map' ? node.children!.bytes : 0))
+  if (error !== null) throw error
+  return bytes
+}
+
+/** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
+function openChildEvent(ctx: RunContext, index: number, name: string) {
+  const { run } = ctx.state as RunEntityState
+  const node = run?.nodes[index]
+  const item = itemOf(name)
+  const open = node?.status === 'running' ? node.children?.open.find(([each]) => each === item) : undefined
+  if (open === undefined) return null
+  const child = childId(HandlerContext.senderOf(ctx).name, run!, index, open)
+  return name === `${node!.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
+}
+
+/**
+ * Like `openChildEvent`, but accepts every child that the node has ever started. If the step has left the state of a
+ * function's run, the event belongs to the function's own node.
+ */
+function anyChildEvent(ctx: RunContext, index: number, name: string) {
+  const { run } = ctx.state as RunEntityState
+  const node = run?.nodes[index]
+  const item = itemOf(name)
+  const hasLeft = node === undefined && run?.function !== undefined
+  const workflow = node?.spec.target ?? name.slice(0, name.indexOf('/'))
+  for (let attempt = hasLeft ? FORGOTTEN_ATTEMPTS_MAX : (node?.jobNumber ?? 0); attempt > 0; attempt--) {
+    const child = childId(HandlerContext.senderOf(ctx).name, run!, index, [item, attempt])
+    if (name === `${workflow}/${child}`) return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
+  }
+  return null
+}
+
+function itemOf(childName: string): number {
+  return Number(childName.slice(childName.lastIndexOf('.') + 1))
+}
+
+function failureOf(outcome: Outcome): ReturnType<typeof definiteFailure> | null {
+  try {
+    unwrapOutcome(outcome)
+    return null
+  } catch (error) {
+    return definiteFailure({ code: '', ...describeFailure(error) })
+  }
+}
+
+/** Sends a message again, with a new id and time. */
+function resend(ctx: RunContext, { type, to, name, args, receipt, node }: PendingMessage): void {
+  HandlerContext.senderOf(ctx).send({
+    type,
+    to,
+    name,
+    args,
+    ...(receipt && { receipt }),
+    ...(node !== undefined && { node }),
+  })
+}

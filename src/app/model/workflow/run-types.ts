@@ -1,0 +1,319 @@
+import type { Duration } from '../../../common/base/duration.js'
+import type { AnySignals, HistoryEvent, Journal, RunGraph, RunStatus, SchedulingOptions, Workflow } from './types.js'
+
+/** The options of `app.start`. */
+export interface StartOptions extends SchedulingOptions {
+  /**
+   * The run id, 1 to 256 characters, of which the first is not `$`.
+   * Choosing the id makes `start` safe to repeat.
+   * @defaultValue a new unique id
+   */
+  readonly id?: string | undefined
+}
+
+/** The options of `app.invoke`. */
+export interface InvokeOptions extends StartOptions {
+  /**
+   * How long to wait for the result: at most `'10m'`, or `Infinity`. The run continues after a timeout.
+   * @defaultValue the app's timeout
+   */
+  readonly timeout?: Duration | undefined
+}
+
+/**
+ * A handle to one run of a workflow. A call that changes the run is applied at most once, and resolves when the change
+ * is on disk on a majority of replicas.
+ *
+ * A rejected call throws `RejectedError` with an explanation in `details`. Besides the codes listed per method, these
+ * can occur: `NOT_FOUND` (no such run), `UNKNOWN_NAME` (no such step) and `FINISHED` (the run has ended, or is
+ * stopping). Since a start that was sent with `ctx.send` may still be on its way, `result`, `signal`, `cancel` and
+ * `terminate` wait up to five seconds for the run to appear.
+ */
+export interface Run<Result = unknown, Signals = AnySignals> {
+  /** The name of the workflow. */
+  readonly workflow: string
+  /** The run id. */
+  readonly id: string
+  /**
+   * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
+   * `timeout` is at most `'10m'`, or `Infinity`, and defaults to the app's timeout.
+   *
+   * @throws RejectedError `STUCK` if a task of the run or of a descendant is sidelined (call again after repairing
+   * it), `FAILED` with a `StepError` as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
+   * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout. The run continues.
+   */
+  result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
+  /**
+   * Yields what the run's steps pass to `ctx.write`, from the start or after a position, and ends when the run does. Call
+   * `result` for how it has ended. Every reader sees the same events in the same order, and may read at its own pace.
+   *
+   * @example
+   * ```ts
+   * for await (const event of run.output()) if (event.type === 'chunk') console.log(event.step, event.chunk)
+   * ```
+   * @throws RejectedError `NOT_FOUND` if the run does not exist, or `after` belongs to a deleted run with the same id.
+   * @throws HoldfastError `COMPACTED` if the next events have been deleted, or `CANCELLED` if the app closes.
+   */
+  output(options?: OutputOptions): AsyncIterable<OutputEvent>
+  /**
+   * Sends the signal that `waitForSignal(name)` waits for.
+   *
+   * A durable function queues its signals, so equal data is a second signal unless it has the same `idempotencyKey`. The
+   * run remembers its last 1,000 keys. A graph takes each signal once, and sending the same data again does nothing.
+   * With `at` (cluster time, in milliseconds since the Unix epoch), a graph gets the signal at that time.
+   *
+   * @example
+   * ```ts
+   * await app.getRun(verifySeller, 's-1').signal('verdict', { ok: true })
+   * ```
+   * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, `EXPIRED` after the signal's
+   * timeout in a graph, or `TOO_MANY_SIGNALS` if a function would have over 1,000 or 128 KiB of unread signals.
+   */
+  signal<Name extends keyof Signals & string>(
+    name: Name,
+    data?: Signals[Name],
+    options?: { readonly at?: number | Date | undefined; readonly idempotencyKey?: string | undefined },
+  ): Promise<void>
+  /**
+   * Replaces the data of a signal or the result of a task, and retries the tasks that failed with the old value.
+   *
+   * @throws RejectedError `INVALID_STATE` if the step has no value, a task is running with it, or no pending or failed
+   * task depends on it.
+   */
+  override(step: string, data: unknown): Promise<void>
+  /**
+   * Sets a rerun input, and reruns its task and everything downstream under the next execution number. Also works on a
+   * completed run.
+   *
+   * @throws RejectedError `INVALID_STATE` if the task has neither completed nor failed, or `TOO_MANY_RERUNS` after
+   * five reruns of this input.
+   */
+  rerun(name: string, data: unknown): Promise<void>
+  /**
+   * Takes a durable function back to the moment before it asked for `step`, or to the start of its round. Use it after a
+   * wrong result, or if the run has diverged. Also works on a completed run that has no parent.
+   *
+   * The step, those asked for together with it, and all later ones run again, with new idempotency keys, and their output
+   * is reset. Such a step that waits for a signal needs a new one. Earlier steps keep their results.
+   *
+   * @example
+   * ```ts
+   * await app.getRun('checkout', 'o-1').restart('price')
+   * ```
+   * @throws RejectedError `INVALID_STATE` if the run is that of a graph, if one of those steps is a running command or
+   * child, or if one of them has a compensation and may have taken effect. Without `force`, also if a task or inline step
+   * would be aborted, or if an entity command, a transaction, a child run, or work that was asked for together with
+   * `step` would be repeated. `TOO_MANY_RERUNS` after ten restarts in one round.
+   */
+  restart(step?: string, options?: RetryRunOptions): Promise<void>
+  /**
+   * Immediately retries the named step, or all failed steps, with a fresh attempt count. The retry is passed on to
+   * stuck children and their descendants. Returns the number of steps and children retried.
+   *
+   * @throws RejectedError `INVALID_STATE` if the named step is neither retrying nor sidelined, or if the retry
+   * would repeat the effects of a failed child and `force` is not set. Without a name, such a step is left alone, and
+   * causes the rejection only if nothing else can be retried. The same holds for a descendant that needs a decision;
+   * the error names it.
+   */
+  retry(step?: string, options?: RetryRunOptions): Promise<number>
+  /**
+   * Sets the result of a task or inline step without running it.
+   *
+   * @throws RejectedError `INVALID_STATE` unless the step has failed or has no worker.
+   */
+  complete(step: string, result?: unknown): Promise<void>
+  /**
+   * Stops the run's steps and cancels its children, waits for them, and runs the compensations. Resolves once the
+   * request is stored; `result()` rejects with `CANCELLED` once all that is done, or with `FAILED` if the run was
+   * already failing.
+   *
+   * @throws RejectedError `FINISHED` if the run has completed, failed or been terminated.
+   */
+  cancel(): Promise<void>
+  /** Ends the run and its children at once, without compensating. Running tasks are aborted, and their results discarded. */
+  terminate(): Promise<void>
+  /** Returns the status and value of every step. Reads the store directly, so no host is needed. */
+  graph(): Promise<RunGraph>
+  /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
+  history(): Promise<HistoryEvent[]>
+  /**
+   * Returns the turns of a durable function's current round. Reads the store directly, so no host is needed.
+   *
+   * @throws RejectedError `INVALID_STATE` if the run is that of a graph.
+   */
+  journal(): Promise<Journal>
+}
+
+/** The options of `run.output`. */
+export interface OutputOptions {
+  /**
+   * The `position` of the last event that the reader has handled.
+   * @defaultValue the stream is read from its start
+   */
+  readonly after?: string | undefined
+  /** Ends the iteration without an error. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** An event of a run's output. After a step's last `reset`, its chunks are those of the attempt that gave its result. */
+export type OutputEvent = {
+  /** The name of the step. After `continueAsNew`, it ends with the number of the round, as in `answer@1`. */
+  readonly step: string
+  /** An opaque value for the option `after`. */
+  readonly position: string
+} & (
+  | {
+      /** The step has called `ctx.write`. */
+      readonly type: 'chunk'
+      /** The value that it has written. */
+      readonly chunk: unknown
+    }
+  | {
+      /** The step has started again, or got its result in another way. Discard its earlier chunks. */
+      readonly type: 'reset'
+    }
+  | {
+      /** A child of the step has output, which is a stream of its own. It replaces an earlier child of the same `item`. */
+      readonly type: 'child'
+      /** The child's workflow, for `app.getRun`. */
+      readonly workflow: string
+      /** The id of the child run. */
+      readonly id: string
+      /** The index of the item, if the step is a map. */
+      readonly item?: number
+    }
+)
+
+/**
+ * The options of `run.retry` and `run.restart`.
+ * @inline
+ */
+export interface RetryRunOptions {
+  /**
+   * Goes ahead even if that repeats effects that were not undone, such as those of a failed child run.
+   * @defaultValue false
+   */
+  readonly force?: boolean | undefined
+}
+
+/** One run, as listed by `app.listRuns`. */
+export interface RunSummary {
+  /** The run id. */
+  readonly id: string
+  /** The run's status at the time of listing. */
+  readonly status: RunStatus
+  /** When the status last changed, in milliseconds since the Unix epoch. */
+  readonly updatedAt: number
+}
+
+/** Selects the runs of `app.listRuns`. */
+export interface RunFilter {
+  /** The workflow, or its name. */
+  readonly workflow: Workflow | string
+  /**
+   * Matches only runs with this status.
+   * @defaultValue any status
+   */
+  readonly status?: RunStatus | undefined
+  /** Matches only runs whose `updatedAt` is at or after this time, in milliseconds since the Unix epoch. */
+  readonly since?: number | Date | undefined
+  /** Matches only runs whose `updatedAt` is before this time. */
+  readonly until?: number | Date | undefined
+  /** For pagination: the last run of the previous page. */
+  readonly after?: Pick<RunSummary, 'id' | 'updatedAt'> | undefined
+  /**
+   * The maximum number of runs.
+   * @defaultValue no limit
+   */
+  readonly limit?: number | undefined
+}
+
+/** The number of a workflow's runs in each status. */
+export interface RunCounts extends Readonly<Record<RunStatus, number>> {
+  /** For each task, as `name@version`, the number of running or stuck runs whose graph contains it. */
+  readonly requiredTasks: Readonly<Record<string, number>>
+}
+
+/**
+ * The runs that match a filter, most recently updated first. They are read in pages, so a run whose status changes
+ * during the iteration may be missed. The iteration throws if a range is unavailable.
+ *
+ * `retry` and `terminate` miss no run. They first select all matching runs, and then act on each of them once, even if
+ * its status has changed since. Runs that start later are not affected.
+ */
+export interface RunList extends AsyncIterable<RunSummary> {
+  /** Counts all runs of the workflow, ignoring the rest of the filter. Reads one row per shard. */
+  counts(): Promise<RunCounts>
+  /**
+   * Retries the failed tasks of all matching runs. Returns the number of runs that had any.
+   *
+   * @throws HoldfastError if some runs could not be retried, after retrying the others. The message has both numbers.
+   */
+  retry(): Promise<number>
+  /** Cancels all matching runs that are running or stuck. Returns their number, and throws like `terminate`. */
+  cancel(): Promise<number>
+  /**
+   * Terminates all matching runs that are running or stuck. Returns their number.
+   *
+   * @throws HoldfastError if some runs could not be terminated, after terminating the others. The message has both
+   * numbers.
+   */
+  terminate(): Promise<number>
+}
+
+/** The methods of an `App` that start and find workflow runs. */
+export interface WorkflowClient {
+  /**
+   * Starts a run, and resolves once it is stored. If a run with the same id and input exists, returns that run.
+   *
+   * @example
+   * ```ts
+   * const run = await app.start(quote, ['pen', 'paper'], { id: 'q-1' })
+   * console.log(await run.result())
+   * ```
+   * @throws RejectedError `ALREADY_STARTED` if the id is in use with a different input.
+   * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if the input exceeds 32 MiB, or the
+   * graph 512 KiB apart from a large input.
+   */
+  start<Input, Result, Signals = AnySignals>(
+    workflow: Workflow<Input, Result, Signals>,
+    input: NoInfer<Input>,
+    options?: StartOptions,
+  ): Promise<Run<Result, Signals>>
+  /** Starts a run of a workflow that takes no input. To give options, pass `undefined` as the input. */
+  start<Result, Signals = AnySignals>(workflow: Workflow<void, Result, Signals>): Promise<Run<Result, Signals>>
+  /** Starts a run by workflow name. A host builds the graph; an error in doing so is thrown as `COMMAND_FAILED`. */
+  start(workflow: string, input?: unknown, options?: StartOptions): Promise<Run>
+  /**
+   * Starts a function or workflow, and waits for its result. With an `id`, a repeated call returns the same result.
+   *
+   * @example
+   * ```ts
+   * const price = await app.invoke(quote, ['pen', 'paper'], { timeout: '1m' })
+   * ```
+   * @throws RejectedError `FAILED` with a `StepError` as its `details`, or any error of `start` and `Run.result`.
+   */
+  invoke<Input, Result>(
+    workflow: Workflow<Input, Result>,
+    input: NoInfer<Input>,
+    options?: InvokeOptions,
+  ): Promise<Result>
+  /** Invokes a function or workflow that takes no input. */
+  invoke<Result>(workflow: Workflow<void, Result>): Promise<Result>
+  /** Invokes a function or workflow by name. */
+  invoke(workflow: string, input?: unknown, options?: InvokeOptions): Promise<unknown>
+  /** Returns a handle to a run. Makes no request, and does not check that the run exists. */
+  getRun<Result, Signals = AnySignals>(
+    workflow: Workflow<never, Result, Signals> | string,
+    id: string,
+  ): Run<Result, Signals>
+  /**
+   * Selects runs to iterate over, count, retry or terminate. Iterating and counting need no host.
+   *
+   * @example
+   * ```ts
+   * for await (const { id } of app.listRuns({ workflow: quote, status: 'stuck' })) console.log(id)
+   * ```
+   */
+  listRuns(filter: RunFilter): RunList
+}

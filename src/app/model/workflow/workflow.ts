@@ -1,0 +1,300 @@
+import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
+import { expectSchema, type Schema } from '../../../common/base/schema.js'
+import {
+  builtInEntity,
+  definitionOf,
+  type EntityDefinition,
+  type Handler,
+  retentionMs,
+  workflowsIn,
+} from '../entity/definition.js'
+import { protectBuiltIns } from '../entity/isolation/built-ins.js'
+import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
+import { validate } from '../entity/schema.js'
+import { decode } from '../entity/values.js'
+import { limitSpecsOf } from '../limit/limit.js'
+import type { LimitSpec } from '../limit/protocol.js'
+import { buildGraph, copyIntoRun } from './builder.js'
+import type { Ref, WorkflowBuilder } from './builder-types.js'
+import type { ChildOptions } from './child-protocol.js'
+import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
+import { fireDueTimers, withEffects } from './effects.js'
+import { restart } from './functions/restart.js'
+import { queueSignal } from './functions/signals.js'
+import { checkGraph, type Graph, invalid, type RunSettings } from './graph.js'
+import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
+import { LargeStarts } from './large-start.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
+import { permitGranted } from './permits.js'
+import { reducers } from './reducers.js'
+import { listingOf, type RunEntityState } from './run.js'
+import { warningOf } from './run-views.js'
+import { optionsAndFunction, tasksIn } from './task.js'
+import type { AnySignals, SchedulingOptions, Workflow, WorkflowOptions } from './types.js'
+import {
+  applicablePins,
+  expectPinnedVersions,
+  taskVersions,
+  type VersionPins,
+  type Versions,
+  versionChanged,
+  versionsToPin,
+  workflowKey,
+} from './versions.js'
+
+const SHARDS_DEFAULT = 16
+
+/** The user's part of one version of a workflow. */
+interface WorkflowCode {
+  readonly workflowVersion: number
+  readonly runSchemas: {
+    readonly input: Schema | undefined
+    readonly output: Schema | undefined
+    readonly signals: ReadonlyMap<string, Schema>
+  }
+  /** Calls the user's workflow function. The caller must validate the result with `checkGraph`. */
+  graphOf(input: unknown): Graph
+}
+
+/** What a host has for building the graphs of one workflow. */
+interface HostedCode {
+  readonly codes: readonly WorkflowCode[]
+  readonly versions: () => Versions
+}
+
+/** The internal form of a `Workflow`: an entity type whose commands and reducers are built in. */
+export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVersion'>, WorkflowCode {
+  /** The limits of every run, unless a function chooses them. */
+  readonly runLimits: readonly LimitSpec[] | undefined
+  readonly largeStarts: LargeStarts
+}
+
+/**
+ * Defines a workflow. `build` describes the graph of a run and returns its result: a `Ref`, a plain value or nothing.
+ *
+ * `build` is called when a run starts and is never replayed, so it need not be deterministic. It may loop and branch on
+ * the input. Each run stores its graph, so changing `build` affects only new runs.
+ *
+ * @example
+ * ```ts
+ * const quote = workflow('quote', (w, items: string[]) => w.run(total, ...items.map((item) => w.run(price, item))))
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function workflow<Input = void, Result = void, Name extends string = string>(
+  name: Name,
+  build: (w: WorkflowBuilder, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
+/** Defines a workflow with its own retention, version or number of shards. See {@link WorkflowOptions}. */
+export function workflow<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+  name: Name,
+  options: WorkflowOptions<Input, Signals>,
+  build: (w: WorkflowBuilder<Signals>, input: Input) => Result,
+): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals> & { readonly type: Name }
+export function workflow(name: string, ...rest: unknown[]): Workflow {
+  const [options, build] = optionsAndFunction<WorkflowOptions>('workflow', rest)
+  expectArgument('the options', options, 'an object')
+  const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
+  expectArgument('the workflow function', build, 'a function')
+  return definition
+}
+
+/** Defines a graph or a durable function. `graphFrom` gets a validated copy of a run's input. */
+export function defineWorkflow(
+  name: string,
+  options: WorkflowOptions,
+  graphFrom: (settings: RunSettings, input: unknown) => Graph,
+): WorkflowDefinition {
+  const { input: inputSchema, output, limit, ...others } = options
+  expectOptions(others, {
+    signals: 'an object or undefined',
+    version: 'a positive integer or undefined',
+    retention: 'a duration or undefined',
+    shards: 'a positive integer or undefined',
+    runTimeout: 'a duration or undefined',
+    onFailure: 'a string or undefined',
+  })
+  const { version = 1, retention = '30d', shards = SHARDS_DEFAULT, onFailure = 'wait', runTimeout } = options
+  if (onFailure !== 'wait' && onFailure !== 'fail') throw invalidArgument('onFailure', onFailure, "'wait' or 'fail'")
+  const settings = {
+    version,
+    ...(onFailure === 'fail' && { onFailure }),
+    ...(runTimeout !== undefined && { timeoutMs: durationMs('runTimeout', runTimeout, { minMs: 1 }) }),
+  }
+  const signals = new Map(Object.entries(options.signals ?? {}))
+  expectSchema('input', inputSchema)
+  expectSchema('output', output)
+  for (const [signal, schema] of signals) expectSchema(`signals.${signal}`, schema)
+  const runLimits = typeof limit === 'function' ? undefined : limitSpecsOf(limit)
+  const graphOf = (given: unknown): Graph => {
+    const input = validate('the input', inputSchema, copyOf('the input', given))
+    const limits = typeof limit === 'function' ? chosenLimits(limit, input) : runLimits
+    return graphFrom(limits ? { ...settings, limits } : settings, input)
+  }
+  const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
+  const { handlers, largeStarts } = commandsOf(name, code, { codes: [code], versions: () => ({}) })
+  const definition: WorkflowDefinition = {
+    ...runEntity(name, shards, handlers),
+    largeStarts,
+    onSettled: (ctx: RunContext, message: PendingMessage, outcome) =>
+      withEffects(ctx, () => onSettled(ctx, message, outcome)),
+    warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
+    traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
+    listing: listingOf as NonNullable<EntityDefinition['listing']>,
+    retentionMs: retentionMs('retention', retention),
+    runLimits,
+    ...code,
+  }
+  return definition
+}
+
+/**
+ * Gives each workflow among a host's definitions the other versions that the host lists, and the versions of its tasks.
+ * `workerTaskIds` returns the tasks of all of the app's workers.
+ */
+export function withHostedVersions(
+  definitions: ReadonlyMap<string, EntityDefinition>,
+  modules: readonly object[],
+  workerTaskIds: () => readonly string[],
+): ReadonlyMap<string, EntityDefinition> {
+  const workflows = workflowsIn(modules).map(workflowOf)
+  const newest = workflows.filter((each) => definitions.get(each.type) === each)
+  const localVersions = {
+    ...taskVersions(tasksIn(modules).keys()),
+    ...Object.fromEntries(newest.map(({ type, workflowVersion }) => [workflowKey(type), workflowVersion])),
+  }
+  // The host's own tasks were deployed with its workflow functions, whereas other hosts may be ahead or behind.
+  const versions = () => ({ ...taskVersions(workerTaskIds()), ...localVersions })
+  const result = new Map(definitions)
+  for (const definition of newest) {
+    const codes = workflows.filter(({ type }) => type === definition.type)
+    const { handlers, largeStarts } = commandsOf(definition.type, definition, { codes, versions })
+    const hosted: WorkflowDefinition = {
+      ...definition,
+      commands: runEntity(definition.type, definition.shards, handlers).commands,
+      largeStarts,
+    }
+    result.set(definition.type, hosted)
+  }
+  return result
+}
+
+function runEntity(name: string, shards: number, handlers: Record<string, Handler>): EntityDefinition {
+  return builtInEntity(
+    'workflow',
+    name,
+    {
+      version: RUN_SCHEMA_VERSION,
+      shards,
+      retention: 'forever',
+      initialState: (): RunEntityState => ({}),
+      events: reducers,
+    },
+    { commands: handlers, timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) } },
+  )
+}
+
+function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
+  const codeOf = (version: number | undefined) => hosted.codes.find((each) => each.workflowVersion === version)
+  const buildRoot = (input: unknown, sent: Graph | undefined): BuiltGraph => {
+    // A function runs on the hosts, so its version is not the caller's to choose.
+    const given = sent?.isFunction ? undefined : sent
+    const code = codeOf(given?.version) ?? newest
+    // A caller's graph may have been built from an input that this host's schema does not accept.
+    const graph = given && !code.runSchemas.input ? given : code.graphOf(input)
+    checkGraph(graph)
+    return { graph, versions: versionsToPin(graph.nodes, hosted.versions) }
+  }
+  const buildChild = (input: unknown, required: VersionPins): BuiltGraph => {
+    const pins = applicablePins(name, required)
+    const code = pins.workflow === undefined ? newest : codeOf(pins.workflow)
+    if (code === undefined) throw versionChanged(`its host lacks version ${pins.workflow} of the workflow ${name}`)
+    const graph = code.graphOf(input)
+    checkGraph(graph)
+    expectPinnedVersions(graph.nodes, pins, hosted.versions)
+    return { graph, versions: versionsToPin(graph.nodes, hosted.versions, pins.atStart) }
+  }
+  const largeStarts = new LargeStarts((input, child) =>
+    child ? buildChild(input, child.pins ?? {}) : buildRoot(input, undefined),
+  )
+  const parseSignal = (ctx: RunContext, signal: string, data: unknown) => {
+    const schema = (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
+    return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
+  }
+  const expectDeclared = (ctx: RunContext, signal: string) => {
+    const declared = [...(codeOf(ctx.state.run?.version)?.runSchemas.signals.keys() ?? [])]
+    if (declared.length === 0 || declared.includes(signal)) return
+    throw rejection('UNKNOWN_NAME', `${name} has no signal ${formatArgument(signal)}; it has ${declared.join(', ')}`)
+  }
+  const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
+    ...commands,
+    start(ctx, given: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
+      const { fairnessKey = '', priority } = schedulingOf(scheduling)
+      const { input, built } = largeStarts.resolve(ctx, given, 'root')
+      start(ctx, input, fairnessKey, () => ({ ...(built ?? buildRoot(input, graph)), priority }))
+    },
+    startChild(ctx, given: unknown, key: string, depth: number, tag: unknown, options: ChildOptions = {}) {
+      const { pins = {}, ...inherited } = options
+      const { input, built } = largeStarts.resolve(ctx, given, 'child')
+      start(
+        ctx,
+        input,
+        key,
+        () => ({ ...inherited, ...(built ?? buildChild(input, pins)) }),
+        parentLink(ctx, depth, tag),
+      )
+    },
+    permitGranted,
+    childEnded,
+    childStuck,
+    childSucceededLate,
+    childWrote,
+    retryForParent,
+    restart,
+    signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string) {
+      const value = parseSignal(ctx, signal, data)
+      if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)
+      expectDeclared(ctx, signal)
+      queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey })
+    },
+    override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
+  }
+  const withTimer = Object.entries(all).map(([command, handler]) => {
+    return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
+  })
+  return { handlers: Object.fromEntries(withTimer) as Record<string, Handler>, largeStarts }
+}
+
+/** Calls the function that a workflow has as its `limit` option. */
+function chosenLimits(choose: (input: unknown) => unknown, input: unknown): readonly LimitSpec[] | undefined {
+  const chosen = protectBuiltIns(() => choose(copyOf('the input', input)))
+  if (typeof (chosen as PromiseLike<unknown> | null)?.then !== 'function') return limitSpecsOf(chosen ?? null)
+  void (chosen as PromiseLike<unknown>).then(undefined, () => {})
+  throw invalid('the limit function returned a promise; it must choose the limits from the input alone')
+}
+
+/** Interprets the second argument of `start`, which is a plain fairness key unless the run has a priority. */
+export function schedulingOf(argument: string | SchedulingOptions | undefined): SchedulingOptions {
+  if (typeof argument !== 'object') return { fairnessKey: argument }
+  expectOptions(argument, { fairnessKey: 'a string or undefined', priority: 'a number or undefined' })
+  return argument
+}
+
+/** Deep-copies a run's input. A workflow function might mutate it, and repeated starts are compared with it. */
+function copyOf<T>(what: string, value: T): T {
+  return typeof value === 'object' ? decode(encodeRunValue(what, value, COLLECTED_BYTES_MAX)) : value
+}
+
+/**
+ * Returns a definition that can load any workflow's stored runs without its code, since all workflows share their
+ * reducers.
+ */
+export function genericWorkflow(name: string): EntityDefinition {
+  return definitionOf(workflow(name, () => {}))
+}
+
+export function workflowOf(value: unknown): WorkflowDefinition {
+  if ((value as EntityDefinition | null)?.category === 'workflow') return value as WorkflowDefinition
+  throw invalidArgument('the workflow', value, 'a workflow definition or its name')
+}

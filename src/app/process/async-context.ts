@@ -1,0 +1,61 @@
+/** Separates the async context of user code from that of its callers, and traces stray errors back to their handler. */
+
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { inspect } from 'node:util'
+import { processWide } from '../../common/base/process-wide.js'
+import type { HandlerScope } from '../runtime/base/ports.js'
+
+/** The context in which this package was imported, which is before any request. */
+const root = new AsyncResource('holdfast')
+
+/**
+ * If a program loads two copies of this package, they share one `unhandledRejection` listener. With two listeners, each
+ * would assume that the other is the program's own, and the program's rejections would be swallowed.
+ */
+const shared = processWide('handlerScopes', {
+  scopes: new AsyncLocalStorage<HandlerScope>(),
+  users: 0,
+  onUnhandledRejection,
+})
+
+/** Runs `action` without the caller's `AsyncLocalStorage` values. */
+export function inCleanContext<T>(action: () => T): T {
+  // Every call gets its own resource, because `enterWith` stores its value on the current one.
+  return root.runInAsyncScope(() => new AsyncResource('holdfast').runInAsyncScope(action))
+}
+
+export function inHandlerScope<T>(scope: HandlerScope, action: () => T): T {
+  const run = () => shared.scopes.run(scope, action)
+  return scope.keepsCallerContext ? run() : inCleanContext(run)
+}
+
+/** Returns the scope of the handler that started the running code, directly or asynchronously. */
+export function currentHandlerScope(): HandlerScope | undefined {
+  return shared.scopes.getStore()
+}
+
+/**
+ * Passes the unhandled rejections of handlers to their scopes, instead of letting them end the process. Returns a
+ * function that undoes this, which must be called only once.
+ */
+export function containRejections(): () => void {
+  shared.users++
+  if (shared.users === 1) process.prependListener('unhandledRejection', shared.onUnhandledRejection)
+  return () => {
+    shared.users--
+    if (shared.users === 0) process.off('unhandledRejection', shared.onUnhandledRejection)
+  }
+}
+
+function onUnhandledRejection(reason: unknown): void {
+  const scope = currentHandlerScope()
+  if (scope !== undefined) return scope.onUnhandledRejection(reason)
+  if (process.listenerCount('unhandledRejection') > 1) return
+  // The rejection belongs to the rest of the program, so do what Node.js would have done without this listener.
+  const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ')
+  const mode = /.*--unhandled-rejections[= ]([\w-]+)/.exec(flags)?.[1] ?? 'throw'
+  if (mode === 'throw') throw reason
+  if (mode !== 'warn-with-error-code') return
+  process.emitWarning(inspect(reason), 'UnhandledPromiseRejectionWarning')
+  process.exitCode = 1
+}

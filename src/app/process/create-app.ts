@@ -1,0 +1,402 @@
+import { randomInt, randomUUID } from 'node:crypto'
+import { connectionOf } from '../../client/connections.js'
+import { realClock } from '../../client/real-ports.js'
+import type { Holdfast } from '../../client/types.js'
+import { AUDIT } from '../../common/access/audit.js'
+import { type ExpectedType, expectOptions, invalidArgument } from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { fromLeveledLogger, type LeveledLogger } from '../../common/base/logger.js'
+import type { Logger, Random } from '../../common/base/ports.js'
+import {
+  formatAddress,
+  isLoopback,
+  isWildcard,
+  parseAddress,
+  parseDialAddress,
+} from '../../common/process/addresses.js'
+import { NodeLogger } from '../../common/process/node-logger.js'
+import { gatewayAddress, HttpGateway } from '../http/gateway.js'
+import { GatewayGuard } from '../http/guard.js'
+import { createHandler, type HttpHandler } from '../http/handler.js'
+import { gatewayLimits } from '../http/limits.js'
+import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from '../http/options.js'
+import { HttpService } from '../http/service.js'
+import type { App, AppOptions } from '../model/app-types.js'
+import { definitionsIn, listedDefinitions } from '../model/entity/definition.js'
+import { type AppLimits, appLimits } from '../model/entity/limits.js'
+import { schedulesIn } from '../model/schedule/schedule.js'
+import { tasksIn } from '../model/workflow/task.js'
+import type { HostMetrics } from '../runtime/base/metrics.js'
+import type { Assignment } from '../runtime/base/ports.js'
+import { APP_OPTION_TYPES, openApp, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
+import { inCleanContext } from './async-context.js'
+import { GrpcHostNetwork } from './host-network.js'
+import { openTracer } from './monitoring/opentelemetry.js'
+import { replaceHosts } from './process-hosts.js'
+import { refuseHostInRelease } from './release-process.js'
+import { openSecurity } from './security.js'
+import { closeOnSigterm } from './sigterm.js'
+import { openSubprocessPool } from './subprocess/open.js'
+import type { SubprocessPool } from './subprocess/pool.js'
+import { ProcessUserCodeRunner } from './user-code.js'
+import type { WatchdogOptions } from './watchdog.js'
+
+/** The options of {@link createApp}. */
+export interface CreateAppOptions extends AppOptions, HttpOptions {
+  /**
+   * The `host:port` on which a host accepts calls from other processes.
+   *
+   * @defaultValue a free port on 127.0.0.1
+   */
+  readonly listen?: string | undefined
+  /**
+   * The `host:port` that other processes dial to reach `listen`.
+   *
+   * @defaultValue the address that `listen` was bound to
+   */
+  readonly advertise?: string | undefined
+  /**
+   * The `host:port` on which a host serves Prometheus metrics, at `/metrics`. If the client was connected with `certs`,
+   * scrapes use HTTPS and need the `monitor` permission. Otherwise a non-loopback address requires `insecure`.
+   * It needs the package `prom-client`.
+   *
+   * @defaultValue no metrics
+   */
+  readonly metrics?: string | undefined
+  /**
+   * Records OpenTelemetry spans for HTTP requests, commands, messages and tasks, and passes the active trace on with
+   * every call. It needs the package `@opentelemetry/api` and a registered SDK. Set it in every process of the app.
+   *
+   * @defaultValue false
+   */
+  readonly tracing?: boolean | undefined
+  /**
+   * Lets anyone call any entity without TLS, even on a non-loopback address. Otherwise callers need TLS and permissions
+   * if `connect` was given `certs`, and the host may listen only on loopback if it was not.
+   *
+   * @defaultValue false
+   */
+  readonly insecure?: boolean | undefined
+  /**
+   * If a command, reducer or view runs for this long, its input is quarantined and the process is killed. A task or
+   * consumer may block the event loop for at least as long; see `taskLivenessTimeout`. 0 disables the watchdog. It also
+   * does nothing while the Node.js inspector is open, so breakpoints are safe.
+   *
+   * @defaultValue `'2s'`
+   */
+  readonly watchdogTimeout?: Duration | undefined
+  /**
+   * The path or file URL of a module that exports this host's `isolated` tasks, such as
+   * `import.meta.resolve('./tasks.js')`. Their subprocesses import it, so it must not start a host itself.
+   *
+   * @defaultValue none, which is an error if a task is isolated
+   */
+  readonly isolatedModule?: string | undefined
+  /**
+   * Whether this host replaces the earlier hosts in this process that run any of the same definitions for the same app,
+   * as a development server's hot reload needs. Their apps can still make calls. Set it to false to run several hosts in
+   * one process on purpose; such a host is not replaced either.
+   *
+   * @defaultValue true
+   */
+  readonly replaceHost?: boolean | undefined
+  /**
+   * Receives the app's log, including failed commands and the audit log. Pass `console`, or a pino or winston logger.
+   * The logger given to `connect` is not inherited.
+   *
+   * @defaultValue warnings, errors and the audit log are written to stderr
+   */
+  readonly logger?: LeveledLogger | undefined
+}
+
+/** The app returned by {@link createApp}. */
+export interface RunningApp extends App {
+  /** The base URL of the HTTP gateway, such as `'http://127.0.0.1:7800'`. Null without the `http` option. */
+  readonly url: string | null
+  /** The URL to scrape, such as `'http://127.0.0.1:7901/metrics'`. Null without the `metrics` option. */
+  readonly metricsUrl: string | null
+  /**
+   * Creates a handler that serves the exposed commands, views, workflows and functions inside your own server. It acts
+   * with this process's permissions, so `authenticate` and `authorize` alone decide what a client may do.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
+   * @example
+   * ```ts
+   * const api = app.httpHandler({ basePath: '/api', expose: [expose(Counter, { views: ['count'] })] })
+   * express().use(api.node).listen(3000)
+   * ```
+   */
+  httpHandler(options: HttpHandlerOptions): HttpHandler
+}
+
+const OPTION_TYPES = {
+  ...APP_OPTION_TYPES,
+  listen: 'a string or undefined',
+  advertise: 'a string or undefined',
+  isolatedModule: 'a string or undefined',
+  metrics: 'a string or undefined',
+  insecure: 'true or false or undefined',
+  watchdogTimeout: 'a duration or undefined',
+  replaceHost: 'true or false or undefined',
+  logger: 'an object with debug, info, warn and error methods or undefined',
+  http: 'a string or undefined',
+  ...HTTP_OPTION_TYPES,
+  tracing: 'true or false or undefined',
+} satisfies Readonly<Record<keyof CreateAppOptions, ExpectedType>>
+
+const WATCHDOG_MS = 2_000
+
+/** Call ids must differ between processes, so avoid Math.random, which programs sometimes seed or replace. */
+const random: Random = { next: () => randomInt(2 ** 32) / 2 ** 32 }
+
+const consoleLogger: Logger = {
+  log(level, message, fields = {}) {
+    const { error, from, reason } = fields
+    if (message === AUDIT) return console.error(JSON.stringify({ level, time: new Date(), ...fields, msg: message }))
+    // The lines of `ctx.log` are the user's own, and so are wanted at the info level too.
+    if ('runId' in fields && level !== 'debug') return console.error('%s', message, fields)
+    if (typeof reason === 'string') return console.error(`holdfast: ${message} ${String(from)}: ${reason}`)
+    const stack = error instanceof Error && !(error instanceof HoldfastError) ? `\n${error.stack}` : ''
+    if (level === 'warn' || level === 'error') console.error(`holdfast: ${message}${stack}`)
+  },
+}
+
+/**
+ * Connects to the app with the given name, to call its entities and start its workflows. If the options list entities,
+ * workflows, tasks or consumers, this process also becomes one of the hosts that run them.
+ *
+ * On SIGTERM, a host hands its shards over to other hosts and exits. A program with its own SIGTERM handler must call
+ * `close()` there instead.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong, or a non-loopback address is used without TLS.
+ * @throws HoldfastError `FAILED_PRECONDITION` if a type is stored with a different shard count, if stored entities lack
+ * a state field that was added without a higher `version`, or if a host is started for an app that was restored from a
+ * backup and not yet resumed.
+ * @throws HoldfastError `PERMISSION_DENIED` if the user lacks permissions.
+ * @throws HoldfastError `UNAVAILABLE` if the cluster cannot be reached.
+ * @example
+ * ```ts
+ * await using app = await createApp(db, { name: 'site', entities: [Counter] })
+ * await app.entity(Counter, 'visits').add(1)
+ * ```
+ */
+export function createApp(db: Holdfast, options: CreateAppOptions): Promise<RunningApp> {
+  // Listeners and timers inherit the context in which they are created, and would pass it on to HTTP handlers.
+  return inCleanContext(async () => {
+    const { core } = connectionOf(db)
+    expectOptions(options, OPTION_TYPES)
+    const names = hostedNames(listedDefinitions(options))
+    if (names.length === 0 || options.replaceHost === false) return (await startApp(db, options, appLimits)).app
+    const cluster = core.ready().then(
+      (hello) => hello.cluster,
+      () => null,
+    )
+    const started = await replaceHosts({ app: options.name, names, cluster }, async ({ replaced, onClosed }) => {
+      const what = `this host of ${options.name} replaces an earlier host in the same process`
+      if (replaced.length > 0)
+        loggerOf(options).log('warn', `${what}; to run both, pass replaceHost: false to createApp`)
+      const host = await startApp(db, options, appLimits)
+      const { close } = host.app
+      host.app.close = async () => {
+        await close().finally(onClosed)
+        // The program has usually lost its references to these, and they would keep the process alive.
+        await Promise.all(replaced.map(({ app }) => app.close()))
+      }
+      return host
+    })
+    return started.app
+  })
+}
+
+function hostedNames(modules: readonly object[]): string[] {
+  const schedules = schedulesIn(modules).map(({ name }) => `schedule ${name}`)
+  const tasks = [...tasksIn(modules).keys()].map((id) => `task ${id}`)
+  return [...definitionsIn(modules).keys(), ...tasks, ...schedules]
+}
+
+function loggerOf({ logger }: CreateAppOptions): Logger {
+  return logger === undefined ? consoleLogger : fromLeveledLogger(logger)
+}
+
+interface StartedApp {
+  readonly app: RunningApp
+  readonly gateway: HttpGateway | null
+  readonly isolation: SubprocessPool | undefined
+  /** Closes the host and its listeners. The app can still make calls, also from the handlers of `httpHandler`. */
+  stopHosting(): Promise<void>
+}
+
+/** Implements `createApp`. A runner's child process calls it directly, to set the limits and observe HTTP traffic. */
+export async function startApp(
+  db: Holdfast,
+  options: CreateAppOptions,
+  limits: AppLimits,
+  deployment?: {
+    readonly generation: number
+    readonly hostName: string
+    readonly assignment: Assignment
+    readonly requestGraceMs: number
+    readonly memoryMb: number
+    readonly metrics: HostMetrics | undefined
+    readonly advertisedHost: string
+  },
+): Promise<StartedApp> {
+  const hasTls = connectionOf(db).credentials.certs !== undefined
+  expectOptions(options, OPTION_TYPES)
+  const modules = listedDefinitions(options)
+  if (modules.length > 0 && deployment === undefined) refuseHostInRelease()
+  const { timeout, taskLivenessTimeout, shutdownGracePeriod } = options
+  const logger = loggerOf(options)
+  const { advertisedHost, ...listening } = resolveListenAddress(options, hasTls, deployment?.advertisedHost)
+  const httpAddress = gatewayAddress(options, hasTls)
+  const metricsAddress = resolveMetricsAddress(options, hasTls)
+  const tracer = options.tracing ? await openTracer(options.name, logger) : undefined
+  const monitoring = metricsAddress && (await loadMonitoring())
+  const hosts = modules.length > 0 ? [advertisedHost] : httpAddress && []
+  // Anyone who can reach a port can cause rejected connections, so their log lines are rate-limited.
+  const throttledLogger = new NodeLogger(logger, () => null, realClock)
+  const security = await openSecurity(db, {
+    app: options.name,
+    hosts,
+    insecure: options.insecure ?? false,
+    logger: throttledLogger,
+  })
+  const metricsServer =
+    monitoring &&
+    new monitoring.MetricsServer(new monitoring.PrometheusHostMetrics(options.name, realClock), { ...security, logger })
+  const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
+  const watchdog = watchdogOptions(db, options)
+  const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
+  const userCode = new ProcessUserCodeRunner(watchdog, logger)
+  const ports = {
+    db,
+    versions: connectionOf(db).core,
+    user: security.user,
+    clock: realClock,
+    random,
+    network,
+    userCode,
+    logger,
+    metrics: (metricsServer ?? deployment)?.metrics,
+    tracer,
+    limits,
+    isolation,
+    generation: deployment?.generation,
+    checksReplay: process.env.HOLDFAST_CHECK_REPLAY === '1',
+    hostName: deployment?.hostName,
+    assignment: deployment?.assignment,
+  }
+  const app = await openApp(ports, {
+    name: options.name,
+    modules,
+    timeout,
+    taskLivenessTimeout,
+    shutdownGracePeriod,
+    memory: options.memory,
+  }).catch(async (error) => {
+    await isolation?.close()
+    await userCode.close()
+    throw error
+  })
+  const guard =
+    security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
+  const httpDeps = {
+    app,
+    name: options.name,
+    clock: realClock,
+    logger,
+    tracer,
+    userCode,
+    metrics: ports.metrics,
+    limits: gatewayLimits,
+    random,
+    newRunId: randomUUID,
+    graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,
+  }
+  const httpServices: { close(): Promise<void> }[] = []
+  const httpHandler = (handlerOptions: HttpHandlerOptions) => {
+    expectOptions(handlerOptions, HANDLER_OPTION_TYPES)
+    const service = new HttpService(httpDeps, handlerOptions)
+    httpServices.push(service)
+    return createHandler(service)
+  }
+  const closeApp = app.close.bind(app)
+  const close = async () => {
+    await Promise.all(httpServices.map((each) => each.close()))
+    await closeApp()
+    await releaseHostResources()
+  }
+  const releaseHostResources = async () => {
+    await isolation?.close()
+    metricsServer?.close()
+    await userCode.close()
+    removeSigtermHandler?.()
+  }
+  const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
+  try {
+    const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard }, options)
+    if (gateway !== null) httpServices.push(gateway)
+    const url = (await gateway?.listen(httpAddress!)) ?? null
+    const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null
+    const stopHosting = async () => {
+      await gateway?.close()
+      await stopHostingOf(app)
+      await releaseHostResources()
+    }
+    const running = Object.assign(app, { close, url, metricsUrl, httpHandler })
+    return { app: running, gateway, isolation, stopHosting }
+  } catch (error) {
+    await close()
+    throw error
+  }
+}
+
+/** Programs without metrics need not install or load prom-client. */
+function loadMonitoring() {
+  return import('./monitoring/server.js').catch((cause: unknown) => {
+    throw new HoldfastError('INVALID_ARGUMENT', 'metrics needs a package: npm install prom-client', { cause })
+  })
+}
+
+function resolveMetricsAddress(options: CreateAppOptions, hasTls: boolean) {
+  const { metrics, insecure } = options
+  if (metrics === undefined) return null
+  if (listedDefinitions(options).length === 0)
+    throw invalidArgument('metrics', metrics, 'undefined in a process without definitions: only hosts have metrics')
+  const address = parseAddress('metrics', metrics)
+  if (isLoopback(address.host) || hasTls || insecure === true) return address
+  const advice = 'connect with certs, or set insecure: true if you trust the network'
+  throw new HoldfastError('INVALID_ARGUMENT', `metrics ${metrics} is outside loopback; ${advice}`)
+}
+
+/** Without the option `advertise`, the bound port is advertised on `defaultHost`, or else on the host of `listen`. */
+function resolveListenAddress(options: CreateAppOptions, hasTls: boolean, defaultHost?: string) {
+  const { listen = '127.0.0.1:0', advertise, insecure } = options
+  const { host, port } = parseAddress('listen', listen)
+  if (!isLoopback(host) && !hasTls && insecure !== true) {
+    const problem = `listen ${listen} is outside loopback, and anyone who reaches it can call any entity under any name`
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      `${problem}; connect with certs, or set insecure: true if you trust the network`,
+    )
+  }
+  const advertisedHost = advertise === undefined ? (defaultHost ?? host) : parseDialAddress('advertise', advertise).host
+  if (isWildcard(advertisedHost)) {
+    throw invalidArgument('advertise', advertise, `the host:port at which other processes can reach ${listen}`)
+  }
+  const addressOf = (bound: number) => advertise ?? formatAddress({ host: advertisedHost, port: bound })
+  return { host, port, addressOf, advertisedHost }
+}
+
+function watchdogOptions(db: Holdfast, options: CreateAppOptions): WatchdogOptions | null {
+  const { name, watchdogTimeout = WATCHDOG_MS } = options
+  const limitMs = durationMs('watchdogTimeout', watchdogTimeout)
+  const modules = listedDefinitions(options)
+  const entityTypes = [...definitionsIn(modules).keys()]
+  if (modules.length === 0 || limitMs === 0) return null
+  const { credentials, addresses } = connectionOf(db)
+  // Leave time to record the failure before other hosts give up on this one, and run the same task themselves.
+  const handlerLimitMs = Math.ceil((workerTimeouts(options).livenessMs * 2) / 3)
+  return { app: name, entityTypes, cluster: { ...credentials, endpoints: addresses() }, limitMs, handlerLimitMs }
+}

@@ -1,0 +1,137 @@
+import type { Holdfast } from '../../client/types.js'
+import {
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../common/base/duration.js'
+import type { Exposure } from '../http/expose.js'
+import { expectFetchOption, fromNodeHandler, type NodeHandler } from '../http/node-handler.js'
+import { HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
+import type { CreateAppOptions } from './create-app.js'
+
+/** The scaling options of an app, validated and with defaults applied. */
+export interface ScalingSettings {
+  readonly minHosts: number
+  readonly maxHosts: number
+  readonly idleTimeoutMs: number
+  readonly memoryMb: number
+}
+
+/** A host needs about 80 MiB before it does any work. */
+const MEMORY_MB_MIN = 128
+const HOSTS_MAX = 1_000
+const BRAND = Symbol.for('holdfast.appConfig')
+
+/** The settings of a deployed app. They belong to a release, so a rollback restores them. */
+export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOptions, 'tracing'> {
+  /**
+   * The number of hosts that keep running while the app is idle. Set it to 1 to avoid cold starts.
+   *
+   * @defaultValue 0
+   */
+  readonly minHosts?: number | undefined
+  /**
+   * The number of hosts up to which the app scales out. Hosts that are being replaced do not count.
+   *
+   * @defaultValue 4, or `minHosts` if that is higher
+   */
+  readonly maxHosts?: number | undefined
+  /**
+   * The app goes to sleep after this long without requests or tasks. At least one second.
+   *
+   * @defaultValue `'5m'`
+   */
+  readonly idleTimeout?: Duration | undefined
+  /**
+   * The resident memory, in MiB, above which a host is killed and replaced. At least 128.
+   *
+   * @defaultValue 512
+   */
+  readonly memoryMb?: number | undefined
+  /**
+   * Prepares the store for this release, typically by calling `migrate` on its tables. Every deploy that passes the
+   * compatibility check runs it with the app's permissions, while the previous release still serves. If it throws, the
+   * release is not activated.
+   *
+   * It must be safe to interrupt, to repeat and to run twice at once. A rollback neither runs nor undoes it.
+   *
+   * @defaultValue nothing is prepared
+   */
+  readonly migrate?: ((db: Holdfast) => Promise<unknown>) | undefined
+  /**
+   * Runs in each host after its last request and task have ended, for example to flush traces. The host waits up to 10
+   * seconds for it, and logs an error if it throws or takes longer. It does not run in a host that crashes or is killed.
+   *
+   * @defaultValue the host exits at once
+   */
+  readonly onStop?: (() => unknown) | undefined
+}
+
+/**
+ * Configures an app for `holdfast deploy`. Make the result the default export of the file that exports the app's
+ * functions, workflows and entities. An app without one gets the defaults. A page passes its type to `connect`.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong.
+ * @example
+ * ```ts
+ * const config = defineApp({ maxHosts: 8, idleTimeout: '1m', memoryMb: 1024 })
+ * ```
+ */
+export function defineApp<Exposed extends readonly Exposure[] = []>(
+  config: Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined },
+): Omit<AppConfig, 'expose'> & { readonly expose?: Exposed | undefined }
+export function defineApp(config: AppConfig, ...extra: unknown[]): AppConfig {
+  expectNoExtraArguments('defineApp', extra, ONE_OPTIONS_OBJECT)
+  parseConfig(config)
+  return Object.defineProperty({ ...config }, BRAND, { value: true })
+}
+
+export function isAppConfig(value: unknown): value is AppConfig {
+  return BRAND in Object(value)
+}
+
+/** Validates a configuration, and separates what the scaler needs from what a host needs. */
+export function parseConfig(given: AppConfig): {
+  settings: ScalingSettings
+  http: HttpOptions
+  tracing: boolean | undefined
+  migrate: AppConfig['migrate']
+  onStop: AppConfig['onStop']
+} {
+  const config = withoutFallback(given)
+  expectOptions(config, {
+    minHosts: 'a whole number or undefined',
+    maxHosts: 'a positive integer or undefined',
+    idleTimeout: 'a duration or undefined',
+    memoryMb: 'a positive integer or undefined',
+    tracing: 'true or false or undefined',
+    migrate: 'a function or undefined',
+    onStop: 'a function or undefined',
+    ...HTTP_OPTION_TYPES,
+  })
+  const {
+    minHosts = 0,
+    maxHosts = Math.max(4, minHosts),
+    idleTimeout = '5m',
+    memoryMb = 512,
+    tracing,
+    migrate,
+    onStop,
+    ...http
+  } = config
+  expectFetchOption(http.fetch)
+  if (minHosts > maxHosts) throw invalidArgument('minHosts', minHosts, `at most maxHosts, which is ${maxHosts}`)
+  if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
+  if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)
+  const idleTimeoutMs = durationMs('idleTimeout', idleTimeout, { minMs: 1_000 })
+  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, migrate, onStop }
+}
+
+/** A release that 0.2.0 has deployed runs with the runner's SDK, and may have the option `fallback`. The public type lacks it. */
+function withoutFallback(config: AppConfig & { readonly fallback?: NodeHandler }): AppConfig {
+  if (!('fallback' in Object(config)) || config.fetch !== undefined) return config
+  const { fallback, ...others } = config
+  return fallback === undefined ? others : { ...others, fetch: fromNodeHandler(fallback) }
+}

@@ -1,0 +1,131 @@
+import { Counter, exponentialBuckets, Gauge, Histogram, Registry } from 'prom-client'
+import type { Clock } from '../../../common/base/ports.js'
+import type { GaugeSource, HostMetrics, MemoryGauge, Sample, StoredGauge } from '../../runtime/base/metrics.js'
+
+const PREFIX = 'holdfast_host_'
+/** Scrapes within this time share one read of the store. */
+const CACHED_MS = 10_000
+/** A scrape waits this long for the store. It must succeed during an outage, within Prometheus's timeout of 10 s. */
+const STORE_WAIT_MS = 5_000
+
+const GAUGES: Readonly<Record<MemoryGauge | StoredGauge | 'store_up', readonly [help: string, label?: string]>> = {
+  store_up: ['1 if the gauges that come from the store were read in time'],
+  shards: ['Shards that this host has claimed', 'type'],
+  entities: ['Entities and runs in memory', 'type'],
+  outbox_bytes: ['Size of the undelivered messages of the entities in memory', 'type'],
+  failing_timers: ['Timers that wait for a retry because their handler has failed', 'type'],
+  ticking_entities: ['Entities whose live state is ticking', 'type'],
+  pending_bytes: ['Size of unanswered requests and uncommitted rows'],
+  watchers: ['Long polls that wait for an update or a result'],
+  tasks_running: ['Task attempts that are running on this host', 'task'],
+  task_slots: ['Concurrency limit of a task on this host', 'task'],
+  tasks_queued: ['Task attempts that wait for a free slot on any host', 'task'],
+  suspended_entities: ['Suspended entities', 'type'],
+  dead_letters: ['Dead-lettered messages, by the type of their sender', 'type'],
+  runs_running: ['Workflow runs with the status running', 'workflow'],
+  runs_stuck: ['Workflow runs with the status stuck', 'workflow'],
+  limit_holders: ['Steps and runs that hold a permit of a limit, over all its keys', 'limit'],
+  limit_waiters: ['Steps and runs that wait for a permit of a limit, over all its keys', 'limit'],
+  consumer_lag_commits: ['Commits that a consumer has not received', 'consumer'],
+  consumer_missed_commits: ['Commits that were deleted before a consumer read them', 'consumer'],
+  consumer_dead_letters: ['Entities with a commit that a consumer has dead-lettered', 'consumer'],
+}
+
+/** The metrics of one host, in a registry of its own, because a process can host several apps. */
+export class PrometheusHostMetrics implements HostMetrics {
+  readonly #registry = new Registry()
+  readonly #calls = new Counter(this.#options('calls_total', 'Commands that have run', ['type', 'outcome']))
+  readonly #requests = new Counter(this.#options('requests_total', 'Answered requests', ['type', 'code']))
+  readonly #attempts = new Counter(this.#options('task_attempts_total', 'Finished task attempts', ['task', 'outcome']))
+  readonly #requestSeconds = new Histogram({
+    ...this.#options('request_seconds', 'Time from receiving a request to answering it', ['type']),
+    buckets: exponentialBuckets(0.0005, 2, 16),
+  })
+  readonly #taskSeconds = new Histogram({
+    ...this.#options('task_seconds', 'Duration of a task attempt', ['task']),
+    buckets: exponentialBuckets(0.001, 3, 15),
+  })
+  readonly #tickSeconds = new Histogram({
+    ...this.#options('tick_seconds', 'Duration of a successful tick of a live state', ['type']),
+    buckets: exponentialBuckets(0.000_025, 2, 13),
+  })
+  readonly #droppedTicks = new Counter(this.#options('ticks_dropped_total', 'Ticks that were due but lost', ['type']))
+  readonly #sockets = new Gauge(this.#options('sockets', 'Open WebSockets', []))
+  readonly #gauges = new Map<string, Gauge>()
+  readonly #clock: Clock
+  #source: GaugeSource | null = null
+  /** Resolves with null if the read fails or is late. */
+  #stored = Promise.resolve<Sample<StoredGauge>[] | null>(null)
+  /** Infinity while a read is in progress, so that reads never pile up. */
+  #nextReadMs = Number.NEGATIVE_INFINITY
+
+  constructor(app: string, clock: Clock, labels: Readonly<Record<string, string>> = {}) {
+    this.#clock = clock
+    this.#registry.setDefaultLabels({ app, ...labels })
+    for (const [name, [help, label]] of Object.entries(GAUGES))
+      this.#gauges.set(name, new Gauge(this.#options(name, help, label === undefined ? [] : [label])))
+  }
+
+  setGaugeSource(source: GaugeSource): void {
+    this.#source = source
+  }
+
+  onCall(type: string, outcome: string): void {
+    this.#calls.inc({ type, outcome })
+  }
+
+  onRequest(type: string, code: string, durationMs: number | null): void {
+    this.#requests.inc({ type, code })
+    if (durationMs !== null) this.#requestSeconds.observe({ type }, durationMs / 1_000)
+  }
+
+  onTick(type: string, durationMs: number): void {
+    this.#tickSeconds.observe({ type }, durationMs / 1_000)
+  }
+
+  onTicksDropped(type: string, count: number): void {
+    this.#droppedTicks.inc({ type }, count)
+  }
+
+  onTaskAttempt(task: string, outcome: string, durationMs: number): void {
+    this.#attempts.inc({ task, outcome })
+    this.#taskSeconds.observe({ task }, durationMs / 1_000)
+  }
+
+  onSocket(change: 1 | -1): void {
+    this.#sockets.inc(change)
+  }
+
+  /** Returns the metrics in the Prometheus text format. Gauges that cannot be read are left out. */
+  async render(): Promise<string> {
+    const source = this.#source
+    if (source !== null && this.#clock.monotonicMs() >= this.#nextReadMs) this.#stored = this.#readStored(source)
+    const stored = await this.#stored
+    const samples: Sample<keyof typeof GAUGES>[] = [
+      ['store_up', Number(stored !== null)],
+      ...(source?.sampleMemory() ?? []),
+      ...(stored ?? []),
+    ]
+    for (const gauge of this.#gauges.values()) gauge.reset()
+    for (const [name, value, label] of samples)
+      this.#gauges.get(name)!.inc(label === undefined ? {} : { [GAUGES[name][1]!]: label }, value)
+    return this.#registry.metrics()
+  }
+
+  #readStored(source: GaugeSource): Promise<Sample<StoredGauge>[] | null> {
+    this.#nextReadMs = Number.POSITIVE_INFINITY
+    return new Promise((resolve) => {
+      const cancel = this.#clock.setTimer(STORE_WAIT_MS, () => resolve(null))
+      const finish = (samples: Sample<StoredGauge>[] | null) => {
+        cancel()
+        this.#nextReadMs = this.#clock.monotonicMs() + CACHED_MS
+        resolve(samples)
+      }
+      source.readStored().then(finish, () => finish(null))
+    })
+  }
+
+  #options(name: string, help: string, labelNames: string[]) {
+    return { name: PREFIX + name, help, labelNames, registers: [this.#registry] }
+  }
+}

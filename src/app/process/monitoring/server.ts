@@ -1,0 +1,76 @@
+import type { Server } from 'node:http'
+import type { HttpBindings } from '@hono/node-server'
+import { Hono } from 'hono'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Logger } from '../../../common/base/ports.js'
+import type { HostPort } from '../../../common/process/addresses.js'
+import { processMetrics } from '../../../common/process/process-metrics.js'
+import type { ListenerTls, TlsAcceptor } from '../../../common/security/acceptor.js'
+import type { Authenticate } from '../../../common/security/credentials.js'
+import { CHALLENGE, credentialsOf, withTls } from '../../../common/security/http.js'
+import { createHonoServer, listenOn } from '../../http/server.js'
+import { messageOf } from '../../model/entity/outcome.js'
+
+export { PrometheusHostMetrics } from './prometheus.js'
+
+const LIMITS = { stallMs: 5_000, uploadMsMax: 5_000, uploadBytesPerSecondMin: 1_024, connectionsMax: 128 }
+
+interface MetricsServerDeps {
+  readonly logger: Logger
+  readonly tls: ListenerTls | null
+  readonly admit: Authenticate
+}
+
+/** Serves the `/metrics` of a host or runner. With TLS it requires the `monitor` permission, as a node does. */
+export class MetricsServer<Metrics extends { render(): Promise<string> }> {
+  readonly metrics: Metrics
+  readonly #deps: MetricsServerDeps
+  readonly #server: Server
+  #tlsAcceptor: TlsAcceptor | null = null
+
+  constructor(metrics: Metrics, deps: MetricsServerDeps) {
+    this.metrics = metrics
+    this.#deps = deps
+    this.#server = createHonoServer(this.#createRoutes().fetch, LIMITS)
+  }
+
+  /** Starts listening, and returns the URL to scrape. */
+  async listen(address: HostPort): Promise<string> {
+    this.#tlsAcceptor = withTls(this.#server, this.#deps.tls)
+    const bound = await listenOn(this.#server, address, 'the metrics server')
+    this.#server.on('error', (error) => this.#log(error))
+    return `${this.#tlsAcceptor ? 'https' : 'http'}://${bound}/metrics`
+  }
+
+  close(): void {
+    this.#server.close()
+    this.#tlsAcceptor?.close()
+    this.#server.closeAllConnections()
+  }
+
+  #createRoutes() {
+    const processRegistry = processMetrics()
+    return new Hono<{ Bindings: HttpBindings }>()
+      .get('/metrics', async (c) => {
+        // A pipelined request has no socket yet. Anyone could queue up such requests behind a slow password check.
+        if (c.env.outgoing.socket === null) return c.text('pipelining is not supported\n', 503)
+        const principal = await this.#deps.admit(credentialsOf(c.env.incoming))
+        principal.requireAny(['monitor'])
+        const sections = await Promise.all([this.metrics.render(), processRegistry.metrics()])
+        return c.body(sections.join('\n'), 200, { 'content-type': processRegistry.contentType })
+      })
+      .notFound((c) => c.text('available: GET /metrics\n', 404))
+      .onError((error, c) => {
+        if (!(error instanceof HoldfastError)) {
+          this.#log(error)
+          return c.text('internal error\n', 500)
+        }
+        if (error.code === 'UNAUTHENTICATED') return c.text(`${error.message}\n`, 401, Object.fromEntries([CHALLENGE]))
+        return c.text(`${error.message}\n`, error.code === 'PERMISSION_DENIED' ? 403 : 503)
+      })
+  }
+
+  #log(error: unknown): void {
+    this.#deps.logger.log('error', `the metrics server failed: ${messageOf(error)}`, { error })
+  }
+}

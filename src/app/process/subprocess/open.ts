@@ -1,0 +1,56 @@
+import { pathToFileURL } from 'node:url'
+import { connectionOf } from '../../../client/connections.js'
+import type { Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { maskedTexts } from '../../model/entity/masking.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { tasksIn } from '../../model/workflow/task.js'
+import { SubprocessPool } from './pool.js'
+import { IS_SUBPROCESS, type LoadRequest } from './protocol.js'
+
+interface IsolationOptions extends Partial<LoadRequest['app']> {
+  readonly name: string
+  readonly modules: readonly object[]
+  readonly isolatedModule?: string | undefined
+  /** The memory limit of a deployed host. Its module is its bundle, which needs no check and exports every task. */
+  readonly hostMemoryMb: number | undefined
+}
+
+/**
+ * Returns the pool for a host's isolated tasks, if it needs one.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if a subprocess could not run them.
+ */
+export async function openSubprocessPool(db: Holdfast, options: IsolationOptions): Promise<SubprocessPool | undefined> {
+  const { name, timeout, insecure, tracing, modules, isolatedModule, hostMemoryMb } = options
+  if (modules.length > 0 && IS_SUBPROCESS in globalThis)
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      'it starts a host; move the tasks to a file that does not call createApp',
+    )
+  const isolated = [...tasksIn(modules).values()].filter(({ isolation }) => isolation !== null)
+  const tasks = isolated.map(({ id }) => id)
+  if (tasks.length === 0 && hostMemoryMb === undefined) return undefined
+  if (isolatedModule === undefined) {
+    const advice = "name the file that exports it, as in isolatedModule: import.meta.resolve('./tasks.js')"
+    throw new HoldfastError(
+      'INVALID_ARGUMENT',
+      `the task ${tasks[0]} is isolated, so a subprocess must import it; ${advice}`,
+    )
+  }
+  const module = isolatedModule.startsWith('file:') ? isolatedModule : pathToFileURL(isolatedModule).href
+  const { credentials, addresses } = connectionOf(db)
+  const app = { name, timeout, insecure, tracing }
+  const pool = new SubprocessPool(
+    () => ({ module, tasks, app, maskedTexts: maskedTexts(), cluster: { ...credentials, endpoints: addresses() } }),
+    hostMemoryMb,
+  )
+  try {
+    if (hostMemoryMb === undefined) await pool.prepare(isolated[0]!)
+    return pool
+  } catch (cause) {
+    await pool.close()
+    const code = (cause as HoldfastError).code === 'UNAVAILABLE' ? 'UNAVAILABLE' : 'INVALID_ARGUMENT'
+    throw new HoldfastError(code, `a subprocess cannot load isolatedModule ${module}: ${messageOf(cause)}`, { cause })
+  }
+}

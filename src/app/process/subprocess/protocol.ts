@@ -1,0 +1,92 @@
+/** The messages between a host and the subprocesses of its isolated tasks. */
+import { deserialize, serialize } from 'node:v8'
+import type { CredentialOptions } from '../../../client/credentials.js'
+import type { Duration } from '../../../common/base/duration.js'
+import type { LogLevel } from '../../../common/base/ports.js'
+import { describeFailure } from '../../model/workflow/failure.js'
+import { NonRetryableError, RetryAfter, SkipBranch } from '../../model/workflow/task.js'
+import type { TaskContext } from '../../model/workflow/task-types.js'
+import type { TaskFailure } from '../../model/workflow/types.js'
+import { UnstorableResultError } from '../../runtime/base/isolation.js'
+
+/**
+ * A subprocess receives over IPC, but sends by blocking writes to this descriptor. Its heartbeats and logs therefore
+ * arrive while it computes without yielding, and are never buffered.
+ */
+export const MESSAGES_FD = 5
+/** Marks the global object of a subprocess, which must not become a host and start subprocesses in turn. */
+export const IS_SUBPROCESS = Symbol.for('holdfast.subprocess')
+
+export interface LoadRequest {
+  /** The URL of the module that exports the tasks. */
+  readonly module: string
+  /** The ids of the tasks that it must export. */
+  readonly tasks: readonly string[]
+  /** The secrets to hide in errors, in all their spellings. */
+  readonly maskedTexts: readonly string[]
+  readonly cluster: CredentialOptions & { readonly endpoints: readonly string[] }
+  readonly app: {
+    name: string
+    timeout: Duration | undefined
+    insecure: boolean | undefined
+    tracing: boolean | undefined
+  }
+}
+
+export interface RunRequest {
+  readonly task: string
+  readonly args: Uint8Array
+  readonly traceparent: string | undefined
+  readonly fields: Omit<TaskContext, 'signal' | 'db' | 'app' | 'log' | 'progress' | 'write'>
+}
+
+export type ToSubprocess =
+  | ({ readonly kind: 'load' } & LoadRequest)
+  | ({ readonly kind: 'run' } & RunRequest)
+  | { readonly kind: 'abort'; readonly reason: string }
+
+export type FromSubprocess =
+  /** `returned` or `threw` answers each `load` and `run`. */
+  | { readonly kind: 'returned'; readonly value?: Uint8Array }
+  | { readonly kind: 'threw' | 'crashed'; readonly error: PackedError }
+  | { readonly kind: 'progress'; readonly value: Uint8Array | undefined }
+  | { readonly kind: 'chunk'; readonly value: Uint8Array }
+  | { readonly kind: 'log'; readonly level: LogLevel; readonly text: string; readonly fields: object }
+
+/** Encodes a message as one line of text. */
+export function encodeMessage(message: ToSubprocess | FromSubprocess): string {
+  return serialize(message).toString('base64')
+}
+
+export function decodeMessage<T extends ToSubprocess | FromSubprocess>(line: string): T {
+  return deserialize(Buffer.from(line, 'base64'))
+}
+
+/** The classes that decide what becomes of a step. */
+const ERROR_CLASSES = [NonRetryableError, SkipBranch, RetryAfter, UnstorableResultError]
+
+interface PackedError extends TaskFailure {
+  readonly classIndex?: number
+  readonly delayMs?: number
+}
+
+export function packError(error: unknown): PackedError {
+  const classIndex = ERROR_CLASSES.findIndex((type) => error instanceof type)
+  return { ...describeFailure(error), classIndex, ...(error instanceof RetryAfter && { delayMs: error.delayMs }) }
+}
+
+export function unpackError(packed: PackedError): Error {
+  const { classIndex = -1, message, stack = '', cause, errors = [], omittedErrors = 0, ...fields } = packed
+  const error: Error = Reflect.construct(
+    Error,
+    [message, cause && { cause: unpackError(cause) }],
+    ERROR_CLASSES[classIndex] ?? Error,
+  )
+  // Empty slots stand for the omitted members, so that the host records the same number of them.
+  const members = errors.map(unpackError)
+  members.length += omittedErrors
+  return Object.assign(error, fields, {
+    stack: `${fields.name}: ${message}\n${stack}`,
+    ...(members.length > 0 && { errors: members }),
+  })
+}

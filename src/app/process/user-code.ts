@@ -1,0 +1,84 @@
+import type { Logger } from '../../common/base/ports.js'
+import { type EntityKey, entityName } from '../model/entity/rows.js'
+import { logUnhandledRejection } from '../runtime/base/call-handler.js'
+import type { HandlerScope, Invocation, UserCodeRunner } from '../runtime/base/ports.js'
+import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'
+import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
+
+/** The production `UserCodeRunner`. It adds listeners to the process only once user code has run. */
+export class ProcessUserCodeRunner implements UserCodeRunner {
+  readonly #watchdog: WatchdogThread | null
+  readonly #logger: Logger
+  readonly #scopes = new WeakSet<HandlerScope>()
+  #stopContaining: (() => void) | null = null
+
+  constructor(watchdog: WatchdogOptions | null, logger: Logger) {
+    this.#watchdog = watchdog && new WatchdogThread(watchdog, logger, () => this.#currentScope())
+    this.#logger = logger
+  }
+
+  runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T {
+    this.#listen()
+    this.#watchdog?.enter(entity, invocation)
+    try {
+      return inHandlerScope(new EntityScope(this.#logger, entity, invocation?.handler), action)
+    } finally {
+      this.#watchdog?.leave()
+    }
+  }
+
+  runHandler<T>(scope: HandlerScope, action: () => T): T {
+    this.#listen()
+    this.#scopes.add(scope)
+    const run = () => inHandlerScope(scope, action)
+    return this.#watchdog === null ? run() : this.#watchdog.trackHandler(run)
+  }
+
+  async close(): Promise<void> {
+    await this.#watchdog?.close()
+    this.#stopContaining?.()
+    this.#stopContaining = () => {}
+    process.off('exit', this.#onExit)
+  }
+
+  #listen(): void {
+    if (this.#stopContaining !== null) return
+    this.#stopContaining = containRejections()
+    process.on('exit', this.#onExit)
+  }
+
+  /** Ignores the handlers of other apps in this process, and entities, which the watchdog tracks separately. */
+  #currentScope(): HandlerScope | undefined {
+    const scope = currentHandlerScope()
+    return scope !== undefined && this.#scopes.has(scope) ? scope : undefined
+  }
+
+  /** Names the handler that called `process.exit`, or that threw from a callback. */
+  readonly #onExit = (code: number): void => {
+    const scope = this.#currentScope()
+    if (scope === undefined) return
+    this.#logger.log('error', `${scope.description} ended the process with exit code ${code}`)
+  }
+}
+
+/** The scope of an entity's code. Its step is over before a promise can be rejected, so a rejection is only logged. */
+class EntityScope implements HandlerScope {
+  readonly timeoutMs = Number.POSITIVE_INFINITY
+  readonly #logger: Logger
+  readonly #entity: EntityKey
+  readonly #handler: string
+
+  constructor(logger: Logger, entity: EntityKey, handler = 'the code') {
+    this.#logger = logger
+    this.#entity = entity
+    this.#handler = handler
+  }
+
+  get description(): string {
+    return `${this.#handler} of ${entityName(this.#entity)}`
+  }
+
+  onUnhandledRejection(error: unknown): void {
+    logUnhandledRejection(this.#logger, this.description, error)
+  }
+}

@@ -1,0 +1,176 @@
+/** Reads an entity's log. Log rows are immutable, so these functions do not require owning the shard. */
+
+import type { Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
+import type { LogTail } from '../../model/entity/machine.js'
+import { inSendOrder } from '../../model/entity/outbox-rows.js'
+import {
+  type Commit,
+  type EntityKey,
+  emptySnapshotBefore,
+  entityName,
+  keys,
+  type PendingMessage,
+  type RowKey,
+  type Snapshot,
+  type Suspension,
+} from '../../model/entity/rows.js'
+import { decode } from '../../model/entity/values.js'
+
+/** An encoded row of an entity: a commit, a snapshot, or its suspension. */
+export interface LogRow {
+  readonly rowType: 'commit' | 'snapshot' | 'suspension'
+  readonly revision: number
+  readonly bytes: Uint8Array
+  readonly version: number
+}
+
+/** Most readers need only the newest rows, so pages start small. */
+const FIRST_PAGE_ROWS = 24
+const PAGE_ROWS_MAX = 1_000
+const TAIL_ATTEMPTS_MAX = 10
+
+/**
+ * Yields rows from revision `upTo` backward, each snapshot after its commit. Without `upTo`, it starts with the
+ * suspension row, if there is one, and then the newest commit.
+ */
+export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: number): AsyncGenerator<LogRow> {
+  // Keys contain the negated revision, so a forward scan returns the newest commit first and ends at revision 0.
+  const end = keys.commit(entity, 0)
+  let start = upTo === undefined ? keys.entity(entity) : keys.commit(entity, upTo)
+  for (let limit = FIRST_PAGE_ROWS; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {
+    let count = 0
+    for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, raw: true })) {
+      yield rowOf(key as RowKey, value, version)
+      count++
+      if (count === limit) start = [...(key as RowKey), null]
+    }
+    if (count < limit) return
+  }
+}
+
+/** Yields the retained rows with revisions in `(after, upTo]`, each snapshot before its commit. */
+export async function* rowsOldestFirst(
+  db: Holdfast,
+  entity: EntityKey,
+  { after = 0, upTo = Number.MAX_SAFE_INTEGER, limit = Number.POSITIVE_INFINITY } = {},
+): AsyncGenerator<LogRow> {
+  const span = { start: keys.commit(entity, upTo), end: keys.commit(entity, after) }
+  for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, limit, reverse: true, raw: true })) {
+    yield rowOf(key as RowKey, value, version)
+  }
+}
+
+export interface StoredEntity {
+  /** Null if the entity has no commits. */
+  readonly tail: LogTail | null
+  /** The timestamp of the commit that the tail's snapshot belongs to. */
+  readonly snapshotAt: number
+  readonly suspension: (Suspension & { readonly untilMs: number }) | null
+}
+
+/**
+ * Reads what is needed to rebuild the entity at revision `upTo`, by default the latest. The snapshot lacks the
+ * messages in overflow rows; see `readEntity`.
+ *
+ * @throws HoldfastError `COMPACTED` if the required snapshot was trimmed, or `DATA_LOSS` if a commit is missing.
+ */
+export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await scanTail(db, entity, upTo)
+    } catch (error) {
+      // Between two pages, a newer snapshot may have been written and the older rows trimmed.
+      if (!(error instanceof LogTrimmedError) || upTo !== undefined || attempt === TAIL_ATTEMPTS_MAX) throw error
+    }
+  }
+}
+
+/**
+ * Like `readTail`, but includes the whole outbox. Overflow rows change, so the outbox is exact only if the entity takes
+ * no step meanwhile, as when its owner loads it.
+ */
+export async function readEntity(db: Holdfast, entity: EntityKey): Promise<StoredEntity> {
+  const stored = await readTail(db, entity)
+  const { tail } = stored
+  if (tail?.snapshot.overflowCount === undefined) return stored
+  const start = keys.index(entity.shard, 'outbox', entity.id)
+  // The messages that were sent after the snapshot are in the tail's commits.
+  const end = [...start, tail.revision - tail.commits.length + 1]
+  const messages = [...tail.snapshot.messages]
+  for await (const { value } of db.scan<PendingMessage[]>({ start, end })) messages.push(...value)
+  return { ...stored, tail: { ...tail, snapshot: { ...tail.snapshot, messages: inSendOrder(messages) } } }
+}
+
+/** Returns whether a log belongs to an entity that has been created and not deleted. */
+export function entityExists(tail: LogTail | null): boolean {
+  return tail !== null && tail.snapshot.createdRevision !== null
+}
+
+async function scanTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
+  const commits: Commit[] = []
+  let suspension: StoredEntity['suspension'] = null
+  let revision = 0
+  let commitBytes = 0
+  for await (const row of rowsNewestFirst(db, entity, upTo)) {
+    if (row.rowType === 'suspension') {
+      const { ttlMs = Number.POSITIVE_INFINITY, ...stored } = decode<Suspension>(row.bytes)
+      suspension = { ...stored, untilMs: versionMs(row.version as Version) + ttlMs }
+      continue
+    }
+    if (row.rowType === 'commit') commits.push(decode(row.bytes))
+    revision ||= row.revision
+    if (row.revision !== revision - commits.length + 1) {
+      throw new HoldfastError('DATA_LOSS', `the log of ${entityName(entity)} has a gap at commit ${row.revision}`)
+    }
+    if (row.rowType === 'snapshot') {
+      const { timeMs } = commits[0]!
+      const snapshotAt = commits.pop()!.timeMs
+      const sizes = { snapshotBytes: row.bytes.length, commitBytes }
+      const tail = { snapshot: decode<Snapshot>(row.bytes), commits: commits.reverse(), revision, timeMs, ...sizes }
+      return { tail, snapshotAt, suspension }
+    }
+    commitBytes += row.bytes.length
+  }
+  if (revision === 0) return { tail: null, snapshotAt: 0, suspension }
+  if (commits.at(-1)!.isOrigin !== true) throw trimmedError(entity, revision)
+  const tail = {
+    snapshot: emptySnapshotBefore(commits.at(-1)!),
+    revision,
+    timeMs: commits[0]!.timeMs,
+    snapshotBytes: 0,
+    commitBytes,
+  }
+  return { tail: { ...tail, commits: commits.reverse() }, snapshotAt: 0, suspension }
+}
+
+/** A `COMPACTED` error for trimmed entity history. Unlike the store's own `COMPACTED`, it persists on retry. */
+class LogTrimmedError extends HoldfastError {}
+
+/**
+ * Rethrows an error, but makes it retryable if a scan's version fell below the store's GC threshold, for example during
+ * an outage. A new scan reads at a new version.
+ */
+export function rethrowExpiredScan(error: unknown): never {
+  const isOutdated = error instanceof HoldfastError && error.code === 'COMPACTED' && !(error instanceof LogTrimmedError)
+  throw isOutdated ? new HoldfastError('UNAVAILABLE', error.message, { cause: error }) : error
+}
+
+export function trimmedError(
+  entity: EntityKey,
+  revision: number,
+  advice = "start from a later revision, or increase the entity type's retention",
+): HoldfastError {
+  return new LogTrimmedError('COMPACTED', `commit ${revision} of ${entityName(entity)} is no longer kept; ${advice}`)
+}
+
+function rowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
+  return { rowType: rowTypeOf(key), revision: -(key[2] as number), bytes, version }
+}
+
+export function rowTypeOf({ length }: RowKey): LogRow['rowType'] {
+  if (length === 2) return 'suspension'
+  return length === 3 ? 'commit' : 'snapshot'
+}

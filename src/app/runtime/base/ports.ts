@@ -1,0 +1,125 @@
+import type { ClientCore } from '../../../client/core.js'
+import type { Holdfast } from '../../../client/types.js'
+import type { Principal } from '../../../common/access/principal.js'
+import type { Clock, Logger, Random } from '../../../common/base/ports.js'
+import type { AppLimits } from '../../model/entity/limits.js'
+import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
+import type { TaskIsolation } from './isolation.js'
+import type { HostMetrics } from './metrics.js'
+import type { Tracer } from './tracing.js'
+
+/** One end of a stream of frames. Frames arrive complete and in order until the connection breaks. */
+export interface HostConnection {
+  /** Sends a frame of less than 4 MiB. May be called before the connection is established. */
+  send(frame: Uint8Array): void
+  /** Closes the connection after trying to flush the frames already sent. This end receives no further events. */
+  close(): void
+}
+
+/** The callbacks of a connection. They are never called synchronously from `connect`, `send` or `close`. */
+export interface HostConnectionEvents {
+  onFrame(frame: Uint8Array): void
+  /** The connection was refused, broke, or was closed by the other end. Called at most once, and last. */
+  onClose(error: Error): void
+}
+
+export interface HostListener {
+  /** The address that other processes pass to `connect`. */
+  readonly address: string
+  close(): Promise<void>
+}
+
+/** The transport between callers and hosts. Pings and batching are implemented on top of it. */
+export interface HostNetwork {
+  /** Accepts connections. Permissions are checked only on connections that have a `principal`. */
+  listen(accept: (connection: HostConnection, principal?: Principal) => HostConnectionEvents): Promise<HostListener>
+  connect(address: string, events: HostConnectionEvents): HostConnection
+}
+
+/** One call of a task, a consumer or an HTTP hook, including all the asynchronous work that it starts. */
+export interface HandlerScope {
+  /** Names the handler and its input in logs. */
+  readonly description: string
+  readonly timeoutMs: number
+  /** Labels the console output of a task in a deployed app. */
+  readonly logFields?: LogFields
+  /** For a task, what the watchdog needs to record a failed attempt. */
+  readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
+  /** Set for an HTTP hook, which needs the `AsyncLocalStorage` values of its request. */
+  readonly keepsCallerContext?: true
+  /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */
+  onUnhandledRejection(error: unknown): void
+}
+
+/** One execution of an entity's handler, which can be failed without suspending the entity. */
+export interface Invocation {
+  /** For example `the command add`. */
+  readonly handler: string
+  /** The encoded arguments, the full name of a timer, or the id of a rejected message. */
+  readonly input: Uint8Array | string
+}
+
+/**
+ * Runs user code in a clean async context. Requests are batched, so the code would otherwise see the
+ * `AsyncLocalStorage` values of an unrelated caller. It also tells the watchdog whose code is running.
+ */
+export interface UserCodeRunner {
+  /** Runs the synchronous code of an entity. Calls do not nest. */
+  runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T
+  runHandler<T>(scope: HandlerScope, action: () => T): T
+}
+
+/** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0087). */
+export interface Assignment {
+  /** The host's id in the plan. */
+  readonly id: number
+  /** Whether the host has read the plan recently enough to take new work. */
+  hasLease(): boolean
+  /** Reads the plan, and returns whether it still wants this host. */
+  isPlanned(): Promise<boolean>
+}
+
+/**
+ * Everything that a host or caller needs from its environment, injected so that the simulator can replace it. No
+ * decision depends on the wall clock.
+ */
+export interface AppPorts {
+  readonly db: Holdfast
+  /** Reads and advances the highest store version that `db` has seen. */
+  readonly versions: Pick<ClientCore, 'seen' | 'see'>
+  /** The user that `db` is authenticated as. Undefined without TLS, or if the user has the app's host permission. */
+  readonly user?: string | undefined
+  readonly clock: Clock
+  /** Also generates host names and call ids, so no two processes may get the same sequence. */
+  readonly random: Random
+  readonly network: HostNetwork
+  readonly userCode: UserCodeRunner
+  readonly logger: Logger
+  /** Undefined unless the host exports metrics. */
+  readonly metrics?: HostMetrics | undefined
+  /** Undefined unless tracing is on. */
+  readonly tracer?: Tracer | undefined
+  /** Without it, as in the simulator, isolated tasks run in this process. */
+  readonly isolation?: TaskIsolation | undefined
+  /** The generation of the deploy that a runner started this host for. Undefined on a self-managed host. */
+  readonly generation?: number | undefined
+  /** The name that a runner has given this host. Undefined on a self-managed host. */
+  readonly hostName?: string | undefined
+  /**
+   * Set in tests and development. Durable functions are then replayed whenever they resume or end, and
+   * become stuck at their first fault.
+   */
+  readonly checksReplay?: boolean | undefined
+  /** Undefined on a self-managed host. */
+  readonly assignment?: Assignment | undefined
+  readonly limits: AppLimits
+}
+
+/** Says where a line of a deployed app's log comes from. */
+export interface LogFields {
+  /** `WORKFLOW/ID` */
+  readonly run: string
+  readonly task: string
+  /** For a child run, its topmost ancestor. Users know that run's id, whereas a child's is generated. */
+  readonly root?: string
+}

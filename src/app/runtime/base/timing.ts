@@ -1,0 +1,65 @@
+import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
+import type { Clock, Random } from '../../../common/base/ports.js'
+import type { AppPorts } from './ports.js'
+
+const RETRY_DELAY_MS = 50
+
+/**
+ * Retries a store operation after transient errors. Throws the last error if it is permanent, or once `isWanted`
+ * returns false.
+ */
+export async function retryTransient<T>(
+  { clock }: Pick<AppPorts, 'clock'>,
+  isWanted: () => boolean,
+  operation: (attempt: number) => Promise<T>,
+): Promise<T> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await operation(attempt)
+    } catch (error) {
+      if (!isTransient(error) || !isWanted()) throw error
+      await new Promise<void>((resolve) => clock.setTimer(error.retryAfterMs ?? RETRY_DELAY_MS, resolve))
+      if (!isWanted()) throw error
+    }
+  }
+}
+
+/** Doubles the timeout with each attempt, because a fixed timeout below the store's latency would never succeed. */
+export function growingTimeout(attempt: number): { timeout: number } {
+  return { timeout: Math.min(60_000, 3_000 * 2 ** attempt) }
+}
+
+/** Exponential backoff with jitter: returns between half of the nominal delay and all of it. */
+export function backoffMs(random: Random, attempt: number, { initialMs, maxMs }: { initialMs: number; maxMs: number }) {
+  return (Math.min(maxMs, initialMs * 2 ** attempt) * (1 + random.next())) / 2
+}
+
+function isTransient(error: unknown): error is HoldfastError {
+  if (!(error instanceof HoldfastError) || error.code === 'CANCELLED') return false
+  return errorCatalogue[error.code].retry !== 'never' || error.code === 'CLOCK_SKEW'
+}
+
+/** Wraps a job so that it never runs concurrently with itself. All calls made during one run share the next run. */
+export function coalesced(job: () => Promise<void>): () => Promise<void> {
+  let last: Promise<void> = Promise.resolve()
+  let isQueued = false
+  const run = () => {
+    isQueued = false
+    return job()
+  }
+  return () => {
+    if (!isQueued) last = last.then(run, run)
+    isQueued = true
+    return last
+  }
+}
+
+/** Calls `action` every `intervalMs`, starting after the first interval. Returns a function that stops the timer. */
+export function every(clock: Clock, intervalMs: number, action: () => void): () => void {
+  const tick = () => {
+    cancel = clock.setTimer(intervalMs, tick)
+    action()
+  }
+  let cancel = clock.setTimer(intervalMs, tick)
+  return () => cancel()
+}

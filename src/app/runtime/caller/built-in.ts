@@ -1,0 +1,86 @@
+/** Helpers shared by the handles of workflow runs and consumers, which are entities with built-in commands. */
+
+import type { Holdfast } from '../../../client/types.js'
+import { invalidArgument, notFound } from '../../../common/base/arguments.js'
+import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
+import type { Clock } from '../../../common/base/ports.js'
+import {
+  type EntityCategory,
+  type EntityDefinition,
+  expectName,
+  INTERNAL_CALLER,
+} from '../../model/entity/definition.js'
+import type { EntityTypeRow } from '../../model/entity/rows.js'
+import { encodeChecked } from '../../model/entity/values.js'
+import type { EntityAddress, HostRequest } from '../base/messages.js'
+import type { Directory } from '../routing/directory.js'
+import type { StoredEntityType } from '../storage/inspect/lists.js'
+import type { HandleContext } from './handle.js'
+import { expectNoTransaction } from './requests.js'
+
+export interface AppContext extends HandleContext {
+  readonly clock: Clock
+  readonly db: Holdfast
+  readonly directory: Directory
+  readonly timeoutMs: number
+}
+
+/** Returns the type name of a workflow or consumer, given its definition or its name. */
+export function builtInTypeName(category: EntityCategory, definition: unknown): string {
+  if ((definition as EntityDefinition | null)?.category === category) return (definition as EntityDefinition).type
+  if (typeof definition !== 'string')
+    throw invalidArgument(`the ${category}`, definition, `the result of ${category}(), or its name`)
+  expectName(`the name of the ${category}`, definition)
+  return definition
+}
+
+/**
+ * Looks up the registration of a type.
+ *
+ * @throws HoldfastError `NOT_FOUND` if no host has registered the type in this category.
+ */
+export async function requireEntityType(
+  { directory }: AppContext,
+  category: EntityCategory,
+  type: string,
+): Promise<StoredEntityType & EntityTypeRow> {
+  expectNoTransaction()
+  if (!directory.entityTypes.has(type)) await directory.refresh()
+  const stored = directory.entityTypes.get(type)
+  if (stored?.category === category) return { app: directory.app, type, ...stored }
+  const known = [...directory.entityTypes].filter(([, row]) => row.category === category).map(([name]) => name)
+  const expected = `one that a host of the app ${directory.app} has passed to createApp()`
+  throw notFound(`the ${category}`, type, `${expected}: ${known.join(', ') || 'there is none yet'}`)
+}
+
+/** Calls a built-in command of a workflow run or consumer partition. The arguments may be encoded already. */
+export async function callBuiltIn(
+  context: AppContext,
+  target: EntityAddress & { readonly category: EntityCategory; readonly createsEntity?: boolean },
+  name: string,
+  values: readonly unknown[] | Uint8Array,
+): Promise<unknown> {
+  const { category, type, createsEntity } = target
+  const args = values instanceof Uint8Array ? values : encodeChecked('the data', values, context.limits)
+  // Check the category first, because an ordinary entity type could have a command with the same name.
+  if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
+  const call = { id: context.newCallId(), issuedAt: context.nowMs(), name, caller: INTERNAL_CALLER, args }
+  return context.requests.call(target, createsEntity ? { ...call, createsEntity } : call, context.timeoutMs)
+}
+
+/**
+ * Sends an operator's request that changes an entity and is safe to retry.
+ *
+ * @param doubt - The start of the error message, such as "room/1 may have been deleted".
+ *
+ * @throws HoldfastError `OUTCOME_UNKNOWN` if no host confirms the request in time.
+ */
+export async function requestRepair(context: AppContext, request: HostRequest, doubt: string): Promise<unknown> {
+  try {
+    return await context.requests.query(request, context.timeoutMs).promise
+  } catch (error) {
+    const { code, message } = error as HoldfastError
+    if (code !== 'DEADLINE_EXCEEDED' && errorCatalogue[code].retry !== 'sdk') throw error
+    throw new HoldfastError('OUTCOME_UNKNOWN', `${doubt}: ${message}`, { cause: error })
+  }
+}

@@ -1,0 +1,86 @@
+import { expectArgument } from '../../../common/base/arguments.js'
+import type { TupleElement } from '../../../common/base/tuple.js'
+import { partitionId, partitionOf } from '../../model/consumer/partition.js'
+import type { ConsumerHandle, ConsumerStatus } from '../../model/consumer/types.js'
+import { expectId } from '../../model/entity/definition.js'
+import { RejectedError } from '../../model/entity/outcome.js'
+import { keys, type RowKey, shardNumber } from '../../model/entity/rows.js'
+import { deleteConsumer } from '../storage/consumers/deletion.js'
+import { readConsumer } from '../storage/inspect/consumers.js'
+import { shardsOf } from '../storage/inspect/lists.js'
+import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
+import { expectNoTransaction } from './requests.js'
+
+/** Implements `app.consumer`. Reads go to the store, and repairs to the hosts that own the partitions. */
+export class ConsumerClient implements ConsumerHandle {
+  readonly #context: AppContext
+  readonly #name: string
+
+  constructor(context: AppContext, consumer: unknown) {
+    this.#context = context
+    this.#name = builtInTypeName('consumer', consumer)
+  }
+
+  async status(): Promise<ConsumerStatus> {
+    return readConsumer(this.#context.db, await this.#stored())
+  }
+
+  async *rows<T>(prefix: RowKey = []): AsyncGenerator<{ partition: number; key: TupleElement[]; value: T }> {
+    expectArgument('the prefix', prefix, 'an array')
+    for (const shard of shardsOf(await this.#stored())) {
+      for await (const { key, value } of this.#context.db.scan<T>({ prefix: keys.index(shard, 'rows', ...prefix) })) {
+        yield { partition: shard[2], key: (key as RowKey).slice(2), value }
+      }
+    }
+  }
+
+  retry(): Promise<void> {
+    return this.#callAllPartitions('retry')
+  }
+
+  acknowledgeMissed(): Promise<void> {
+    return this.#callAllPartitions('acknowledgeMissed')
+  }
+
+  async skip(id: string, revision: number): Promise<void> {
+    expectId('the id', id)
+    expectArgument('revision', revision, 'a positive integer')
+    const deadLetters = (await this.status()).deadLetters.find((each) => each.id === id)
+    if (deadLetters !== undefined && deadLetters.revision > revision)
+      throw new RejectedError(
+        'NOT_FOUND',
+        `the first dead letter of ${id} is revision ${deadLetters.revision}, not ${revision}`,
+      )
+    const { shards: partitions, source } = await this.#stored()
+    const { shards } = await requireEntityType(this.#context, 'entity', source!)
+    await this.#call(
+      partitionId(partitionOf(shardNumber(id, shards), { shards, partitions }), partitions),
+      'skip',
+      id,
+      revision,
+    )
+  }
+
+  async delete(): Promise<boolean> {
+    expectNoTransaction()
+    const { db, directory } = this.#context
+    const existed = await deleteConsumer(db, directory.app, this.#name, directory.nowMs())
+    await directory.refresh()
+    return existed
+  }
+
+  async #callAllPartitions(command: string): Promise<void> {
+    const stored = await this.#stored()
+    await Promise.all(
+      shardsOf(stored).map(([, , partition]) => this.#call(partitionId(partition, stored.shards), command)),
+    )
+  }
+
+  #call(id: string, command: string, ...args: unknown[]): Promise<unknown> {
+    return callBuiltIn(this.#context, { category: 'consumer', type: this.#name, id }, command, args)
+  }
+
+  #stored() {
+    return requireEntityType(this.#context, 'consumer', this.#name)
+  }
+}

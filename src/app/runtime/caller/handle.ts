@@ -1,0 +1,162 @@
+import { createHash } from 'node:crypto'
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+} from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
+import { limits as storeLimits } from '../../../common/base/limits.js'
+import type { HandleOptions } from '../../model/app-types.js'
+import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
+import { encode, encodeChecked } from '../../model/entity/values.js'
+import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
+import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
+
+export interface HandleContext extends WatchContext {
+  nowMs(): number
+  /** Returns an id that is unique across all processes. */
+  newCallId(): string
+}
+
+export interface HandleSettings {
+  readonly caller: string | null
+  readonly timeoutMs: number
+  readonly isStale: boolean
+  readonly key: IdempotencyKey | null
+}
+
+interface IdempotencyKey {
+  readonly text: string
+  /** Undefined unless the key ends with the time of the first attempt. */
+  readonly issuedAt?: number
+}
+
+const NO_ARGUMENTS = new Uint8Array(encode([]))
+
+/**
+ * Implements `Handle`. A proxy in the prototype chain treats every unknown property as a command, so callers do not
+ * need the entity's definition at run time.
+ */
+export class EntityHandle {
+  readonly #context: HandleContext
+  readonly #target: EntityAddress
+  readonly #settings: HandleSettings
+
+  static {
+    const commands = new Proxy(
+      {},
+      {
+        get(plain, name, handle: object) {
+          const isCommand = typeof name === 'string' && !RESERVED_NAMES.includes(name) && #context in handle
+          return isCommand ? (...args: unknown[]) => handle.#call(name, args) : Reflect.get(plain, name, handle)
+        },
+      },
+    )
+    Object.setPrototypeOf(EntityHandle.prototype, commands)
+  }
+
+  constructor(context: HandleContext, target: EntityAddress, settings: HandleSettings) {
+    this.#context = context
+    this.#target = target
+    this.#settings = settings
+  }
+
+  as(caller: string): EntityHandle {
+    expectCaller(caller)
+    return new EntityHandle(this.#context, this.#target, { ...this.#settings, caller })
+  }
+
+  withOptions(options: HandleOptions): EntityHandle {
+    expectOptions(options, {
+      timeout: 'a duration or undefined',
+      consistency: 'a string or undefined',
+      idempotencyKey: 'a string or undefined',
+    })
+    const before = this.#settings
+    const { timeout = before.timeoutMs, consistency, idempotencyKey } = options
+    if (consistency !== undefined && consistency !== 'stale' && consistency !== 'linearizable') {
+      throw invalidArgument('consistency', consistency, 'linearizable or stale')
+    }
+    const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
+    const key = idempotencyKey === undefined ? before.key : parseIdempotencyKey(idempotencyKey)
+    return new EntityHandle(this.#context, this.#target, {
+      caller: before.caller,
+      timeoutMs: callTimeoutMs(timeout),
+      isStale,
+      key,
+    })
+  }
+
+  query(view: string, ...values: unknown[]): Promise<unknown> {
+    try {
+      expectId('the name of the view', view)
+      const { type, id } = this.#target
+      const { timeoutMs, isStale } = this.#settings
+      const request = { op: 'query', type, id, view, args: this.#encode(values), isStale } as const
+      return this.#context.requests.query(request, timeoutMs).promise
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async stateAt(revision?: number): Promise<unknown> {
+    expectArgument('revision', revision, 'a whole number or undefined')
+    const request = { op: 'state', ...this.#target, revision: revision ?? null } as const
+    return this.#context.requests.query(request, this.#settings.timeoutMs).promise
+  }
+
+  watch(options: AnyWatchOptions, ...extra: unknown[]): AsyncIterable<object> {
+    expectNoExtraArguments('watch', extra, 'read the updates with for await')
+    return watch(this.#context, this.#target, options, this.#settings.timeoutMs)
+  }
+
+  #call(name: string, values: readonly unknown[]): Promise<unknown> {
+    try {
+      expectId('the name of the command', name)
+      const context = this.#context
+      const { caller, timeoutMs, key } = this.#settings
+      const nowMs = context.nowMs()
+      // The host would defer a call from the future, and so block all later calls from this app to the entity.
+      if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
+        throw invalidArgument(
+          'the time of the idempotency key',
+          key.issuedAt,
+          `at most the current cluster time, ${nowMs}`,
+        )
+      }
+      // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
+      const id = key === null ? context.newCallId() : callIdOf(key, `${caller ?? ''}/${name}`)
+      const call = { id, issuedAt: key?.issuedAt ?? nowMs, name, caller, args: this.#encode(values) }
+      // A call with a key must not be cancelled, because its retry has the same id.
+      return context.requests.call(this.#target, call, timeoutMs, { cancelsIfUnknown: key === null })
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  #encode(args: readonly unknown[]): Uint8Array {
+    return args.length === 0 ? NO_ARGUMENTS : encodeChecked('the arguments', args, this.#context.limits)
+  }
+}
+
+/** Validates the `timeout` option of an app or a handle, and returns it in milliseconds. */
+export function callTimeoutMs(timeout: unknown): number {
+  return durationMs('timeout', timeout, { minMs: 1, maxMs: storeLimits.timeoutMsMax })
+}
+
+function parseIdempotencyKey(text: string): IdempotencyKey {
+  if (text === '') throw invalidArgument('the idempotency key', text, 'a string that identifies the call')
+  const issuedAt = /^[!-~]{1,128}@(\d{1,15})$/.exec(text)?.[1]
+  return issuedAt === undefined ? { text } : { text, issuedAt: Number(issuedAt) }
+}
+
+function callIdOf({ text, issuedAt }: IdempotencyKey, scope: string): string {
+  if (issuedAt !== undefined) return `${IDEMPOTENT_CALL_PREFIX}${scope}/${text}`
+  return (
+    RECORDED_CALL_PREFIX +
+    createHash('sha256')
+      .update(JSON.stringify([scope, text]))
+      .digest('base64url')
+  )
+}

@@ -1,0 +1,86 @@
+/** The caller's side of large values: it uploads a run's input, and downloads its result. */
+import { HoldfastError } from '../../../common/base/errors.js'
+import { isEqualValue } from '../../model/entity/equality.js'
+import { decode } from '../../model/entity/values.js'
+import { encodeRunValue, INLINE_INPUT_BYTES_MAX, INPUT_SCOPE, isLargeValue } from '../../model/workflow/large-values.js'
+import { VALUES_BYTES_MAX } from '../../model/workflow/run.js'
+import type { EntityAddress, ResultChunk } from '../base/messages.js'
+import { retryTransient } from '../base/timing.js'
+import { isOlderHost } from '../routing/older-hosts.js'
+import { hashOf, type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
+import { type AppContext, requireEntityType } from './built-in.js'
+
+/** Returns the input in the form in which it must be stored before the start, or null if the call can carry it. */
+export function largeInputOf(
+  { directory }: AppContext,
+  { type, id }: EntityAddress,
+  input: unknown,
+): PendingValue | null {
+  if (typeof input !== 'object' && typeof input !== 'string') return null
+  const bytes = encodeRunValue('the input', input)
+  if (!isLargeValue(input)) {
+    if (bytes.length <= INLINE_INPUT_BYTES_MAX) return null
+    // Such a host cannot load a stored input, but accepts one of this size in the call.
+    if (bytes.length <= VALUES_BYTES_MAX && [...directory.hosts.values()].some(isOlderHost)) return null
+  }
+  const hash = hashOf(bytes)
+  return pendingValue([type, id, INPUT_SCOPE, hash], input, bytes, hash)
+}
+
+/** Returns what the start must carry: the reference, or a copy of the input if that fits and this caller may not store it. */
+export async function uploadInput(context: AppContext, workflow: string, pending: PendingValue): Promise<unknown> {
+  // Nothing would ever delete the input of a workflow that does not exist.
+  const { app } = await requireEntityType(context, 'workflow', workflow)
+  const untilMs = context.clock.monotonicMs() + context.timeoutMs
+  const storage = new ValueStorage(context.db, app)
+  try {
+    await retryTransient(
+      context,
+      () => context.clock.monotonicMs() < untilMs,
+      () => storage.store(pending),
+    )
+    return pending.reference
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error
+    const { length } = pending.bytes
+    const options = { cause: error, mayHaveBeenApplied: false } as const
+    if (error.code !== 'PERMISSION_DENIED') {
+      const code = error.code === 'OUTCOME_UNKNOWN' ? 'UNAVAILABLE' : error.code
+      throw new HoldfastError(
+        code,
+        `the run was not started, because its input could not be stored: ${error.message}`,
+        options,
+      )
+    }
+    if (length <= VALUES_BYTES_MAX) return decode(pending.bytes)
+    const permission = `write:[["$app",${JSON.stringify(app)},null,"values",${JSON.stringify(workflow)},*]]`
+    const advice = `start the run from a host, or grant ${permission} and the same read permission`
+    throw new HoldfastError(
+      'PERMISSION_DENIED',
+      `an input of ${length} bytes is written to the store directly; ${advice}`,
+      options,
+    )
+  }
+}
+
+/**
+ * Turns the reply to a `result` request into the result. A large one comes from the run's owner in chunks, because a
+ * caller may lack the permission to read the store.
+ */
+export async function completeResult(context: AppContext, run: EntityAddress, first: unknown): Promise<unknown> {
+  if (!isLargeValue(first)) return first
+  const { size, chunk: firstChunk } = first as ResultChunk
+  const bytes = new Uint8Array(size)
+  const fetch = (offset: number) => context.requests.query({ op: 'result', ...run, offset }, context.timeoutMs).promise
+  bytes.set(firstChunk)
+  for (let offset = firstChunk.length; offset < size; ) {
+    const reply = await fetch(offset)
+    // A rerun may have changed the result meanwhile.
+    if (!isLargeValue(reply)) return reply
+    if (!isEqualValue(reply.$largeValue.key, first.$largeValue.key)) return completeResult(context, run, await fetch(0))
+    const { chunk } = reply as ResultChunk
+    bytes.set(chunk, offset)
+    offset += chunk.length
+  }
+  return decode(bytes)
+}

@@ -1,0 +1,309 @@
+import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
+import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
+import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
+import type { Call } from '../../model/entity/machine.js'
+import { type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
+import { decode, encode } from '../../model/entity/values.js'
+import {
+  callBytes,
+  type EntityAddress,
+  type Failure,
+  type HostReply,
+  type HostRequest,
+  requestBytes,
+  userScopedCallId,
+} from '../base/messages.js'
+import type { AppPorts } from '../base/ports.js'
+import { backoffMs } from '../base/timing.js'
+import { withTraceparent } from '../base/tracing.js'
+import type { Router } from '../routing/router.js'
+
+const BACKOFF = { initialMs: 4, maxMs: 250 }
+/** How long a cancellation is retried. A host closes a stalled connection much sooner, unless it is paused itself. */
+const CANCELLATION_TIMEOUT_MS = 600_000
+/** No entity has this command, so a host of any release commits a failure under the id of the call. */
+const CANCELLATION = { name: ':cancel', args: new Uint8Array(encode([])) }
+
+/** Tracks one call or query across all its attempts, until it completes or times out. */
+export class PendingRequest extends WheelTimer {
+  isDone = false
+  /** Whether an attempt of this call is in flight. */
+  isSent = false
+  /** Whether an earlier attempt failed in a way that leaves its outcome unknown. */
+  mayHaveRun = false
+  /** Why the last attempt failed. It is reported if the request times out. */
+  lastFailure: Failure | null = null
+  /** Called if the request fails with `OUTCOME_UNKNOWN`. */
+  onUnknownOutcome: (() => void) | null = null
+  readonly bytes: number
+  readonly promise: Promise<unknown>
+  readonly #onEnd: (pending: PendingRequest) => void
+  #resolve!: (value: unknown) => void
+  #reject!: (error: unknown) => void
+
+  constructor(bytes: number, onEnd: (pending: PendingRequest) => void) {
+    super()
+    this.bytes = bytes
+    this.#onEnd = onEnd
+    this.promise = new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+    })
+  }
+
+  override onDue(): void {
+    this.fail(this.lastFailure ?? { code: 'DEADLINE_EXCEEDED', message: 'no host replied within the timeout' })
+  }
+
+  resolve(value: unknown): void {
+    if (this.#end()) this.#resolve(value)
+  }
+
+  /** Resolves or rejects according to an encoded `Outcome`. */
+  settle(outcome: Uint8Array): void {
+    try {
+      this.resolve(unwrapOutcome(decode<Outcome>(outcome)))
+    } catch (error) {
+      if (this.#end()) this.#reject(error)
+    }
+  }
+
+  fail({ code, message }: Pick<Failure, 'code' | 'message'>): void {
+    if (!this.#end()) return
+    if (this.isSent || this.mayHaveRun) {
+      this.#reject(new HoldfastError('OUTCOME_UNKNOWN', `the call may have run, or may still run: ${message}`))
+      this.onUnknownOutcome?.()
+    } else this.#reject(new HoldfastError(code, message, { mayHaveBeenApplied: false }))
+  }
+
+  #end(): boolean {
+    if (this.isDone) return false
+    this.isDone = true
+    this.#onEnd(this)
+    return true
+  }
+}
+
+/** A place in the order of an entity's calls. A call of unknown outcome leaves its place to its cancellation. */
+interface QueuedCall {
+  call: Call
+  pending: PendingRequest
+}
+
+/** The outstanding calls to one entity, oldest first. */
+interface CallQueue extends EntityAddress {
+  readonly name: string
+  calls: QueuedCall[]
+  /** The cancellations among the calls. Null until there has been one. */
+  cancellations: Set<PendingRequest> | null
+  attempt: number
+}
+
+/**
+ * Sends a process's calls and queries, and handles their limits, timeouts and retries.
+ *
+ * Calls to one entity stay in order because at most one request per entity is in flight, and each request starts with
+ * the oldest outstanding call. Calls made in the meantime are batched into the next request.
+ *
+ * A call that has timed out may still be on its way, in a stalled connection or a paused host. So that it cannot run
+ * after later calls, it is replaced by a *cancellation*: a call with the same id that always fails. The host
+ * deduplicates whichever of the two comes second. Queries wait for it too, so what they return is final.
+ */
+export class RequestTracker {
+  readonly #ports: AppPorts
+  readonly #router: Router
+  readonly #wheel: HashedTimerWheel
+  readonly #queues = new Map<string, CallQueue>()
+  #readyQueues: CallQueue[] = []
+  #count = 0
+  #bytes = 0
+  #onDrained: (() => void) | null = null
+
+  constructor(ports: AppPorts, router: Router) {
+    this.#ports = ports
+    this.#router = router
+    this.#wheel = new HashedTimerWheel(ports.clock)
+  }
+
+  /** Queues a call, and resolves with the command's reply. */
+  call(
+    { type, id }: EntityAddress,
+    original: Call,
+    timeoutMs: number,
+    { cancelsIfUnknown = false } = {},
+  ): Promise<unknown> {
+    const { user, tracer } = this.#ports
+    const scoped = user === undefined ? original : { ...original, id: userScopedCallId(original.id, user) }
+    const call = withTraceparent(scoped, tracer?.activeTraceparent())
+    const pending = this.#admit(callBytes(call), timeoutMs)
+    if (pending.isDone) return pending.promise
+    const name = `${type}/${id}`
+    let queue = this.#queues.get(name)
+    if (queue === undefined) {
+      queue = { name, type, id, calls: [], cancellations: null, attempt: 0 }
+      this.#queues.set(name, queue)
+      this.#sendSoon(queue)
+    }
+    // Calls that have timed out behind a request that hangs must not pile up.
+    if (queue.calls.length > 2 * (this.#count + (queue.cancellations?.size ?? 0)))
+      queue.calls = queue.calls.filter((each) => !each.pending.isDone)
+    const queued = { call, pending }
+    queue.calls.push(queued)
+    if (cancelsIfUnknown) pending.onUnknownOutcome = () => this.#cancel(queue, queued)
+    return pending.promise
+  }
+
+  /** Sends an idempotent request. Its promise resolves with the value of the outcome, or with the reply to a poll. */
+  query(request: HostRequest, timeoutMs: number | null): PendingRequest {
+    const pending = this.#admit(requestBytes(request), timeoutMs)
+    const readsState = request.op === 'state' || (request.op === 'query' && !request.isStale)
+    const cancellations = readsState ? this.#queues.get(`${request.type}/${request.id}`)?.cancellations : null
+    if (cancellations) this.#attemptAfter([...cancellations], request, pending, 0)
+    else this.#attempt(request, pending, 0)
+    return pending
+  }
+
+  /** Stops accepting requests, and resolves once the outstanding ones have finished. */
+  async drain(): Promise<void> {
+    await new Promise<void>((resolve) => {
+      this.#onDrained = resolve
+      if (this.#count === 0) resolve()
+    })
+    for (const { cancellations } of this.#queues.values()) {
+      for (const cancellation of cancellations ?? []) cancellation.resolve(undefined)
+    }
+    this.#wheel.close()
+  }
+
+  #admit(bytes: number, timeoutMs: number | null): PendingRequest {
+    expectNoTransaction()
+    const { clock, limits } = this.#ports
+    const pending = new PendingRequest(bytes, this.#onRequestEnd)
+    const isFull = limits.exceeds('callerCallsMax', this.#count + 1) || limits.exceeds('callerBytesMax', this.#bytes)
+    this.#count++
+    this.#bytes += bytes
+    if (this.#onDrained !== null) pending.fail({ code: 'CANCELLED', message: 'the app is closed' })
+    // A request without a timeout is a follow-up poll of a watcher that has been admitted already.
+    else if (timeoutMs === null) return pending
+    else if (isFull)
+      pending.fail({ code: 'OVERLOADED', message: 'too many calls are in flight; await some before making more' })
+    else this.#wheel.arm(pending, clock.monotonicMs() + timeoutMs)
+    return pending
+  }
+
+  readonly #onRequestEnd = (pending: PendingRequest): void => {
+    this.#wheel.disarm(pending)
+    this.#bytes -= pending.bytes
+    this.#count--
+    if (this.#count === 0) this.#onDrained?.()
+  }
+
+  /** Replaces a call of unknown outcome. If its request is still in flight, the reply to that may settle the matter. */
+  #cancel(queue: CallQueue, queued: QueuedCall): void {
+    const call = { ...queued.call, ...CANCELLATION }
+    const cancellation = new PendingRequest(callBytes(call), () => {
+      this.#wheel.disarm(cancellation)
+      queue.cancellations!.delete(cancellation)
+    })
+    cancellation.promise.catch(() => {})
+    cancellation.mayHaveRun = queued.pending.mayHaveRun
+    this.#wheel.arm(cancellation, this.#ports.clock.monotonicMs() + CANCELLATION_TIMEOUT_MS)
+    queue.cancellations ??= new Set()
+    queue.cancellations.add(cancellation)
+    queued.call = call
+    queued.pending = cancellation
+  }
+
+  /** Polls instead of subscribing to the cancellations, which would keep every query that times out in an outage. */
+  #attemptAfter(
+    cancellations: readonly PendingRequest[],
+    request: HostRequest,
+    pending: PendingRequest,
+    polls: number,
+  ): void {
+    const open = cancellations.find(({ isDone }) => !isDone)
+    if (open === undefined || pending.isDone) return this.#attempt(request, pending, 0)
+    pending.lastFailure = open.lastFailure
+    this.#retryLater(polls, () => this.#attemptAfter(cancellations, request, pending, polls + 1))
+  }
+
+  #attempt(request: HostRequest, pending: PendingRequest, attempt: number): void {
+    if (pending.isDone) return
+    this.#router.send(request, (reply) => {
+      if (reply.type === 'outcomes') pending.settle(reply.outcomes[0]!)
+      else if (reply.type !== 'failure') pending.resolve(reply)
+      else if (!isRetryable(reply)) pending.fail(reply)
+      else if (!pending.isDone) {
+        pending.lastFailure = reply
+        this.#retryLater(attempt, () => this.#attempt(request, pending, attempt + 1))
+      }
+    })
+  }
+
+  /** Sends in a microtask, so that callers that just got their replies can add their next calls to the same request. */
+  #sendSoon(queue: CallQueue): void {
+    this.#readyQueues.push(queue)
+    if (this.#readyQueues.length > 1) return
+    void Promise.resolve().then(() => {
+      const queues = this.#readyQueues
+      this.#readyQueues = []
+      for (const each of queues) this.#send(each)
+    })
+  }
+
+  #send(queue: CallQueue): void {
+    const { limits } = this.#ports
+    queue.calls = queue.calls.filter(({ pending }) => !pending.isDone)
+    if (queue.calls.length === 0) return void this.#queues.delete(queue.name)
+    const calls: Call[] = []
+    const sent: QueuedCall[] = []
+    let bytes = 0
+    for (const queued of queue.calls) {
+      const { call, pending } = queued
+      if (limits.exceeds('requestCallsMax', calls.length + 1) || limits.exceeds('messageBytesTarget', bytes)) break
+      pending.isSent = true
+      calls.push(call)
+      sent.push(queued)
+      bytes += pending.bytes
+    }
+    const request = { op: 'calls', type: queue.type, id: queue.id, calls } as const
+    const wasSent = this.#router.send(request, (reply) => this.#onReply(queue, sent, reply))
+    if (!wasSent) for (const { pending } of sent) pending.isSent = false
+  }
+
+  #onReply(queue: CallQueue, sent: readonly QueuedCall[], reply: HostReply): void {
+    for (const { pending } of sent) pending.isSent = false
+    if (reply.type === 'outcomes')
+      for (const [at, outcome] of reply.outcomes.entries()) sent[at]!.pending.settle(outcome)
+    const failsFirstCall = reply.type === 'failure' && reply.failsFirstCall === true
+    if (failsFirstCall) sent[0]!.pending.fail(reply)
+    else if (reply.type === 'failure') {
+      for (const { pending } of sent) {
+        pending.mayHaveRun ||= reply.mayHaveRun === true
+        pending.lastFailure = reply
+        if (!isRetryable(reply)) pending.fail(reply)
+      }
+    }
+    // A call needs no cancellation if it turns out that none of its attempts can have run.
+    for (const cancellation of queue.cancellations ?? []) if (!cancellation.mayHaveRun) cancellation.resolve(undefined)
+    if (reply.type === 'failure' && isRetryable(reply) && !failsFirstCall) {
+      const attempt = queue.attempt++
+      return this.#retryLater(attempt, () => this.#send(queue))
+    }
+    queue.attempt = 0
+    this.#sendSoon(queue)
+  }
+
+  #retryLater(attempt: number, action: () => void): void {
+    this.#ports.clock.setTimer(backoffMs(this.#ports.random, attempt, BACKOFF), action)
+  }
+}
+
+/** Also keeps the app's own timers and an in-process host from inheriting the async context of a transaction. */
+export function expectNoTransaction(): void {
+  expectOutsideTransaction('an entity, workflow or other part of an app', 'call it before or after the transaction')
+}
+
+function isRetryable({ code }: Failure): boolean {
+  return errorCatalogue[code].retry === 'sdk'
+}

@@ -1,0 +1,238 @@
+import {
+  canBeOptions,
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { expectId } from '../../model/entity/definition.js'
+import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
+import { encodeChecked } from '../../model/entity/values.js'
+import { expectPriority } from '../../model/limit/priority.js'
+import { isStalePlan } from '../../model/workflow/functions/restart.js'
+import { checkGraph, RERUN_COMMAND } from '../../model/workflow/graph.js'
+import type {
+  InvokeOptions,
+  OutputEvent,
+  OutputOptions,
+  RetryRunOptions,
+  Run,
+  StartOptions,
+} from '../../model/workflow/run-types.js'
+import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../model/workflow/types.js'
+import { workflowOf } from '../../model/workflow/workflow.js'
+import { readRestartPlan } from '../storage/inspect/functions.js'
+import { readGraph, readHistory, readJournal, readRun, readWithRun } from '../storage/inspect/runs.js'
+import { onceStarted } from './await-start.js'
+import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
+import { completeResult, largeInputOf, uploadInput } from './large-values.js'
+import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
+
+const RESULT_TIMEOUT_MS_MAX = 600_000
+/** A busy function can take a turn between the read of its journal and the restart. */
+const RESTART_ATTEMPTS_MAX = 10
+
+/**
+ * Implements `app.start`. Given a definition, it builds the graph in this process; given a name or a large input, it
+ * leaves that to the host.
+ */
+export async function startRun(
+  context: AppContext,
+  workflow: unknown,
+  input: unknown,
+  options: StartOptions = {},
+): Promise<Run> {
+  expectOptions(options, {
+    id: 'a string or undefined',
+    fairnessKey: 'a string or undefined',
+    priority: 'a number or undefined',
+  })
+  const { id = context.newCallId(), fairnessKey = '', priority } = options
+  expectPriority(priority)
+  if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
+  const run = new RunHandle(context, workflow, id)
+  const large = largeInputOf(context, { type: run.workflow, id }, input)
+  const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
+  const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
+  if (graph !== undefined) checkGraph(graph)
+  const scheduling = priority === undefined ? fairnessKey : { fairnessKey, priority }
+  const args = encodeChecked('the graph and input', [sentInput, scheduling, graph], context.limits)
+  await callBuiltIn(
+    context,
+    { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id },
+    'start',
+    args,
+  )
+  return run
+}
+
+/** Implements `app.invoke`. */
+export async function invokeRun(
+  context: AppContext,
+  workflow: unknown,
+  input: unknown,
+  options: InvokeOptions = {},
+): Promise<unknown> {
+  if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
+  const { timeout, ...startOptions } = options
+  // An invalid timeout must be reported before the run is started.
+  resultTimeoutMs(context, { timeout })
+  return (await startRun(context, workflow, input, startOptions)).result({ timeout })
+}
+
+function resultTimeoutMs(context: AppContext, options: Pick<InvokeOptions, 'timeout'>): number | null {
+  const { timeout = context.timeoutMs, ...others } = options
+  const isEndless = timeout === Number.POSITIVE_INFINITY
+  expectOptions(isEndless ? others : options, { timeout: 'a duration or undefined' })
+  return isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
+}
+
+/**
+ * Implements `Run`. Changes and `result` go to the host that owns the run; the graph and history are read from the
+ * store.
+ */
+export class RunHandle implements Run {
+  readonly workflow: string
+  readonly id: string
+  readonly #context: AppContext
+
+  constructor(context: AppContext, workflow: unknown, id: string) {
+    this.workflow = builtInTypeName('workflow', workflow)
+    expectId('the id', id)
+    this.id = id
+    this.#context = context
+  }
+
+  async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
+    const waitMs = resultTimeoutMs(this.#context, options)
+    const result = await onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
+    return completeResult(this.#context, { type: this.workflow, id: this.id }, result)
+  }
+
+  async *output(options: OutputOptions = {}): AsyncGenerator<OutputEvent> {
+    for await (const { events } of this.outputBatches(options)) {
+      for (const event of events) if (!options.signal?.aborted) yield event
+    }
+  }
+
+  /** Like `output`, for transports. This and the next two methods are not part of the public `Run`. */
+  outputBatches(options: OutputOptions): AsyncGenerator<OutputBatch> {
+    return readOutput(this.#context, { type: this.workflow, id: this.id }, options)
+  }
+
+  outputEventAt(position: string): Promise<OutputEvent | undefined> {
+    return readOutputEvent(this.#context, { type: this.workflow, id: this.id }, position)
+  }
+
+  /** Unlike `graph`, this does not read the journal of a function. */
+  async readStatus(): Promise<RunStatus> {
+    return (await readRun(this.#context.db, await this.#key())).status
+  }
+
+  async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {
+    const { requests, polls } = this.#context
+    const pending = requests.query(
+      { op: 'result', type: this.workflow, id: this.id, offset: 0 },
+      waitMs && Math.max(1, waitMs - elapsedMs),
+    )
+    const end = () =>
+      pending.fail({ code: 'CANCELLED', message: 'the app was closed while waiting for the result; the run continues' })
+    polls.add(end)
+    try {
+      return await pending.promise
+    } catch (error) {
+      if (!(error instanceof HoldfastError) || (error.code !== 'DEADLINE_EXCEEDED' && error.code !== 'UNAVAILABLE'))
+        throw error
+      const name = `${this.workflow}/${this.id}`
+      const advice = `the run continues: call result() again, or see what it waits for with graph() or holdfast workflow describe ${name}`
+      const reason = error.code === 'UNAVAILABLE' ? ` (${error.message})` : ''
+      throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms${reason}; ${advice}`, {
+        cause: error,
+      })
+    } finally {
+      polls.delete(end)
+    }
+  }
+
+  async signal(name: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
+    expectOptions(options, { at: 'a number or a Date or undefined', idempotencyKey: 'a string or undefined' })
+    const { at = 0, idempotencyKey } = options
+    if (idempotencyKey !== undefined) expectId('idempotencyKey', idempotencyKey)
+    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(at))), idempotencyKey)
+  }
+
+  async override(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('run.override', extra, ONE_VALUE)
+    await this.#call('override', name, data)
+  }
+
+  async rerun(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('run.rerun', extra, ONE_VALUE)
+    await this.#call(RERUN_COMMAND, name, data)
+  }
+
+  /** The name of `rerun` in 0.2.0, for the releases that it has deployed. The public type lacks it. */
+  replay(name: string, data: unknown): Promise<void> {
+    return this.rerun(name, data)
+  }
+
+  async retry(task?: string, options: RetryRunOptions = {}): Promise<number> {
+    expectOptions(options, { force: 'true or false or undefined' })
+    if (options.force && task === undefined) throw invalidArgument('the step', task, 'a name, because force is set')
+    return (await this.#call('retry', task, options.force)) as number
+  }
+
+  async restart(step?: string, options: RetryRunOptions = {}): Promise<void> {
+    expectArgument('the step', step, 'a string or undefined')
+    expectOptions(options, { force: 'true or false or undefined' })
+    const { db } = this.#context
+    const key = await this.#key()
+    for (let attempt = 1; ; attempt++) {
+      const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, run, step))
+      try {
+        await this.#call('restart', plan, options.force)
+        return
+      } catch (error) {
+        if (!isStalePlan(error) || attempt === RESTART_ATTEMPTS_MAX) throw error
+      }
+    }
+  }
+
+  async complete(task: string, result?: unknown, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('run.complete', extra, ONE_VALUE)
+    await this.#call('complete', task, result)
+  }
+
+  async cancel(): Promise<void> {
+    await this.#call('cancel')
+  }
+
+  async terminate(): Promise<void> {
+    await this.#call('terminate')
+  }
+
+  async graph(): Promise<RunGraph> {
+    return readGraph(this.#context.db, await this.#key())
+  }
+
+  async history(): Promise<HistoryEvent[]> {
+    return readHistory(this.#context.db, await this.#key())
+  }
+
+  async journal(): Promise<Journal> {
+    return readJournal(this.#context.db, await this.#key())
+  }
+
+  #call(command: string, ...args: unknown[]): Promise<unknown> {
+    return callBuiltIn(this.#context, { category: 'workflow', type: this.workflow, id: this.id }, command, args)
+  }
+
+  async #key(): Promise<EntityKey> {
+    const { workflow, id } = this
+    const { shards } = await requireEntityType(this.#context, 'workflow', workflow)
+    return { shard: [this.#context.directory.app, workflow, shardNumber(id, shards)], id }
+  }
+}

@@ -1,0 +1,106 @@
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { expectId } from '../../model/entity/definition.js'
+import { RejectedError } from '../../model/entity/outcome.js'
+import { shardNumber } from '../../model/entity/rows.js'
+import type { Run, RunCounts, RunFilter, RunList, RunSummary } from '../../model/workflow/run-types.js'
+import type { StoredEntityType } from '../storage/inspect/lists.js'
+import { countRuns, RUN_STATUSES, searchRuns, selectOpenRuns } from '../storage/inspect/runs.js'
+import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
+import { RunHandle } from './run.js'
+
+const BULK_CONCURRENCY = 128
+/** The errors that concern a single run, and say nothing about the other runs of its shard. */
+const RUN_ERROR_CODES: readonly string[] = ['SUSPENDED', 'COMMAND_FAILED', 'TOO_LARGE', 'DATA_LOSS']
+
+/** Implements `app.listRuns`. It searches the run indexes in the store, and makes one call per run for bulk changes. */
+export class RunQuery implements RunList {
+  readonly #context: AppContext
+  readonly #workflow: string
+  readonly #filter: RunFilter
+
+  constructor(context: AppContext, filter: RunFilter) {
+    expectOptions(filter, {
+      workflow: 'a string or an object',
+      status: 'a string or undefined',
+      since: 'a number or a Date or undefined',
+      until: 'a number or a Date or undefined',
+      after: 'an object or undefined',
+      limit: 'a whole number or undefined',
+    })
+    const { status, after } = filter
+    if (status !== undefined && !RUN_STATUSES.includes(status))
+      throw invalidArgument('status', status, RUN_STATUSES.join(', '))
+    if (after !== undefined) {
+      expectId('after.id', after.id)
+      expectArgument('after.updatedAt', after.updatedAt, 'a whole number')
+    }
+    this.#context = context
+    this.#workflow = builtInTypeName('workflow', filter.workflow)
+    this.#filter = filter
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<RunSummary> {
+    const statuses = RUN_STATUSES.filter((each) => each === (this.#filter.status ?? each))
+    yield* searchRuns(this.#context.db, await this.#stored(), statuses, this.#filter)
+  }
+
+  async counts(): Promise<RunCounts> {
+    return countRuns(this.#context.db, await this.#stored())
+  }
+
+  retry(): Promise<number> {
+    return this.#forEachOpen('retried', async (run) => (await run.retry()) > 0)
+  }
+
+  cancel(): Promise<number> {
+    return this.#forEachOpen('cancelled', (run) => run.cancel().then(() => true))
+  }
+
+  terminate(): Promise<number> {
+    return this.#forEachOpen('terminated', (run) => run.terminate().then(() => true))
+  }
+
+  /**
+   * Applies `action` to each matching open run, and counts those for which it returns true. All runs are selected
+   * before the first is changed, because a run whose status changes moves in the index, and would escape a paged search.
+   */
+  async #forEachOpen(verb: string, action: (run: Run) => Promise<boolean>): Promise<number> {
+    const stored = await this.#stored()
+    const remaining = (await selectOpenRuns(this.#context.db, stored, this.#filter)).values()
+    const failures: { id: string; error: HoldfastError }[] = []
+    // Without this, each run of a shard that has no host would wait for its own timeout.
+    const unreachableShards = new Set<number>()
+    let changed = 0
+    let skipped = 0
+    const processRun = async (id: string) => {
+      const shard = shardNumber(id, stored.shards)
+      try {
+        if (unreachableShards.has(shard)) skipped++
+        else if (await action(new RunHandle(this.#context, this.#workflow, id))) changed++
+      } catch (error) {
+        // A rejection means that the run has finished in the meantime.
+        if (error instanceof RejectedError) return
+        if (!(error instanceof HoldfastError)) throw error
+        failures.push({ id, error })
+        if (!RUN_ERROR_CODES.includes(error.code)) unreachableShards.add(shard)
+      }
+    }
+    const processRuns = async () => {
+      for (const id of remaining) await processRun(id)
+    }
+    await Promise.all(Array.from({ length: BULK_CONCURRENCY }, processRuns))
+    if (failures.length === 0) return changed
+    const { id, error } = failures[0]!
+    const progress = `${changed} runs of ${this.#workflow} were ${verb}, but ${failures.length + skipped} may remain`
+    const message = `${progress}; fix the cause and repeat. Run ${id}: ${error.message}`
+    // Every other code promises that nothing has changed.
+    if (changed > 0 || failures.some((each) => each.error.mayHaveBeenApplied))
+      throw new HoldfastError('OUTCOME_UNKNOWN', message, { cause: error })
+    throw new HoldfastError(error.code, message, { cause: error, mayHaveBeenApplied: false })
+  }
+
+  #stored(): Promise<StoredEntityType> {
+    return requireEntityType(this.#context, 'workflow', this.#workflow)
+  }
+}

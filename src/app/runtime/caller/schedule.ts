@@ -1,0 +1,48 @@
+import type { Logger } from '../../../common/base/ports.js'
+import { expectName } from '../../model/entity/definition.js'
+import { acceptsGeneration, SCHEDULER } from '../../model/schedule/scheduler.js'
+import { requireSchedule } from '../../model/schedule/state.js'
+import type { Schedule, ScheduleHandle } from '../../model/schedule/types.js'
+import { readSchedulerState } from '../storage/inspect/schedules.js'
+import { type AppContext, callBuiltIn } from './built-in.js'
+
+/** Long enough for the scheduler to move away from a host that has crashed. */
+const REGISTER_TIMEOUT_MS = 30_000
+
+/** Implements `app.schedule`. */
+export function scheduleHandle(context: AppContext, schedule: Schedule | string): ScheduleHandle {
+  const { db, directory } = context
+  const name = typeof schedule === 'string' ? schedule : schedule?.name
+  expectName('the name of the schedule', name)
+  const status = async () => requireSchedule(await readSchedulerState(db, directory.app), name)
+  const command = (commandName: string) => async () => {
+    // An app without schedules has no scheduler entity to call. Reading the status throws NOT_FOUND instead.
+    if (!directory.entityTypes.has(SCHEDULER.type)) await status()
+    return (await callBuiltIn(context, SCHEDULER, commandName, [name])) as never
+  }
+  return {
+    status,
+    pause: command('pause'),
+    resume: command('resume'),
+    trigger: command('trigger'),
+    delete: command('delete'),
+  }
+}
+
+/** Sends a starting host's schedules to the scheduler, unless it would ignore them, as it does after a cold start. */
+export async function registerSchedules(
+  context: AppContext,
+  logger: Logger,
+  generation: number,
+  schedules: readonly Schedule[],
+): Promise<void> {
+  const { app } = context.directory
+  if (generation === 0 && schedules.length === 0) return
+  if (acceptsGeneration(await readSchedulerState(context.db, app), generation))
+    await callBuiltIn({ ...context, timeoutMs: REGISTER_TIMEOUT_MS }, SCHEDULER, 'register', [generation, schedules])
+  else if (generation === 0)
+    logger.log(
+      'warn',
+      `this host's schedules are ignored, because ${app} is deployed; change them with holdfast deploy`,
+    )
+}

@@ -1,0 +1,64 @@
+import type { RowKey } from '../../model/entity/rows.js'
+import type { JournalEntry } from '../../model/workflow/functions/journal.js'
+import { isFinished, nodesOf, type RunState } from '../../model/workflow/run.js'
+
+/** The rows of one round of one run. */
+interface StoredRound {
+  readonly startedAt: number
+  readonly round: number
+  /** The number of entries in each row, by the index of its first. */
+  readonly rows: Map<number, number>
+  /** The steps that have a value row, and those whose turn refers to one. */
+  readonly values: Set<number>
+  readonly spilled: number[]
+}
+
+/** Checks that the journals of a shard belong to its runs, and that those of open runs are complete. */
+export class JournalCheck {
+  readonly #rounds = new Map<string, StoredRound[]>()
+
+  /** The ids that have a journal, and have not been passed to `finish`. */
+  get remainingIds(): Iterable<string> {
+    return this.#rounds.keys()
+  }
+
+  /** `key` is the part of the row's key after the name of the index. The rows of a round must be added together. */
+  addRow(key: RowKey, value: unknown): void {
+    const [id, startedAt, round, kind, index] = key as [string, number, number, string, number]
+    const rounds = this.#rounds.get(id) ?? []
+    this.#rounds.set(id, rounds)
+    if (rounds.at(-1)?.startedAt !== startedAt || rounds.at(-1)!.round !== round)
+      rounds.push({ startedAt, round, rows: new Map(), values: new Set(), spilled: [] })
+    const stored = rounds.at(-1)!
+    if (kind === 'values') stored.values.add(index)
+    if (kind !== 'entries') return
+    const entries = value as JournalEntry[]
+    stored.rows.set(index, entries.length)
+    for (const entry of entries)
+      if ('outcome' in entry && entry.outcome?.isSpilled && entry.outcome.entry === undefined)
+        stored.spilled.push(entry.outcome.node)
+  }
+
+  /** Yields the problems of one entity's journal. */
+  *finish(id: string, run: RunState | undefined): Generator<string> {
+    const rounds = this.#rounds.get(id) ?? []
+    this.#rounds.delete(id)
+    const state = run?.function
+    if (
+      rounds.some(({ startedAt, round }) => state === undefined || startedAt !== run!.startedAt || round > state.round)
+    )
+      yield 'it has the journal of another run or round'
+    // Retention erases a long journal before its run.
+    if (state === undefined || isFinished(run!.status)) return
+    const current = rounds.find(({ startedAt, round }) => startedAt === run!.startedAt && round === state.round)
+    const { rows = new Map<number, number>(), values = new Set(), spilled = [] } = current ?? {}
+    let length = 0
+    for (let count = rows.get(0); count; count = rows.get(length)) length += count
+    const total = [...rows.values()].reduce((sum, count) => sum + count, 0)
+    if (length !== state.entries || total !== length)
+      yield `its journal has ${total} entries, of which ${length} are consecutive; expected ${state.entries}`
+    const waiting = nodesOf(run!).flatMap(({ number, spilledBytes }) => (spilledBytes === undefined ? [] : [number!]))
+    const lost = [...spilled, ...waiting].find((step) => !values.has(step))
+    if (lost !== undefined) yield `its journal lacks the result of step ${lost}`
+  }
+}

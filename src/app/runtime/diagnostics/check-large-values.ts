@@ -1,0 +1,52 @@
+import { isEdge } from '../../model/workflow/graph.js'
+import { isLargeValue, isUnderSameRoot, scopeOf, type ValueKey } from '../../model/workflow/large-values.js'
+import { nodesOf, type RunState } from '../../model/workflow/run.js'
+import { examineValues, isNeeded, type LivenessDeps } from '../storage/values/liveness.js'
+import { ValueStorage } from '../storage/values/storage.js'
+
+/** Checks that the large values of runs exist, and finds those that belong to no run. It loads none of them. */
+export class LargeValueCheck {
+  readonly #deps: LivenessDeps
+  readonly #storage: ValueStorage
+  /** The key of each value that some run refers to, with the name of one such run. */
+  readonly #referenced = new Map<string, string>()
+
+  constructor(deps: LivenessDeps) {
+    this.#deps = deps
+    this.#storage = new ValueStorage(deps.db, deps.app)
+  }
+
+  add(name: string, run: RunState): void {
+    const nodes = nodesOf(run)
+    const inputs = [run.result, ...nodes.flatMap(({ spec }) => spec.inputs)]
+    const values = [
+      run.input,
+      ...inputs.map((input) => !isEdge(input) && input.value),
+      ...nodes.flatMap(({ value, children }) => [value, ...(children?.results ?? [])]),
+    ]
+    const pages = nodes.flatMap(({ children }) => (children?.lastPage ? [children.lastPage] : []))
+    for (const key of [...values.filter(isLargeValue).map(({ $largeValue }) => $largeValue.key), ...pages])
+      if (isUnderSameRoot(key, scopeOf(name, run))) this.#referenced.set(JSON.stringify(key), name)
+  }
+
+  async *problems(): AsyncGenerator<string> {
+    for (const [text, name] of this.#referenced) {
+      const key: ValueKey = JSON.parse(text)
+      // The run may have been erased since it was read, so that is checked second.
+      if (!(await this.#storage.exists(key)) && (await isNeeded(this.#deps, key)))
+        yield `${name}: its large value ${text} is missing`
+    }
+  }
+
+  /** Garbage is no inconsistency, because the sweep runs only every so often. */
+  async *warnings(nowMs: number): AsyncGenerator<string> {
+    for (const [workflow, { category }] of this.#deps.entityTypes) {
+      if (category !== 'workflow') continue
+      let { deleted: count } = await this.#storage.bucketOf(workflow).sweep({ dryRun: true })
+      for await (const { isGarbage } of examineValues(this.#deps, this.#storage, workflow, nowMs))
+        if (isGarbage) count++
+      if (count > 0)
+        yield `${workflow}/*: ${count} large values belong to no run; a host of the workflow will delete them`
+    }
+  }
+}

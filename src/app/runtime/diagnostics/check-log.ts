@@ -1,0 +1,173 @@
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import { findDifference, isEqualValue } from '../../model/entity/equality.js'
+import { appLimits } from '../../model/entity/limits.js'
+import { EntityMachine } from '../../model/entity/machine.js'
+import { inSendOrder } from '../../model/entity/outbox-rows.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { PendingWork } from '../../model/entity/pending-work.js'
+import {
+  type Commit,
+  type EntityKey,
+  emptySnapshotBefore,
+  type PendingMessage,
+  type Snapshot,
+} from '../../model/entity/rows.js'
+import { hasRecord } from '../owner/idempotency.js'
+
+/**
+ * Verifies the log of one entity, whose rows must be added oldest first. It keeps only the call ids and the commits
+ * since the last snapshot in memory.
+ */
+export class LogCheck {
+  readonly key: EntityKey
+  /** The revision of the last commit added. */
+  revision = 0
+  /** The pending work according to the rows added so far. Null before the first snapshot. */
+  pending: PendingWork | null = null
+  /** For calls with an idempotency record, the time from which the key may be used for a new call. */
+  readonly #keyExpiries = new Map<string, number>()
+  /** Maps each call id seen so far to the revision of its commit. */
+  readonly calls = new Map<string, number>()
+  /** The ids of the calls that were rejected or failed. */
+  readonly rejected = new Set<string>()
+  readonly #definition: EntityDefinition | undefined
+  readonly #report: (problem: string) => void
+  #timeMs = 0
+  /** The number of pending messages in overflow rows whose commits precede the first snapshot. */
+  #olderOverflowCount = 0
+  #snapshot: Snapshot | null = null
+  #nextSnapshot: { readonly revision: number; readonly snapshot: Snapshot } | null = null
+  #commits: Commit[] = []
+
+  constructor(key: EntityKey, definition: EntityDefinition | undefined, report: (problem: string) => void) {
+    this.key = key
+    this.#definition = definition
+    this.#report = report
+  }
+
+  /** Whether the entity exists according to the rows added so far. */
+  get exists(): boolean {
+    return this.#snapshot?.createdRevision !== null
+  }
+
+  /** Adds a snapshot. It must be added just before the commit with the same revision. */
+  addSnapshot(revision: number, snapshot: Snapshot): void {
+    this.#expectNoSnapshot()
+    this.#nextSnapshot = { revision, snapshot }
+  }
+
+  addCommit(revision: number, commit: Commit): void {
+    const { timeMs, call, outcome = {}, fired, settled, connected, disconnected } = commit
+    const report = (problem: string) => this.#report(`commit ${revision} ${problem}`)
+    if (this.revision > 0 && revision !== this.revision + 1) report(`follows commit ${this.revision}`)
+    if (timeMs < this.#timeMs) report('has an earlier time than the one before it')
+    if (call !== undefined && hasRecord(call)) {
+      if (commit.timeMs >= (this.#keyExpiries.get(call.id) ?? 0)) this.calls.delete(call.id)
+      this.#keyExpiries.set(call.id, commit.timeMs + appLimits.idempotencyRecordMs)
+    }
+    if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
+    if (call !== undefined) this.calls.set(call.id, revision)
+    if (call !== undefined && ('rejected' in outcome || 'failed' in outcome)) this.rejected.add(call.id)
+    if (commit.isOrigin) this.#compare(emptySnapshotBefore(commit), commit)
+    if (this.pending !== null) {
+      const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
+      if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)
+      if (settled !== undefined && !this.pending.messages.has(settled)) {
+        if (this.#olderOverflowCount > 0) this.#olderOverflowCount--
+        else report(`settles the message ${settled}, which was not pending`)
+      }
+      if (connected !== undefined && this.pending.present.has(connected))
+        report(`connects ${connected}, who was already present`)
+      if (disconnected !== undefined && !this.pending.present.has(disconnected))
+        report(`disconnects ${disconnected}, who was not present`)
+      this.pending.apply(commit)
+      this.#commits.push(commit)
+    }
+    this.revision = revision
+    this.#timeMs = timeMs
+    if (this.#nextSnapshot?.revision !== revision) return
+    this.#compare(this.#nextSnapshot.snapshot, commit)
+    this.#nextSnapshot = null
+  }
+
+  /** Compares the messages in the entity's overflow rows with the log, and completes `pending`. Call it last. */
+  addOverflow(stored: readonly PendingMessage[]): void {
+    if (this.pending === null) return
+    const { messages, timers, present, wakeAt } = this.pending
+    const sorted = inSendOrder(stored)
+    const older = sorted.splice(0, this.#olderOverflowCount)
+    if (older.length < this.#olderOverflowCount || !isEqualValue(sorted, this.#loggedOverflow()))
+      this.#report('the overflow rows of its outbox differ from the messages found by replaying the log')
+    this.pending = new PendingWork()
+    this.pending.apply({ timers: [...timers], sends: inSendOrder([...older, ...messages.values()]), wakeAt })
+    for (const connected of present) this.pending.apply({ connected })
+  }
+
+  #loggedOverflow(): PendingMessage[] {
+    return [...(this.pending?.messages.values() ?? [])].filter(({ overflowRow }) => overflowRow !== undefined)
+  }
+
+  /**
+   * Runs the final checks. Returns the entity at its last revision, if there is a definition that can replay the log.
+   */
+  finish(): EntityMachine | undefined {
+    this.#expectNoSnapshot()
+    if (this.#snapshot === null && this.revision > 0) this.#report('its log has no snapshot')
+    return this.#replay()
+  }
+
+  #expectNoSnapshot(): void {
+    if (this.#nextSnapshot !== null) this.#report(`snapshot ${this.#nextSnapshot.revision} has no commit`)
+  }
+
+  #compare(snapshot: Snapshot, { deltas, rebuilt }: Commit): void {
+    const { overflowCount = 0 } = snapshot
+    const overflow = this.#loggedOverflow()
+    if (this.pending === null) this.#olderOverflowCount = overflowCount
+    else if (overflowCount !== this.#olderOverflowCount + overflow.length)
+      this.#report(`snapshot ${this.revision}: the number of messages in overflow rows differs from that in the log`)
+    const pending = new PendingWork({ ...snapshot, messages: inSendOrder([...snapshot.messages, ...overflow]) })
+    const comparable = ({ timers, messages, present, wakeAt }: PendingWork) => [
+      Object.fromEntries(timers),
+      [...messages.values()],
+      [...present],
+      wakeAt,
+    ]
+    if (this.pending !== null && !isEqualValue(comparable(this.pending), comparable(pending))) {
+      this.#report(`snapshot ${this.revision}: pending timers or messages differ from those found by replaying the log`)
+    }
+    // Only its snapshot records the result of a creation, a deletion, a migration, a rebuild or a very large change.
+    const isReplayable = this.exists && snapshot.createdRevision !== null && deltas !== null && !rebuilt
+    const isCurrent = [this.#snapshot, snapshot].every(
+      (each) => each?.schemaVersion === this.#definition?.schemaVersion,
+    )
+    const isBackfilled = snapshot.backfilled !== this.#snapshot?.backfilled
+    const state = isReplayable && isCurrent && !isBackfilled ? this.#replay()?.state : undefined
+    const difference = state === undefined ? null : findDifference(state, snapshot.state)
+    if (difference !== null) {
+      const causes = 'the state was changed outside a reducer, or a reducer has changed since Holdfast 0.2.0 ran it'
+      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference}: ${causes}`)
+    }
+    this.pending = pending
+    this.#snapshot = snapshot
+    this.#commits = []
+  }
+
+  #replay(): EntityMachine | undefined {
+    if (this.#definition === undefined || this.#snapshot === null) return undefined
+    const sizes = { snapshotBytes: 0, commitBytes: 0 }
+    const tail = {
+      snapshot: this.#snapshot,
+      commits: this.#commits,
+      revision: this.revision,
+      timeMs: this.#timeMs,
+      ...sizes,
+    }
+    try {
+      return new EntityMachine(this.#definition, this.key, tail, appLimits)
+    } catch (error) {
+      this.#report(messageOf(error))
+      return undefined
+    }
+  }
+}

@@ -1,0 +1,93 @@
+import type { Holdfast } from '../../../client/types.js'
+import { appLimits } from '../../model/entity/limits.js'
+import { EntityMachine } from '../../model/entity/machine.js'
+import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../model/entity/rows.js'
+import { childId } from '../../model/workflow/children.js'
+import { nextSender } from '../../model/workflow/outgoing.js'
+import { isFinished, nodesOf, numberOf, type RunEntityState, type RunState } from '../../model/workflow/run.js'
+import { genericWorkflow } from '../../model/workflow/workflow.js'
+import { readEntity } from '../base/log.js'
+
+/** A run with its outbox. `name` is `workflow/id`. */
+interface StoredRun extends RunEntityState {
+  readonly name: string
+  readonly messages: readonly PendingMessage[]
+}
+
+/**
+ * Checks that no step waits for a child or a reply that will never come, and that no child outlives its parent.
+ *
+ * A message between a parent and its child may be under way. So a link that only one side has is merely suspicious, and
+ * both runs are read again, in an order in which their progress cannot look like a broken link.
+ */
+export class RunLinkCheck {
+  readonly #db: Holdfast
+  readonly #app: string
+  readonly #types: ReadonlyMap<string, EntityTypeRow>
+  /** The parent of each child, for the links that have been seen from one side. */
+  readonly #unmatched = new Map<string, string>()
+
+  constructor(db: Holdfast, app: string, types: ReadonlyMap<string, EntityTypeRow>) {
+    this.#db = db
+    this.#app = app
+    this.#types = types
+  }
+
+  /** Notes the links of a run, and yields the problems that show in the run alone. */
+  *add(name: string, run: RunState, messages: readonly PendingMessage[]): Generator<string> {
+    for (const child of awaitedChildren({ name, run, messages })) this.#addLink(child, name)
+    const { parent } = run
+    if (parent !== undefined && isAwaited(run) && this.#types.get(parent.type)?.category === 'workflow')
+      this.#addLink(name, `${parent.type}/${parent.id}`)
+    if (messages.length === 0 && nextSender(run) >= 0) yield 'it has a message to send, but its outbox is empty'
+    for (const node of nodesOf(run)) {
+      if (node.status === 'running' && node.isSent && !messages.some((message) => message.node === numberOf(run, node)))
+        yield `${node.name} waits for a command that is not in the outbox`
+    }
+  }
+
+  async *finish(): AsyncGenerator<string> {
+    for (const [childName, parentName] of this.#unmatched) {
+      const parent = await this.#read(parentName)
+      // A terminated parent may have more messages to send than its outbox holds.
+      const isTerminating = parent.run?.status === 'terminated' && parent.messages.length > 0
+      if (isTerminating || parent.messages.some(({ type, to }) => `${type}/${to}` === childName)) continue
+      const child = await this.#read(childName)
+      const isOpen = child.run !== undefined && !isFinished(child.run.status)
+      if (!awaitedChildren(parent).includes(childName)) {
+        if (isOpen && isAwaited(child.run!))
+          yield `${childName}: it is open, but its parent ${parentName} does not wait for it`
+      } else if (
+        !isOpen &&
+        child.messages.length === 0 &&
+        awaitedChildren(await this.#read(parentName)).includes(childName)
+      )
+        yield `${parentName}: it waits for ${childName}, which will never report`
+    }
+  }
+
+  #addLink(child: string, parent: string): void {
+    if (!this.#unmatched.delete(child)) this.#unmatched.set(child, parent)
+  }
+
+  async #read(name: string): Promise<StoredRun> {
+    const [type = ''] = name.split('/', 1)
+    const id = name.slice(type.length + 1)
+    const key: EntityKey = { shard: [this.#app, type, shardNumber(id, this.#types.get(type)?.shards ?? 1)], id }
+    const { tail } = await readEntity(this.#db, key)
+    const { state, pending } = new EntityMachine(genericWorkflow(type), key, tail, appLimits)
+    return { name, ...(state as RunEntityState), messages: [...pending.messages.values()] }
+  }
+}
+
+/** A late result can reopen a child that has already reported its end. */
+function isAwaited(run: RunState): boolean {
+  return !isFinished(run.status) && !nodesOf(run).some(({ hasLateResult }) => hasLateResult)
+}
+
+function awaitedChildren({ name, run }: StoredRun): string[] {
+  if (run === undefined || isFinished(run.status)) return []
+  return nodesOf(run).flatMap((node) =>
+    (node.children?.open ?? []).map((child) => `${node.spec.target}/${childId(name, run, numberOf(run, node), child)}`),
+  )
+}

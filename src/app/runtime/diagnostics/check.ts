@@ -1,0 +1,343 @@
+import type { Entry, Holdfast } from '../../../client/types.js'
+import { APP_KEY_TAG } from '../../../common/base/app-keys.js'
+import { expectOptions, notFound } from '../../../common/base/arguments.js'
+import type { AppDefinitions } from '../../model/app-types.js'
+import {
+  DEFINITION_OPTION_TYPES,
+  definitionsIn,
+  type EntityDefinition,
+  expectName,
+  listedDefinitions,
+} from '../../model/entity/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import {
+  type Commit,
+  type DeadLetterMessage,
+  type EntityFailure,
+  entityName,
+  type PendingMessage,
+  type RowKey,
+  type ShardIndex,
+  type ShardKey,
+  type ShardRecord,
+  type Snapshot,
+  type Suspension,
+  shardNumber,
+  shardOfRow,
+} from '../../model/entity/rows.js'
+import type { Message } from '../../model/entity/types.js'
+import { scheduler } from '../../model/schedule/scheduler.js'
+import { positionOfKey } from '../../model/workflow/output-rows.js'
+import type { RunEntityState } from '../../model/workflow/run.js'
+import { genericWorkflow } from '../../model/workflow/workflow.js'
+import { readAppRegistry } from '../routing/directory.js'
+import { describeEntityFailure, timerLabel } from '../storage/inspect/failures.js'
+import { genericLimiter } from '../storage/inspect/limits.js'
+import { IntentCheck } from './check-intents.js'
+import { JournalCheck } from './check-journals.js'
+import { LargeValueCheck } from './check-large-values.js'
+import { LogCheck } from './check-log.js'
+import { OutputCheck } from './check-output.js'
+import { RunIndexCheck } from './check-run-index.js'
+import { RunLinkCheck } from './check-run-links.js'
+
+/**
+ * The options of {@link check}. For each listed definition, snapshots are also compared with a replay of the events.
+ */
+export interface CheckOptions extends AppDefinitions {
+  /**
+   * Called for each entity, so that you can check your own invariants. All entities are read from one snapshot.
+   */
+  readonly onEntity?: ((entity: CheckedEntity) => void) | undefined
+}
+
+/** An entity as {@link check} read it from the store. */
+export interface CheckedEntity {
+  /** The name of the entity type. */
+  readonly type: string
+  /** The entity's id. */
+  readonly id: string
+  /** False if only a log remains, because the entity was deleted or none of its commands has succeeded. */
+  readonly exists: boolean
+  /** The revision of the entity's last commit. */
+  readonly revision: number
+  /** The current state, or undefined if the entity's definition was not passed to `check`. */
+  readonly state: unknown
+  /** The messages in the entity's outbox. If a receiver has already run one, its `id` is in that receiver's `calls`. */
+  readonly messages: readonly (Message & { readonly id: string })[]
+  /** Maps the id of each call in the retained history to the revision of its commit. */
+  readonly calls: ReadonlyMap<string, number>
+  /** The ids in `calls` that were rejected or failed, and so changed nothing. */
+  readonly rejected: ReadonlySet<string>
+}
+
+/** The findings of {@link check}. */
+export interface CheckResult {
+  /** The number of entities checked, including workflow runs and consumer partitions. */
+  entities: number
+  /** The number of commits checked. */
+  commits: number
+  /** Inconsistencies in the stored data. At most 1,000 are listed. */
+  readonly problems: string[]
+  /**
+   * What needs an operator: suspended entities, stuck runs and messages, and dead letters. At most 1,000 are listed.
+   */
+  readonly warnings: string[]
+}
+
+const LINES_MAX = 1_000
+const STUCK_MS = 20_000
+
+/**
+ * Verifies the stored data of an app, which may be running. It reads all retained history and checks that:
+ * - logs have no gaps, no call ran twice, and no timer fired early or twice;
+ * - snapshots match their logs;
+ * - the timer index covers all pending timers and messages;
+ * - every checkpoint of a live state belongs to an entity that exists;
+ * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
+ * - the journals of durable functions are complete, and none outlives its run;
+ * - the rows of a transaction step exist only until its outcome is known;
+ * - the large values of runs exist, and none is left over from a run that is gone;
+ * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
+ *
+ * @throws HoldfastError `NOT_FOUND` if there is no such app.
+ * @example
+ * ```ts
+ * const { problems } = await check(db, 'site', { entities: [Counter] })
+ * ```
+ */
+export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
+  expectName('app', app)
+  expectOptions(options, { ...DEFINITION_OPTION_TYPES, onEntity: 'a function or undefined' })
+  const definitions = new Map(definitionsIn(listedDefinitions(options)))
+  for (const builtIn of [scheduler, genericLimiter]) definitions.set(builtIn.type, builtIn)
+  const { entityTypes, hosts } = await readAppRegistry(db, app)
+  const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
+  if (entityTypes.size === 0) throw notFound('app', app, 'the name of an app that a host has opened')
+  const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
+  const links = new RunLinkCheck(db, app, entityTypes)
+  const largeValues = new LargeValueCheck({ db, app, entityTypes })
+  let shard = null as ShardCheck | null
+  // The end key has a number in the position of the type name, because numbers sort after all strings.
+  const span = { start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]] }
+  await db.snapshot(span, async (view) => {
+    for await (const row of view.scan({ ...span, reverse: true })) {
+      const key = shardOfRow(row.key as RowKey)
+      const [, type, number] = key
+      const stored = entityTypes.get(type)
+      if (stored === undefined) continue
+      if (shard?.key[1] !== type || shard.key[2] !== number) {
+        shard?.finish()
+        const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)
+        shard = new ShardCheck(key, {
+          shards: stored.shards,
+          definition,
+          onEntity: options.onEntity,
+          result,
+          nowMs,
+          links,
+          largeValues,
+        })
+      }
+      shard.addRow(row)
+    }
+  })
+  shard?.finish()
+  // The links are checked by loading runs, which needs intact logs.
+  if (result.problems.length > 0) return result
+  await appendLines(result.problems, links.finish())
+  await appendLines(result.problems, largeValues.problems())
+  await appendLines(result.warnings, largeValues.warnings(nowMs))
+  return result
+}
+
+async function appendLines(lines: string[], more: AsyncIterable<string>): Promise<void> {
+  for await (const line of more) {
+    if (lines.length >= LINES_MAX) return
+    lines.push(line)
+  }
+}
+
+interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
+  readonly shards: number
+  /** The time of the latest host heartbeat. */
+  readonly nowMs: number
+  readonly definition: EntityDefinition | undefined
+  readonly result: CheckResult
+  readonly links: RunLinkCheck
+  readonly largeValues: LargeValueCheck
+}
+
+/**
+ * Verifies one shard. Rows arrive in descending key order: indexes, each log from oldest to newest, the shard record.
+ */
+class ShardCheck {
+  readonly key: ShardKey
+  readonly #context: CheckContext
+  readonly #listed = new Set<string>()
+  readonly #checkpointed = new Set<string>()
+  readonly #inRetentionIndex = new Set<string>()
+  readonly #timerIndex = new Map<string, number>()
+  readonly #overflowRows = new Map<string, PendingMessage[][]>()
+  readonly #failures = new Map<string, readonly EntityFailure[]>()
+  readonly #runIndexes = new RunIndexCheck()
+  readonly #outputs = new OutputCheck((id, problem) => this.#report('problems', id, problem))
+  readonly #journals = new JournalCheck()
+  readonly #intents = new IntentCheck()
+  #record: ShardRecord | undefined
+  #log: LogCheck | null = null
+  #newestVersion = 0
+  #recordVersion = 0
+
+  constructor(key: ShardKey, context: CheckContext) {
+    this.key = key
+    this.#context = context
+  }
+
+  addRow({ key, value, version }: Entry): void {
+    const [, id, ...rest] = key as RowKey
+    if (id !== this.#log?.key.id) this.#finishLog()
+    try {
+      if (id === undefined) [this.#record, this.#recordVersion] = [value as ShardRecord, version]
+      else if (typeof id !== 'string') this.#addIndexRow((id as [ShardIndex])[0], rest, value)
+      else if (rest.length === 0) {
+        const { quarantined, reason } = value as Suspension
+        this.#report('warnings', id, `${quarantined ? 'has quarantined inputs' : 'suspended'}: ${reason}`)
+      } else this.#addLogRow(id, rest, value, version)
+    } catch (error) {
+      this.#report('problems', String(id), `the row ${rest.join()} is malformed: ${messageOf(error)}`)
+    }
+  }
+
+  finish(): void {
+    this.#finishLog()
+    for (const id of new Set([
+      ...this.#listed,
+      ...this.#checkpointed,
+      ...this.#timerIndex.keys(),
+      ...this.#overflowRows.keys(),
+      ...this.#outputs.idsWithoutLog,
+    ]))
+      this.#report('problems', id, 'it has no log')
+    for (const id of this.#journals.remainingIds) this.#report('problems', id, 'it has a journal, but no log')
+    for (const id of this.#intents.remainingIds) this.#report('problems', id, 'it has an intent row, but no log')
+    for (const problem of this.#runIndexes.finish(this.#record))
+      this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
+    if (this.#newestVersion > this.#recordVersion) {
+      this.#report('problems', '*', `shard ${this.key[2]} has rows that were written without updating the shard record`)
+    }
+  }
+
+  #checkTimers(id: string, timers: Iterable<[name: string, dueMs: number]>): void {
+    const [name] = [...timers].find(([each, dueMs]) => this.#isStuck(id, 'timer', each, dueMs)) ?? []
+    if (name === undefined) return
+    const cause = this.#errorOf(id, 'timer', name) ?? 'its handler fails, or no host runs the entity'
+    this.#report('warnings', id, `the ${timerLabel(name)} is overdue: ${cause}`)
+  }
+
+  /** A recorded failure counts at any age, because the age is unknown while the app has no host, as when it sleeps. */
+  #isStuck(id: string, kind: EntityFailure['kind'], subject: string, sinceMs: number): boolean {
+    return this.#context.nowMs - sinceMs > STUCK_MS || this.#errorOf(id, kind, subject) !== undefined
+  }
+
+  #errorOf(id: string, kind: EntityFailure['kind'], subject: string): string | undefined {
+    return this.#failures.get(id)?.find((each) => each.kind === kind && each.subject === subject)?.error
+  }
+
+  #addIndexRow(index: ShardIndex, rest: RowKey, value: unknown): void {
+    const id = rest[index === 'timers' ? 1 : 0] as string
+    if (index === 'all') this.#listed.add(id)
+    else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
+    else if (index === 'live') this.#checkpointed.add(id)
+    else if (index === 'journal') this.#journals.addRow(rest, value)
+    else if (index === 'intents') this.#intents.addRow(rest)
+    else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
+    else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
+    else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
+    else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
+    else if (index === 'timers') {
+      if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two timer index entries')
+      this.#timerIndex.set(id, rest[0] as number)
+    } else if (index === 'outbox') {
+      if (!this.#overflowRows.has(id)) this.#overflowRows.set(id, [])
+      this.#overflowRows.get(id)!.push(value as PendingMessage[])
+    } else if (index === 'deadLetters') {
+      const { message, reason } = value as DeadLetterMessage
+      this.#report('warnings', id, `${describe(message)} was dead-lettered: ${reason}`)
+    }
+  }
+
+  #addLogRow(id: string, [negatedRevision, state]: RowKey, value: unknown, version: number): void {
+    const { definition, result } = this.#context
+    this.#log ??= new LogCheck({ shard: this.key, id }, definition, (text) => this.#report('problems', id, text))
+    this.#newestVersion = Math.max(this.#newestVersion, version)
+    if (state !== undefined) return this.#log.addSnapshot(-(negatedRevision as number), value as Snapshot)
+    result.commits++
+    this.#log.addCommit(-(negatedRevision as number), value as Commit)
+  }
+
+  #finishLog(): void {
+    const log = this.#log
+    if (log === null) return
+    this.#log = null
+    const { shards, onEntity, result, links } = this.#context
+    const { id } = log.key
+    log.addOverflow(this.#overflowRows.get(id)?.flat() ?? [])
+    this.#overflowRows.delete(id)
+    const { pending, revision, calls, rejected } = log
+    const report = (problem: string) => this.#report('problems', id, problem)
+    const { state, listing = null } = log.finish() ?? {}
+    const wakeAt = this.#timerIndex.get(id) ?? null
+    const firstMs = pending?.requiredWakeAt(1) ?? null
+    this.#timerIndex.delete(id)
+    if (shardNumber(id, shards) !== this.key[2]) report(`it does not belong in shard ${this.key[2]}`)
+    if (listing?.status === 'stuck') this.#report('warnings', id, 'the run is stuck')
+    if (listing !== null) this.#runIndexes.expect(id, listing)
+    else if (this.#listed.delete(id) !== log.exists)
+      report(log.exists ? 'it is missing from the index' : 'it does not exist, but is in the index')
+    if (this.#checkpointed.delete(id) && !log.exists) report('it does not exist, but has a live state')
+    if (!log.exists && !this.#inRetentionIndex.has(id)) report('it does not exist, but its log will never be purged')
+    if (firstMs !== null && (wakeAt === null || wakeAt > firstMs))
+      report('its timer index entry is missing, or later than its pending work')
+    else if (pending !== null && wakeAt !== pending.wakeAt)
+      report(`its timer index entry is at ${wakeAt}, but its log says ${pending.wakeAt}`)
+    this.#checkTimers(id, pending?.timers ?? [])
+    for (const failure of this.#failures.get(id) ?? [])
+      if (failure.kind === 'presence' || failure.kind === 'tick')
+        this.#report('warnings', id, describeEntityFailure(failure))
+    const messages = [...(pending?.messages.values() ?? [])]
+    const run = listing && (state as RunEntityState).run
+    if (run) this.#context.largeValues.add(entityName(log.key), run)
+    if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
+    this.#outputs.addLog(id, revision, run ?? undefined)
+    for (const problem of this.#journals.finish(id, run ?? undefined)) report(problem)
+    for (const problem of this.#intents.finish(id, run ?? undefined)) report(problem)
+    const oldest = messages.find(({ type, to, issuedAt }) => this.#isStuck(id, 'outbox', `${type}/${to}`, issuedAt))
+    if (oldest !== undefined) {
+      const cause = this.#errorOf(id, 'outbox', `${oldest.type}/${oldest.to}`) ?? 'the log of its host says why'
+      this.#report('warnings', id, `${describe(oldest)} is not delivered yet; ${cause}`)
+    }
+    const loadError = this.#errorOf(id, 'load', '')
+    if (loadError !== undefined) this.#report('warnings', id, loadError)
+    if (log.exists) result.entities++
+    onEntity?.({
+      type: this.key[1],
+      id,
+      exists: log.exists,
+      revision,
+      state,
+      calls,
+      rejected,
+      messages,
+    })
+  }
+
+  #report(list: 'problems' | 'warnings', id: string, text: string): void {
+    const lines = this.#context.result[list]
+    if (lines.length < LINES_MAX) lines.push(`${entityName({ shard: this.key, id })}: ${text}`)
+  }
+}
+
+function describe({ name, type, to, revision }: PendingMessage): string {
+  return `the message ${name} to ${type}/${to} of commit ${revision}`
+}

@@ -1,0 +1,259 @@
+/**
+ * Finds what needs an operator's attention, for the console and the CLI. It reads only shard records and the indexes of
+ * problems, so its cost depends on the number of shards, and not on the number of entities.
+ */
+import type { Holdfast } from '../../../client/types.js'
+import type { EntityCategory } from '../../model/entity/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import {
+  type EntityTypeRow,
+  type FailureKind,
+  keys,
+  type RowKey,
+  type ShardKey,
+  type ShardRecord,
+  type Suspension,
+  shardNumber,
+} from '../../model/entity/rows.js'
+import { readConsumerProgress } from '../storage/inspect/consumers.js'
+import { readDeadLetters } from '../storage/inspect/dead-letters.js'
+import { describeEntityFailure, listFailures } from '../storage/inspect/failures.js'
+import {
+  COUNTED_ROWS_MAX,
+  readIndexKeys,
+  readShardRecords,
+  type StoredEntityType,
+  shardsOf,
+} from '../storage/inspect/lists.js'
+import { readStuckReason, searchRuns } from '../storage/inspect/runs.js'
+import { readSchedules } from '../storage/inspect/schedules.js'
+
+const CONCURRENT_SHARDS = 32
+
+/** The name of each kind of problem that is counted, in the singular and the plural. */
+const NAMES = {
+  timer: ['entity with a failing timer', 'entities with failing timers'],
+  tick: ['entity with a failing tick', 'entities with failing ticks'],
+  presence: ['entity with a failing presence handler', 'entities with failing presence handlers'],
+  load: ['entity that cannot be loaded', 'entities that cannot be loaded'],
+  suspended: ['suspended entity', 'suspended entities'],
+  outbox: ['blocked outbox', 'blocked outboxes'],
+  deadLetter: ['dead letter', 'dead letters'],
+  stuckRun: ['stuck run', 'stuck runs'],
+  consumerLag: ['commit of lag', 'commits of lag'],
+  failedCommit: ['commit that cannot be consumed', 'commits that cannot be consumed'],
+  missedCommit: ['missed commit', 'missed commits'],
+  schedule: ['failing schedule', 'failing schedules'],
+} as const
+
+export type ProblemKind = keyof typeof NAMES | 'deployment' | 'noHost' | 'unchecked'
+
+/** All problems of one kind in one entity type, workflow or consumer, or a problem of the app as a whole. */
+export interface Problem {
+  /** `unchecked` means that reading has failed, so there may be other problems. */
+  readonly kind: ProblemKind
+  readonly app: string
+  readonly type?: string
+  readonly category?: EntityCategory
+  readonly count: number
+  /** Counting has stopped, so `count` is a lower bound. */
+  readonly isPartial?: boolean
+  /** One of the affected entities, runs or schedules. `cause` is about this one. */
+  readonly id?: string
+  readonly cause: string
+  /** Says what is wrong with a deployment, such as `crashing`. */
+  readonly title?: string
+}
+
+export interface ProblemQuery {
+  readonly db: Holdfast
+  readonly nowMs: number
+  /** Once it aborts, whatever has not been read yet is reported as `unchecked`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+type RegisteredType = StoredEntityType & EntityTypeRow
+type Finding = Omit<Problem, 'app' | 'type' | 'category'>
+type Records = readonly (ShardRecord | undefined)[]
+type Check = (query: ProblemQuery, type: RegisteredType, records: Records) => Promise<Finding[]>
+
+const COMMON_CHECKS = [findFailures('load'), findSuspended, findFailures('outbox')]
+const CHECKS: Record<EntityCategory, readonly Check[]> = {
+  entity: [findFailures('timer'), findFailures('tick'), findFailures('presence'), ...COMMON_CHECKS, findDeadLetters],
+  workflow: [findStuckRuns, ...COMMON_CHECKS],
+  consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
+  scheduler: [findFailingSchedules, ...COMMON_CHECKS],
+  limiter: COMMON_CHECKS,
+}
+
+/**
+ * Returns the problems of one entity type, workflow or consumer. It never throws. `lacksHost` says that no host runs the
+ * type, and that none will be started.
+ */
+export async function readTypeProblems(
+  query: ProblemQuery,
+  stored: RegisteredType,
+  lacksHost = false,
+): Promise<Problem[]> {
+  const { app, type, category } = stored
+  const records = readShardRecords(query.db, stored)
+  const checks = lacksHost ? [findWaitingWork, ...CHECKS[category]] : CHECKS[category]
+  const results = await Promise.all(
+    checks.map((check) => orUnchecked(query, async () => check(query, stored, await records))),
+  )
+  const findings = results.flat()
+  const found = findings.filter(({ kind }) => kind !== 'unchecked')
+  const unchecked = findings.filter(({ kind }) => kind === 'unchecked').slice(0, 1)
+  return [...found, ...unchecked].map((finding) => ({ app, type, category, ...finding }))
+}
+
+/** Makes a read that fails or is too slow a finding of its own, so that it neither hides others nor passes for health. */
+export async function orUnchecked<T>({ signal }: ProblemQuery, read: () => Promise<T[]>): Promise<(T | Finding)[]> {
+  try {
+    return await unlessAborted(read(), signal)
+  } catch (error) {
+    return [
+      { kind: 'unchecked', count: 1, cause: signal?.aborted ? 'the store did not answer in time' : messageOf(error) },
+    ]
+  }
+}
+
+/** Stops waiting for a read when the signal aborts. The read itself ends at the client's timeout. */
+export function unlessAborted<T>(read: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return read
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal.reason)
+    if (signal.aborted) abort()
+    signal.addEventListener('abort', abort)
+    read.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
+  })
+}
+
+/** Returns a phrase such as "4 dead letters". */
+export function problemTitle({ kind, count, isPartial, category, title }: Problem): string {
+  if (kind === 'deployment') return title!
+  if (kind === 'noHost') return 'no host'
+  if (kind === 'unchecked') return 'could not be checked'
+  const name: string = NAMES[kind][count === 1 ? 0 : 1]
+  const noun = category === 'workflow' ? 'run' : category === 'consumer' ? 'partition' : null
+  const text = noun === null ? name : name.replace('entity', noun).replace('entities', `${noun}s`)
+  return `${count.toLocaleString('en')}${isPartial ? '+' : ''} ${text}`
+}
+
+function findFailures(kind: FailureKind): Check {
+  return async ({ db }, type, records) => {
+    const count = sum(records.map((record) => record?.failures?.[kind] ?? 0))
+    const first = count === 0 ? undefined : await firstOf(listFailures(db, type, kind))
+    if (first === undefined) return []
+    const isPartial = records.some((record) => sum(Object.values(record?.failures ?? {})) >= COUNTED_ROWS_MAX)
+    return [{ kind, count, isPartial, id: first.id, cause: describeEntityFailure(first.failure) }]
+  }
+}
+
+async function findSuspended(query: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
+  const { first, ...counted } = await countRows(query, type, records, 'suspended')
+  if (first === undefined) return []
+  const id = first[2] as string
+  const shard: ShardKey = [type.app, type.type, shardNumber(id, type.shards)]
+  const suspension = await query.db.get<Suspension>(keys.entity({ shard, id }))
+  return [{ kind: 'suspended', ...counted, id, cause: suspension?.reason ?? 'it has just been resumed' }]
+}
+
+async function findDeadLetters(query: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
+  const { first, ...counted } = await countRows(query, type, records, 'deadLetters')
+  // No message has revision 0, so the list starts at the sender's first dead letter.
+  const letter = first && (await firstOf(readDeadLetters(query.db, type, { after: `${type.type}/${first[2]}#0.0` })))
+  if (letter === undefined) return []
+  const cause = `${letter.name} to ${letter.type}/${letter.to} failed: ${letter.reason}`
+  return [{ kind: 'deadLetter', ...counted, id: letter.from, cause }]
+}
+
+async function findStuckRuns({ db }: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
+  const count = sum(records.map((record) => record?.counts?.stuck ?? 0))
+  const run = count === 0 ? undefined : await firstOf(searchRuns(db, type, ['stuck'], { limit: 1 }))
+  return run === undefined ? [] : [{ kind: 'stuckRun', count, id: run.id, cause: await readStuckReason(db, type, run) }]
+}
+
+async function findConsumerProblems({ db, nowMs }: ProblemQuery, type: RegisteredType): Promise<Finding[]> {
+  const { status, isLaggingAt } = await readConsumerProgress(db, type)
+  const { source, lag, missed, deadLetters } = status
+  const [failed] = deadLetters
+  const findings: Finding[] = []
+  if (failed !== undefined) {
+    const count = sum(deadLetters.map(({ commits }) => commits))
+    findings.push({
+      kind: 'failedCommit',
+      count,
+      cause: `revision ${failed.revision} of ${source}/${failed.id}: ${failed.error}`,
+    })
+  }
+  if (isLaggingAt(nowMs)) {
+    const cause = `it is not keeping up with ${source}; its handler is slow, or no host runs it`
+    findings.push({ kind: 'consumerLag', count: lag - missed, cause })
+  }
+  if (missed > 0)
+    findings.push({
+      kind: 'missedCommit',
+      count: missed,
+      cause: `commits of ${source} expired before it had read them`,
+    })
+  return findings
+}
+
+async function findFailingSchedules({ db }: ProblemQuery, { app }: RegisteredType): Promise<Finding[]> {
+  const failing = (await readSchedules(db, app)).filter(
+    ({ isPaused, lastRun }) => !isPaused && lastRun?.status === 'failed',
+  )
+  const [first] = failing
+  if (first === undefined) return []
+  const cause = `its last run has failed: ${first.lastRun!.error ?? 'see the run'}`
+  return [{ kind: 'schedule', count: failing.length, id: first.name, cause }]
+}
+
+/** Having no host is a problem only while there is work to do. A consumer's work shows as lag. */
+async function findWaitingWork(query: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
+  const finding = (work: string): Finding[] => [
+    { kind: 'noHost', count: 1, cause: `no running host has its code, so ${work}` },
+  ]
+  if (records.some((record) => record?.counts?.running)) return finding('its open runs cannot continue')
+  for (const shards of usedShards(query, type, records)) {
+    const firstTimers = await Promise.all(shards.map((shard) => readIndexKeys(query.db, shard, 'timers', 1)))
+    if (firstTimers.flat().some(([, , ms]) => (ms as number) <= query.nowMs))
+      return finding('timers or messages that are due have to wait')
+  }
+  return []
+}
+
+/** Counts the rows of an index up to about `COUNTED_ROWS_MAX`, and returns the first key. */
+async function countRows(
+  query: ProblemQuery,
+  type: RegisteredType,
+  records: Records,
+  index: 'suspended' | 'deadLetters',
+) {
+  const found: RowKey[] = []
+  for (const shards of usedShards(query, type, records)) {
+    const rows = await Promise.all(shards.map((shard) => readIndexKeys(query.db, shard, index)))
+    found.push(...rows.flat())
+    if (found.length >= COUNTED_ROWS_MAX) return { count: COUNTED_ROWS_MAX, isPartial: true, first: found[0] }
+  }
+  return { count: found.length, first: found[0] }
+}
+
+/** Yields the shards that have ever been claimed, in groups that may be read concurrently. */
+function* usedShards({ signal }: ProblemQuery, type: RegisteredType, records: Records): Generator<ShardKey[]> {
+  const shards = shardsOf(type).filter(([, , number]) => records[number] !== undefined)
+  while (shards.length > 0) {
+    signal?.throwIfAborted()
+    yield shards.splice(0, CONCURRENT_SHARDS)
+  }
+}
+
+async function firstOf<T>(items: AsyncIterable<T>): Promise<T | undefined> {
+  for await (const item of items) return item
+  return undefined
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((a, b) => a + b, 0)
+}

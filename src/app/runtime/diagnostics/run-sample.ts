@@ -1,0 +1,38 @@
+import type { Holdfast } from '../../../client/types.js'
+import { keys, type RowKey } from '../../model/entity/rows.js'
+import type { RunSummary } from '../../model/workflow/run-types.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from '../storage/inspect/lists.js'
+import { compareRuns, decodeIndexEntry, OPEN_STATUSES } from '../storage/inspect/runs.js'
+
+const SCAN_CONCURRENCY = 16
+
+/**
+ * Returns the ids of the `count` oldest and the `count` newest open runs, in turns from both ends. A run's age is that of
+ * its status. Some of the runs may have ended meanwhile.
+ */
+export async function sampleOpenRuns(db: Holdfast, workflow: StoredEntityType, count: number): Promise<string[]> {
+  const records = await readShardRecords(db, workflow)
+  const found = new Map<string, RunSummary>()
+  const add = (run: RunSummary) => OPEN_STATUSES.includes(run.status) && found.set(run.id, run)
+  for (const record of records)
+    for (const entry of record?.bufferedEntries ?? []) if (entry[0] === 'status') add(decodeIndexEntry(entry))
+  const prefixes = shardsOf(workflow)
+    .flatMap((shard) =>
+      OPEN_STATUSES.filter((status) => records[shard[2]]?.counts?.[status]).map((status) =>
+        keys.index(shard, 'status', status),
+      ),
+    )
+    .values()
+  const scanRemaining = async () => {
+    for (const prefix of prefixes) {
+      for (const reverse of [false, true]) {
+        for await (const { key } of db.scan({ prefix, reverse, limit: count, keysOnly: true }))
+          add(decodeIndexEntry(key as RowKey))
+      }
+    }
+  }
+  await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, scanRemaining))
+  const oldestFirst = [...found.values()].sort(compareRuns)
+  const ends = oldestFirst.slice(0, count).flatMap(({ id }, index) => [id, oldestFirst.at(-1 - index)!.id])
+  return [...new Set(ends)]
+}

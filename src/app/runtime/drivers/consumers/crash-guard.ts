@@ -1,0 +1,107 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { CommitId, PartitionContext, PartitionState } from '../../../model/consumer/partition.js'
+import type { Shard } from '../../owner/shard.js'
+
+/** The number of crashes after which a single commit is quarantined. */
+const CRASHES_MAX = 3
+/** A batch that has crashed is split into batches of at most this size. One of this size is split into single commits. */
+const SUSPECT_BATCH_SIZE = 32
+/** A quarantine expires, because the code may have been fixed, or other code may have caused the crashes. */
+const QUARANTINE = { initialMs: 15_000, factor: 8, maxMs: 86_400_000 }
+const HOSTS_KEPT = 10
+const SILENT_HOST_POLL_MS = 200
+
+interface GuardedPartition {
+  state(): Promise<PartitionState>
+  commit(record: (ctx: PartitionContext) => void): Promise<void>
+  /** Waits for at most `ms`. Throws once this host no longer owns the partition. */
+  wait(ms: number): Promise<void>
+}
+
+/**
+ * Stops the crash loop that results when a consumer's handler kills its process on one particular commit.
+ *
+ * After such a crash, that commit is in the first batch of the partition's next owner. So every new owner is on
+ * *probation* until it has consumed one batch: it stores a record before each call of the handler, and clears it
+ * afterwards. A leftover record from an unreachable host counts as a crash. A commit with too many crashes is
+ * *quarantined*: it is dead-lettered, and not retried for a while.
+ *
+ * Most crashes have nothing to do with the handler, and each call on probation costs three writes. So only the commits of
+ * the unfinished call are suspected, and they are split in two steps.
+ */
+export class CrashGuard {
+  readonly #shard: Shard
+  readonly #partition: GuardedPartition
+  #isOnProbation = true
+  #hasHandledNewCommit = false
+  /** How many of the next commits were in a batch that crashed, and the size of the batches to retry them in. */
+  #suspicion: { commits: number; readonly batchSize: number } | null = null
+  /** For each dead-lettered entity, the last revision that was handled without a crash. Retrying it needs no record. */
+  readonly #survived = new Map<string | null, number>()
+
+  constructor(shard: Shard, partition: GuardedPartition) {
+    this.#shard = shard
+    this.#partition = partition
+  }
+
+  /** Calls `handle`, or returns an error instead if the commits must be split up or dead-lettered. */
+  async run<T>(commits: readonly CommitId[], handle: () => Promise<T>): Promise<T | HoldfastError> {
+    const [first] = commits
+    if (first === undefined) return handle()
+    const id = commits.length === 1 ? first.id : null
+    const { unfinished, deadLetters } = await this.#partition.state()
+    const isDeadLetter = deadLetters.some((each) => each.id === id)
+    if (isDeadLetter ? this.#survived.get(id) === first.revision : !this.#isOnProbation) return handle()
+    const { router, ports } = this.#shard.host
+    const self = router.directory.self!
+    // A partition leaves a blocked host long before the watchdog kills it, so an endless loop would block every host.
+    const mayBeBlocked = (host: string) => router.responsiveLink(host) === null && router.mayBeWorking(host)
+    while (unfinished.some(({ hosts }) => hosts.some(mayBeBlocked))) await this.#partition.wait(SILENT_HOST_POLL_MS)
+    const { hosts = [], at = 0 } = unfinished.find((each) => each.id === id) ?? {}
+    const others = hosts.filter((host) => host !== self)
+    const isLost = (host: string) => host !== self && router.responsiveLink(host) === null
+    const crashes = others.filter(isLost).length
+    this.#suspicion ??= suspicionOf(unfinished.find((each) => each.id === null && each.hosts.some(isLost)))
+    const suspicion = this.#suspicion
+    // A quarantine can expire only once the commit is dead-lettered. Otherwise slow restarts could outlast it each
+    // time, and the partition would never get past the commit.
+    const elapsedMs = isDeadLetter ? this.#shard.nowMs() - at : 0
+    if (
+      id === null ? suspicion.commits > 0 && commits.length > suspicion.batchSize : isQuarantined(crashes, elapsedMs)
+    ) {
+      const advice = 'check whether the handler crashes or blocks the process'
+      return new HoldfastError('COMMAND_FAILED', `${crashes} hosts were lost while handling this commit; ${advice}`)
+    }
+    await this.#partition.commit((ctx) =>
+      ctx.emit('callStarted', { id, hosts: [...others, self].slice(-HOSTS_KEPT), at: ctx.nowMs, size: commits.length }),
+    )
+    const result = await handle()
+    await this.#partition.commit((ctx) => ctx.emit('callsCleared', [id]))
+    if (this.#survived.size > ports.limits.deadLetterEntitiesMax) this.#survived.clear()
+    if (isDeadLetter) this.#survived.set(id, first.revision)
+    if (deadLetters.some((each) => each.id === first.id)) return result
+    this.#hasHandledNewCommit = true
+    suspicion.commits -= commits.length
+    return result
+  }
+
+  /** Ends the probation, and forgets all unfinished calls except those of dead letters. */
+  async onBatchConsumed(): Promise<void> {
+    if (!this.#isOnProbation || !this.#hasHandledNewCommit) return
+    this.#isOnProbation = false
+    const { unfinished, deadLetters } = await this.#partition.state()
+    const ids = unfinished.map(({ id }) => id).filter((id) => !deadLetters.some((each) => each.id === id))
+    if (ids.length > 0) await this.#partition.commit((ctx) => ctx.emit('callsCleared', ids))
+  }
+}
+
+/** The records of release 0.2.0 have no size. */
+function suspicionOf(crashed: PartitionState['unfinished'][number] | undefined) {
+  const commits = crashed === undefined ? 0 : (crashed.size ?? Number.POSITIVE_INFINITY)
+  return { commits, batchSize: commits > SUSPECT_BATCH_SIZE ? SUSPECT_BATCH_SIZE : 1 }
+}
+
+function isQuarantined(crashes: number, elapsedMs: number): boolean {
+  const { initialMs, factor, maxMs } = QUARANTINE
+  return crashes >= CRASHES_MAX && elapsedMs < Math.min(maxMs, initialMs * factor ** (crashes - CRASHES_MAX))
+}

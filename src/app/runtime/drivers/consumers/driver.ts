@@ -1,0 +1,361 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
+import {
+  type CommitId,
+  type DeadLetterRow,
+  type PartitionContext,
+  type PartitionState,
+  partitionId,
+} from '../../../model/consumer/partition.js'
+import type { EntityMachine, Step } from '../../../model/entity/machine.js'
+import { messageOf } from '../../../model/entity/outcome.js'
+import { type EntityTypeRow, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import { encode } from '../../../model/entity/values.js'
+import { rethrowExpiredScan } from '../../base/log.js'
+import type { AppPorts } from '../../base/ports.js'
+import { backoffMs, retryTransient } from '../../base/timing.js'
+import type { Activation, ShardDriver } from '../../owner/activation.js'
+import { FencedError } from '../../owner/fence.js'
+import type { Shard } from '../../owner/shard.js'
+import { CommitBuffer } from '../../storage/consumers/commit-buffer.js'
+import {
+  readOrigin,
+  type SourceItem,
+  SourceReader,
+  type StoredCommit,
+  sourceShards,
+} from '../../storage/consumers/source.js'
+import { CrashGuard } from './crash-guard.js'
+import { BatchEffects, runHandler } from './effects.js'
+
+const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
+const DEAD_LETTER_BACKOFF = { initialMs: 1_000, maxMs: 60_000 }
+const REGISTRATION_POLL_MS = 5_000
+/** How long a partition retries dead letters before it returns to new commits. */
+const DEAD_LETTER_TIME_SLICE_MS = 1_000
+/**
+ * Limits on one commit's effects. The rows must fit into one store batch, together with those of the messages.
+ */
+const COMMIT_MAX = { rows: 900, rowBytes: 1024 * 1024, messageBytes: 256 * 1024 }
+
+/**
+ * Runs one consumer partition on the host that owns it. It passes one batch at a time to the handler, and commits the
+ * effects with the new offset before it starts the next. Commits that keep failing are dead-lettered and retried
+ * between batches.
+ */
+export class PartitionDriver implements ShardDriver {
+  readonly #shard: Shard
+  readonly #ports: AppPorts
+  readonly #definition: ConsumerDefinition
+  readonly #id: string
+  readonly #crashGuard: CrashGuard
+  readonly #stop = new AbortController()
+  /**
+   * The dead-letter retry schedule: the monotonic time of the next retry, the rounds so far, and the entities remaining
+   * in this round.
+   */
+  #retry: { atMs: number; rounds: number; remaining?: string[] } = { atMs: Number.NEGATIVE_INFINITY, rounds: 0 }
+  #wake = () => {}
+  /** The partition's latest revision known to this driver. */
+  #revision: number | null = null
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+    this.#ports = shard.host.ports
+    this.#definition = shard.definition as ConsumerDefinition
+    this.#id = partitionId(shard.key[2], shard.definition.shards)
+    this.#crashGuard = new CrashGuard(shard, {
+      state: () => this.#state(),
+      commit: (record) => this.#commit(new BatchEffects(), [], record),
+      wait: (ms) => this.#waitUntil(this.#nowMs() + ms),
+    })
+  }
+
+  start(): void {
+    retryTransient(
+      this.#ports,
+      () => !this.#stop.signal.aborted,
+      () => this.#run().catch(rethrowExpiredScan),
+    ).catch(this.#shard.end)
+  }
+
+  stop(): void {
+    this.#stop.abort(new HoldfastError('CANCELLED', 'this host no longer owns the consumer partition'))
+    this.#wake()
+  }
+
+  onChange({ machine, committed }: Activation, step: Step | 'loaded'): void {
+    // The partition was evicted, and another host has advanced it since.
+    if (step === 'loaded' && committed > (this.#revision ?? committed)) throw new FencedError(undefined)
+    this.#revision = machine!.revision
+    if (step !== 'loaded' && step.commit.call !== undefined) this.#retry = { atMs: this.#nowMs(), rounds: 0 }
+    this.#wake()
+  }
+
+  /**
+   * The main loop. If reading the source fails, it is restarted from the committed offset. Any other error releases the
+   * shard.
+   */
+  async #run(): Promise<void> {
+    const shard = this.#shard
+    await this.#waitUntilRegistered()
+    if ((await this.#state()).offset === null) {
+      const key = keys.origin(shard.key, this.#definition.source.type, this.#definition.shards)
+      const origin = await shard.fetch(() => readOrigin(this.#ports.db, key))
+      await this.#commit(new BatchEffects(), [], (ctx) =>
+        ctx.emit('advanced', { ...origin, deadLetters: [], missed: 0 }),
+      )
+    }
+    const source = new SourceReader(
+      this.#ports,
+      this.#definition.type,
+      sourceShards(this.#definition, shard.key),
+      (await this.#state()).offset!,
+    )
+    const batches = new CommitBuffer(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
+    for (;;) {
+      await this.#maybeRetryDeadLetters()
+      if (batches.dueMs <= this.#nowMs()) {
+        await this.#consume(batches.take(), this.#definition.maxAttempts)
+        await this.#crashGuard.onBatchConsumed()
+      } else await this.#waitUntil(Math.min(batches.dueMs, this.#retry.atMs))
+    }
+  }
+
+  /**
+   * Leaves a deleted consumer idle, until a host that starts has registered it again. A deletion claims the shard after
+   * it has removed the registration, so one check after each claim is enough.
+   */
+  async #waitUntilRegistered(): Promise<void> {
+    const { type, shards, source } = this.#definition
+    const key = keys.entityTypes(this.#shard.key[0], type)
+    for (let checks = 0; ; checks++) {
+      const row = await this.#shard.fetch(() => this.#ports.db.get<EntityTypeRow>(key))
+      if (row?.source === source.type && row.shards === shards) return
+      const advice = 'remove it from the code, or restart this host to create it again'
+      if (checks === 0) this.#ports.logger.log('warn', `consumer ${type} has been deleted, and does not run; ${advice}`)
+      await this.#waitUntil(this.#nowMs() + REGISTRATION_POLL_MS)
+    }
+  }
+
+  /**
+   * Handles one batch, bisecting it on failure. Commits of an entity that already has dead letters are dead-lettered
+   * too, which preserves their order.
+   */
+  async #consume(items: readonly SourceItem[], maxAttempts: number): Promise<void> {
+    const deadLetters = new Set((await this.#state()).deadLetters.map(({ id }) => id))
+    const commits = items.flatMap(({ commit }) => commit ?? [])
+    const blocked = commits.filter(({ id }) => deadLetters.has(id))
+    const rows = blocked.map((commit) => this.#deadLetterRow(commit, null))
+    const result = await this.#attemptBatch(
+      commits.filter(({ id }) => !deadLetters.has(id)),
+      rows,
+      maxAttempts,
+    )
+    if (result instanceof BatchEffects) return this.#advance(items, result, rows, blocked)
+    if (commits.length > 1) {
+      const middle = items.findIndex(({ commit }) => commit === commits[commits.length >> 1])
+      await this.#consume(items.slice(0, middle), result.keepsAttempts ? maxAttempts : 1)
+      return this.#consume(items.slice(middle), result.keepsAttempts ? maxAttempts : 1)
+    }
+    const [commit] = commits as [StoredCommit]
+    if (this.#ports.limits.exceeds('deadLetterEntitiesMax', deadLetters.size + 1)) {
+      this.#warn(
+        commit,
+        `failed, and the partition is blocked because too many entities are dead-lettered: ${messageOf(result.error)}`,
+        result.error,
+      )
+      while (!(await this.#maybeRetryDeadLetters())) await this.#waitUntil(this.#retry.atMs)
+      return this.#consume(items, 1)
+    }
+    this.#warn(commit, `was dead-lettered: ${messageOf(result.error)}`, result.error)
+    if (deadLetters.size === 0) this.#retry = { atMs: this.#nowMs() + DEAD_LETTER_BACKOFF.initialMs, rounds: 1 }
+    await this.#advance(items, new BatchEffects(), [this.#deadLetterRow(commit, messageOf(result.error))], commits)
+  }
+
+  async #advance(
+    items: readonly SourceItem[],
+    effects: BatchEffects,
+    rows: RowWrite[],
+    deadLetters: readonly CommitId[],
+  ): Promise<void> {
+    const positions = Object.fromEntries(items.flatMap(({ position }) => (position ? [position] : [])))
+    const missed = items.reduce((sum, item) => sum + (item.missed ?? 0), 0)
+    await this.#commit(effects, rows, (ctx) => {
+      const { watchCursor = ctx.state.offset!.watchCursor } =
+        items.findLast((item) => item.watchCursor !== undefined) ?? {}
+      ctx.emit('advanced', { watchCursor, positions, deadLetters: deadLetters.map(({ id }) => id), missed })
+    })
+    if (missed === 0) return
+    const { type, source } = this.#definition
+    const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted after its retentionHold`
+    const advice = `Repair its output, then run: holdfast consumer acknowledge ${type} --app ${this.#shard.key[0]}`
+    this.#ports.logger.log('error', `${what}. ${advice}`)
+  }
+
+  /**
+   * Calls the handler with retries, and returns its effects or the last error. `rows` must fit into the same commit as
+   * the effects.
+   */
+  async #attemptBatch(commits: readonly StoredCommit[], rows: readonly RowWrite[], maxAttempts: number) {
+    const result = await this.#crashGuard.run(commits, () => this.#callWithRetries(commits, rows, maxAttempts))
+    return result instanceof HoldfastError ? { error: result, keepsAttempts: true } : result
+  }
+
+  async #callWithRetries(commits: readonly StoredCommit[], rows: readonly RowWrite[], maxAttempts: number) {
+    for (let attempt = 1; ; attempt++) {
+      this.#stop.signal.throwIfAborted()
+      try {
+        const effects = await runHandler(this.#shard, commits, this.#stop.signal)
+        const error = commitLimitError(effects, rows)
+        return error === null ? effects : { error, keepsAttempts: true }
+      } catch (error) {
+        this.#stop.signal.throwIfAborted()
+        if (attempt >= maxAttempts) return { error, keepsAttempts: false }
+        const untilMs = this.#nowMs() + backoffMs(this.#ports.random, attempt - 1, BATCH_BACKOFF)
+        while (this.#nowMs() < untilMs) await this.#waitUntil(untilMs)
+      }
+    }
+  }
+
+  async #maybeRetryDeadLetters(): Promise<boolean> {
+    const retry = this.#retry
+    const startMs = this.#nowMs()
+    if (startMs < retry.atMs) return false
+    if (!retry.remaining?.length) {
+      const skippedFirst = (await this.#state()).deadLetters.toSorted((a, b) => b.skipUpTo - a.skipUpTo)
+      retry.remaining = skippedFirst.map(({ id }) => id)
+    }
+    while (retry.remaining.length > 0 && this.#nowMs() < startMs + DEAD_LETTER_TIME_SLICE_MS)
+      await this.#redeliver(retry.remaining.shift()!)
+    let minPauseMs = 0
+    if (retry.remaining.length === 0) {
+      minPauseMs = backoffMs(this.#ports.random, retry.rounds, DEAD_LETTER_BACKOFF)
+      retry.rounds++
+    }
+    // Spend at most a fifth of the time on dead letters, even if they hang until their timeout.
+    const pauseMs = Math.max(minPauseMs, 4 * (this.#nowMs() - startMs))
+    retry.atMs = (await this.#state()).deadLetters.length === 0 ? Number.POSITIVE_INFINITY : this.#nowMs() + pauseMs
+    return true
+  }
+
+  /** Redelivers an entity's dead letters in batches of doubling size, until none remain or a single commit fails. */
+  async #redeliver(id: string): Promise<void> {
+    for (let size = 1; ; ) {
+      const deadLetters = (await this.#state()).deadLetters.find((each) => each.id === id)
+      if (deadLetters === undefined) return
+      const commits = await this.#readDeadLetters(id, size)
+      const rows = commits.map(({ revision }) => ({
+        key: keys.index(this.#shard.key, 'failedCommits', id, revision),
+        value: null,
+      }))
+      const result = await this.#attemptBatch(
+        commits.filter(({ revision }) => revision > deadLetters.skipUpTo),
+        rows,
+        1,
+      )
+      if (result instanceof BatchEffects) {
+        await this.#commit(result, rows, (ctx) => ctx.emit('released', { id, commits: commits.length }))
+        size = Math.min(2 * size, this.#definition.batch.maxSize)
+      } else if (commits.length > 1) size = 1
+      else {
+        const error = messageOf(result.error)
+        if (error !== commits[0]!.error)
+          await this.#commit(new BatchEffects(), [this.#deadLetterRow(commits[0]!, error)], () => {})
+        return
+      }
+    }
+  }
+
+  #readDeadLetters(id: string, limit: number): Promise<(StoredCommit & Pick<DeadLetterRow, 'error'>)[]> {
+    const prefix = keys.index(this.#shard.key, 'failedCommits', id)
+    return this.#shard.fetch(async () => {
+      const commits = []
+      let bytes = 0
+      for await (const { key, value } of this.#ports.db.scan<DeadLetterRow>({ prefix, limit })) {
+        bytes += value.commit.length
+        if (commits.length > 0 && bytes > this.#definition.batch.maxBytes) break
+        commits.push({ id, revision: (key as RowKey)[3] as number, bytes: value.commit, error: value.error })
+      }
+      return commits
+    })
+  }
+
+  #deadLetterRow({ id, revision, bytes }: StoredCommit, error: string | null): RowWrite {
+    return {
+      key: keys.index(this.#shard.key, 'failedCommits', id, revision),
+      value: encode({ commit: bytes, error } satisfies DeadLetterRow),
+    }
+  }
+
+  /**
+   * Commits the effects, `rows` and the event from `record` atomically. First waits while one of their receivers has too
+   * many undelivered messages.
+   */
+  async #commit(
+    effects: BatchEffects,
+    rows: readonly RowWrite[],
+    record: (ctx: PartitionContext) => void,
+  ): Promise<void> {
+    const hasBacklog = ({ pending }: EntityMachine) =>
+      effects.receivers.some((receiver) => pending.queues.backlogOf(receiver) > COMMIT_MAX.messageBytes)
+    while (effects.sends.length > 0 && hasBacklog((await this.#activation()).machine!))
+      await this.#waitUntil(this.#nowMs() + 1_000)
+    const step = (ctx: PartitionContext) => {
+      record(ctx)
+      for (const send of effects.sends) send(ctx)
+    }
+    const isAccepted = (await this.#activation()).step(step, [...effects.rows.values(), ...rows])
+    if (!isAccepted) throw new Error('the consumer partition could not commit its batch')
+    await this.#shard.commits.flushed()
+  }
+
+  async #activation(): Promise<Activation> {
+    const activation = await this.#shard.load(this.#id)
+    if (activation.machine !== null) return activation
+    throw new Error(`${this.#definition.type}/${this.#id} is suspended or cannot be loaded`)
+  }
+
+  async #state(): Promise<PartitionState> {
+    return (await this.#activation()).machine!.state as PartitionState
+  }
+
+  /**
+   * Waits until the given monotonic time, or until the partition or its source changes. Throws once the driver is
+   * stopped.
+   */
+  async #waitUntil(ms: number): Promise<void> {
+    this.#stop.signal.throwIfAborted()
+    const inMs = Math.min(Math.max(1, ms - this.#nowMs()), DEAD_LETTER_BACKOFF.maxMs)
+    const cancel = this.#ports.clock.setTimer(inMs, () => this.#wake())
+    await new Promise<void>((resolve) => {
+      this.#wake = resolve
+    })
+    cancel()
+    this.#stop.signal.throwIfAborted()
+  }
+
+  #nowMs(): number {
+    return this.#ports.clock.monotonicMs()
+  }
+
+  #warn({ id, revision }: CommitId, what: string, error?: unknown): void {
+    const { type, source } = this.#definition
+    this.#ports.logger.log('warn', `consumer ${type}: commit ${revision} of ${source.type}/${id} ${what}`, { error })
+  }
+}
+
+function commitLimitError(
+  { rows, rowBytes, messageBytes }: BatchEffects,
+  extraRows: readonly RowWrite[],
+): HoldfastError | null {
+  const sizes = [
+    ['rows', rows.size + extraRows.length, COMMIT_MAX.rows],
+    ['bytes of rows', extraRows.reduce((sum, { value }) => sum + (value?.length ?? 0), rowBytes), COMMIT_MAX.rowBytes],
+    ['bytes of messages', messageBytes, COMMIT_MAX.messageBytes],
+  ] as const
+  const [what, size, limit] = sizes.find((each) => each[1] > each[2]) ?? []
+  return what === undefined
+    ? null
+    : new HoldfastError('TOO_LARGE', `the batch produces ${size} ${what}; expected at most ${limit}`)
+}

@@ -1,0 +1,169 @@
+import { expectOutsideTransaction } from '../../../../client/transactions/callback-scope.js'
+import { expectArgument, expectNoExtraArguments, invalidArgument } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { decodeTuple, encodeTuple } from '../../../../common/base/tuple.js'
+import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
+import type { PartitionContext } from '../../../model/consumer/partition.js'
+import type { ConsumerContext } from '../../../model/consumer/types.js'
+import { expectMessageArguments, receiverOf } from '../../../model/entity/context.js'
+import type { Handler } from '../../../model/entity/definition.js'
+import { expectUnshared } from '../../../model/entity/isolation/shared-objects.js'
+import type { Receiver } from '../../../model/entity/message-queues.js'
+import { type Commit, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import { decode, encodeChecked } from '../../../model/entity/values.js'
+import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
+import type { HandlerScope } from '../../base/ports.js'
+import type { Shard } from '../../owner/shard.js'
+import type { StoredCommit } from '../../storage/consumers/source.js'
+
+const KEY_BYTES_MAX = 1_024
+/** The estimated size of a pending message, excluding its receiver and arguments. */
+const MESSAGE_BYTES = 128
+
+/** The writes and messages of one call of a consumer's handler, buffered until they are committed. */
+export class BatchEffects {
+  /** The last write to each row, by encoded key. */
+  readonly rows = new Map<string, RowWrite>()
+  readonly sends: ((ctx: PartitionContext) => void)[] = []
+  /** The receiver of each of the `sends`. */
+  readonly receivers: Receiver[] = []
+  rowBytes = 0
+  messageBytes = 0
+  /** Whether the handler has changed an object between two of its writes or messages. */
+  hasReusedObject = false
+  readonly #owner = Symbol()
+
+  /** @throws HoldfastError `COMMAND_FAILED` if the value holds the changes of another call. */
+  expectUnshared(what: string, value: unknown): void {
+    const isReused = expectUnshared(what, value, this.#owner)
+    this.hasReusedObject ||= isReused
+  }
+}
+
+/** The consumers whose handler has been called twice for one batch, to find out whose objects it reuses. */
+const probed = new WeakSet<ConsumerDefinition>()
+
+/**
+ * Calls a consumer's handler with one batch, and returns the effects that it buffered.
+ *
+ * @throws Whatever the handler throws, or HoldfastError `DEADLINE_EXCEEDED` or `CANCELLED`.
+ */
+export async function runHandler(
+  shard: Shard,
+  commits: readonly StoredCommit[],
+  stop: AbortSignal,
+): Promise<BatchEffects> {
+  const definition = shard.definition as ConsumerDefinition
+  const effects = await callOnce(shard, commits, stop)
+  if (!effects.hasReusedObject || commits.length === 1 || probed.has(definition)) return effects
+  // The object may be a local total, or a constant that now mixes the data of several entities. Only a constant turns
+  // up again in a second call, which then fails.
+  probed.add(definition)
+  const what = `consumer ${definition.type} changed an object between two writes or messages`
+  shard.host.ports.logger.log('warn', `${what}; it gets this batch again, to check that the object is not shared`)
+  stop.throwIfAborted()
+  return callOnce(shard, commits, stop)
+}
+
+async function callOnce(shard: Shard, commits: readonly StoredCommit[], stop: AbortSignal): Promise<BatchEffects> {
+  const { handler, timeoutMs, type, source } = shard.definition as ConsumerDefinition
+  const { clock, logger, userCode } = shard.host.ports
+  const effects = new BatchEffects()
+  if (commits.length === 0) return effects
+  const batch = commits.map(({ id, revision, bytes }) => {
+    const { timeMs, events, deleted } = decode<Commit>(bytes)
+    return { id, revision, timestamp: timeMs, events, ...(deleted && { deleted }) }
+  })
+  const controller = new AbortController()
+  const { signal } = controller
+  let isFinished = false
+  const scope: HandlerScope = {
+    description: `consumer ${type} (batch from commit ${commits[0]!.revision} of ${source.type}/${commits[0]!.id})`,
+    timeoutMs,
+    onUnhandledRejection(error) {
+      logUnhandledRejection(logger, scope.description, error)
+      if (!isFinished) abort(error)
+    },
+  }
+  const abort = (reason: unknown): void => userCode.runHandler(scope, () => controller.abort(reason))
+  const onStop = () => abort(stop.reason)
+  const cancel = clock.setTimer(timeoutMs, () => {
+    abort(new HoldfastError('DEADLINE_EXCEEDED', `the handler timed out after ${timeoutMs} ms`))
+  })
+  const activeEffects = () => {
+    expectOutsideTransaction("a method of a consumer's context", 'call it before or after the transaction')
+    if (!isFinished) return effects
+    throw new HoldfastError(
+      'COMMAND_FAILED',
+      'this batch has finished; use the context only while the handler is running',
+    )
+  }
+  stop.addEventListener('abort', onStop)
+  try {
+    await new Promise((resolve, reject) => {
+      signal.addEventListener('abort', () => reject(signal.reason))
+      const context = createContext(shard, activeEffects, signal)
+      callHandler(shard.host.ports, scope, () => handler(batch, context)).then(resolve, reject)
+    })
+    return effects
+  } finally {
+    isFinished = true
+    cancel()
+    stop.removeEventListener('abort', onStop)
+  }
+}
+
+function createContext(shard: Shard, activeEffects: () => BatchEffects, signal: AbortSignal): ConsumerContext {
+  const { db, limits } = shard.host.ports
+  const locate = (userKey: RowKey) => {
+    expectArgument('the key', userKey, 'an array')
+    const encodedKey = encodeTuple(userKey)
+    if (encodedKey.length === 0 || encodedKey.length > KEY_BYTES_MAX)
+      throw invalidArgument('the key', userKey, '1 byte to 1 KiB')
+    return { slot: encodedKey, key: keys.index(shard.key, 'rows', ...decodeTuple(encodedKey)) }
+  }
+  const write = (userKey: RowKey, value: Uint8Array | null) => {
+    const { slot: encodedKey, key } = locate(userKey)
+    const effects = activeEffects()
+    const before = effects.rows.get(encodedKey)
+    effects.rowBytes += (value?.length ?? 0) + (before === undefined ? encodedKey.length : -(before.value?.length ?? 0))
+    effects.rows.set(encodedKey, { key, value })
+  }
+  return {
+    partition: shard.key[2],
+    signal,
+    put(key, value, ...extra: unknown[]) {
+      expectNoExtraArguments('ctx.put', extra, 'it takes a key and one value, and no options')
+      const bytes = encodeChecked('a row', value, limits)
+      activeEffects().expectUnshared('a row', value)
+      write(key, bytes)
+    },
+    delete(key, ...extra: unknown[]) {
+      expectNoExtraArguments('ctx.delete', extra, 'it takes one key, and no options')
+      write(key, null)
+    },
+    async get<T>(userKey: RowKey) {
+      const { slot: encodedKey, key } = locate(userKey)
+      const value = activeEffects().rows.get(encodedKey)?.value
+      if (value === undefined) return db.get<T>(key)
+      return value === null ? undefined : decode<T>(value)
+    },
+    send(receiver, id, ...extra: unknown[]) {
+      const { type, category, commands } = receiverOf(receiver, id, extra)
+      const sender = (name: string, ...args: unknown[]) => {
+        const effects = activeEffects()
+        expectMessageArguments(category, name, args)
+        // Nest the arguments as deeply as the commit will, so that a depth error surfaces here and not while
+        // committing.
+        const bytes = encodeChecked('a message', [[[args]], shard.key, type, id, name], limits)
+        effects.expectUnshared('a message', args)
+        effects.messageBytes += MESSAGE_BYTES + bytes.length
+        effects.receivers.push({ type, to: id })
+        effects.sends.push((ctx) =>
+          (ctx.send(receiver, id) as Record<string, Handler>)[name]!(...decode<[[[unknown[]]]]>(bytes)[0][0][0]),
+        )
+      }
+      return Object.fromEntries([...commands.keys()].map((name) => [name, sender.bind(null, name)])) as never
+    },
+  }
+}

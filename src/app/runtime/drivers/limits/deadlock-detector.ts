@@ -1,0 +1,106 @@
+import { messageOf } from '../../../model/entity/outcome.js'
+import { entityName } from '../../../model/entity/rows.js'
+import type { RunContext } from '../../../model/workflow/commands.js'
+import { withEffects } from '../../../model/workflow/effects.js'
+import { awaitedLimitsOf, heldLimitsOf } from '../../../model/workflow/permit-state.js'
+import { failWaiters } from '../../../model/workflow/permits.js'
+import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { coalesced, every } from '../../base/timing.js'
+import type { Activation } from '../../owner/activation.js'
+import type { Shard } from '../../owner/shard.js'
+import { findDeadlock, type Wait } from './deadlock-search.js'
+
+/** The exponential backoff between deadlock checks of one waiting run. Most waits are not deadlocks. */
+const DELAY_MS = { min: 1_000, max: 300_000 }
+/**
+ * How often in a row a deadlock must be found, because a search does not read a snapshot. The run whose name sorts last
+ * gives up first, so that the others usually need not.
+ */
+const SIGHTINGS = { victim: 2, others: 5 }
+const WAITS_SHOWN = 4
+
+interface Watch {
+  dueMs: number
+  delayMs: number
+  sightings: number
+}
+
+/** Watches the runs of a shard that wait for one limit while they hold another, and fails a wait that cannot end. */
+export class DeadlockDetector {
+  readonly #shard: Shard
+  readonly #watches = new Map<string, Watch>()
+  readonly #pass = coalesced(() => this.#checkDueRuns())
+  #stopTimer: (() => void) | null = null
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+  }
+
+  onChange({ key }: Activation, run: RunState): void {
+    if (nestedWaitsOf(run).length === 0) return void this.#watches.delete(key.id)
+    if (this.#watches.has(key.id)) return
+    const { clock } = this.#shard.host.ports
+    this.#watches.set(key.id, { dueMs: clock.monotonicMs() + DELAY_MS.min, delayMs: DELAY_MS.min, sightings: 0 })
+    this.#stopTimer ??= every(clock, DELAY_MS.min, () => void this.#pass().catch(this.#shard.end))
+  }
+
+  stop(): void {
+    this.#stopTimer?.()
+    this.#stopTimer = null
+    this.#watches.clear()
+  }
+
+  async #checkDueRuns(): Promise<void> {
+    if (this.#watches.size === 0) return this.stop()
+    const { clock } = this.#shard.host.ports
+    for (const [id, watch] of this.#watches) {
+      if (watch.dueMs > clock.monotonicMs()) continue
+      await this.#check(id, watch)
+      watch.delayMs = watch.sightings > 0 ? DELAY_MS.min : Math.min(2 * watch.delayMs, DELAY_MS.max)
+      watch.dueMs = clock.monotonicMs() + watch.delayMs
+    }
+  }
+
+  async #check(id: string, watch: Watch): Promise<void> {
+    const { key, machine } = await this.#shard.load(id)
+    const run = (machine?.state as RunEntityState | undefined)?.run
+    const name = entityName(key)
+    for (const limit of run === undefined ? [] : nestedWaitsOf(run)) {
+      const waits = await this.#search({ run: name, limit })
+      if (waits === null) continue
+      watch.sightings++
+      const isVictim = waits.every((wait) => wait.run <= name)
+      if (watch.sightings < (isVictim ? SIGHTINGS.victim : SIGHTINGS.others)) return
+      const activation = await this.#shard.load(id)
+      if (this.#watches.get(id) !== watch) return
+      activation.step((ctx: RunContext) => withEffects(ctx, () => failWaiters(ctx, limit, failureOf(waits))))
+      break
+    }
+    watch.sightings = 0
+  }
+
+  async #search(wait: Wait): Promise<Wait[] | null> {
+    const { ports, router } = this.#shard.host
+    const { app, entityTypes } = router.directory
+    try {
+      return await this.#shard.fetch(() => findDeadlock({ db: ports.db, app, entityTypes }, wait))
+    } catch (error) {
+      ports.logger.log('debug', `the search for a deadlock of ${wait.run} will be repeated: ${messageOf(error)}`)
+      return null
+    }
+  }
+}
+
+/** Every deadlock has such a wait, because the limits of one step or run are acquired in a fixed order. */
+function nestedWaitsOf(run: RunState): string[] {
+  if (!run.permits?.length) return []
+  const held = run.isWaiting ? (run.ancestorLimits ?? []) : heldLimitsOf(run)
+  return held.length === 0 ? [] : awaitedLimitsOf(run)
+}
+
+function failureOf(waits: readonly Wait[]) {
+  const cycle = waits.slice(0, WAITS_SHOWN).map(({ run, limit }) => `${run} waits for ${limit}`)
+  const advice = 'cancel one of these runs, and nest limits in the same order everywhere'
+  const message = `runs hold the limits that the others need: ${cycle.join(', ')}; ${advice}`
+  return { name: 'Error', code: 'LIMIT_DEADLOCK', message }
+}

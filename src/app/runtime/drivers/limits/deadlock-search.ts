@@ -1,0 +1,94 @@
+/** Follows the wait-for graph of limits through the stored state of limiters and runs (decision 0090). */
+import { shardNumber } from '../../../model/entity/rows.js'
+import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
+import type { LimiterState } from '../../../model/limit/state.js'
+import { childId } from '../../../model/workflow/children.js'
+import { awaitedLimitOf, awaitedLimitsOf, isNeeded, tagOf } from '../../../model/workflow/permit-state.js'
+import { nodesOf, numberOf, type RunState } from '../../../model/workflow/run.js'
+import { readLimiter } from '../../storage/inspect/limits.js'
+import { type LivenessDeps, readRunIfPresent } from '../../storage/values/liveness.js'
+
+/** A search that would need more reads finds nothing. */
+const READS_MAX = 200
+
+/** A run, as `workflow/id`, that waits for a limit, or has a step that does. */
+export interface Wait {
+  readonly run: string
+  readonly limit: string
+}
+
+/** Returns the waits of a deadlock that includes the given one, or null. The reads are not one snapshot. */
+export async function findDeadlock(deps: LivenessDeps, { run, limit }: Wait): Promise<Wait[] | null> {
+  const waits = await new Search(deps).limit(limit, [])
+  return waits?.some((each) => each.run === run && each.limit === limit) ? waits : null
+}
+
+/** Each method returns the waits that block its subject for good, or null. `path` lists the limits that led there. */
+class Search {
+  readonly #deps: LivenessDeps
+  #reads = 0
+
+  constructor(deps: LivenessDeps) {
+    this.#deps = deps
+  }
+
+  /** A limit is blocked if it is full, and all its holders are blocked. */
+  async limit(id: string, path: readonly string[]): Promise<Wait[] | null> {
+    if (path.includes(id)) return []
+    if (!this.#mayRead()) return null
+    const { db, app } = this.#deps
+    const limiter = await readLimiter(db, { shard: [app, LIMITER.type, shardNumber(id, LIMITER.shards)], id })
+    const { settings, holders } = limiter.state as LimiterState
+    if (settings.concurrency === undefined || holders.size < settings.concurrency) return null
+    const waits: Wait[] = []
+    for (const holder of holders.keys()) {
+      const found = await this.#holder(holder, [...path, id])
+      if (found === null) return null
+      waits.push(...found)
+    }
+    return waits
+  }
+
+  async #holder(permitName: string, path: readonly string[]): Promise<Wait[] | null> {
+    const { workflow, id, tag } = parsePermitName(permitName)
+    const run = await this.#read(workflow, id)
+    const permit = run?.permits?.find((each) => tagOf(run, each) === tag)
+    // The grant or the release of this permit is on its way.
+    if (permit?.grant === undefined || !isNeeded(run!, permit)) return null
+    const name = `${workflow}/${id}`
+    if (permit.node === undefined) return this.#run(name, run!, path)
+    const limit = awaitedLimitOf(run!, permit.node)
+    return limit === undefined ? null : this.#wait({ run: name, limit }, path)
+  }
+
+  /** A run cannot end while any of its steps or children is blocked. */
+  async #run(name: string, run: RunState, path: readonly string[]): Promise<Wait[] | null> {
+    for (const limit of awaitedLimitsOf(run)) {
+      const found = await this.#wait({ run: name, limit }, path)
+      if (found !== null) return found
+    }
+    for (const node of nodesOf(run)) {
+      for (const open of node.children?.open ?? []) {
+        const id = childId(name, run, numberOf(run, node), open)
+        const child = await this.#read(node.spec.target, id)
+        const found = child && (await this.#run(`${node.spec.target}/${id}`, child, path))
+        if (found) return found
+      }
+    }
+    return null
+  }
+
+  async #wait(wait: Wait, path: readonly string[]): Promise<Wait[] | null> {
+    const found = await this.limit(wait.limit, path)
+    return found && [wait, ...found]
+  }
+
+  async #read(workflow: string, id: string): Promise<RunState | undefined> {
+    return this.#mayRead() ? readRunIfPresent(this.#deps, workflow, id) : undefined
+  }
+
+  #mayRead(): boolean {
+    this.#reads++
+    return this.#reads <= READS_MAX
+  }
+}

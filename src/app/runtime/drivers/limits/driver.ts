@@ -1,0 +1,88 @@
+import type { Step } from '../../../model/entity/machine.js'
+import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
+import {
+  changedSettings,
+  type LimiterContext,
+  type LimiterDefinition,
+  needsRefill,
+  refill,
+  withEffects,
+} from '../../../model/limit/limiter.js'
+import type { Position } from '../../../model/limit/protocol.js'
+import type { Waiter } from '../../../model/limit/queue.js'
+import type { LimiterState } from '../../../model/limit/state.js'
+import type { Activation, ShardDriver } from '../../owner/activation.js'
+import { allEntities } from '../../owner/log-cleaner.js'
+import type { Shard } from '../../owner/shard.js'
+import { overflowOf } from '../../storage/inspect/limits.js'
+
+/**
+ * Does the reads that the limiters of one shard need: it moves waiters from their rows to the front of the queue, and
+ * applies the numbers of a new deploy to limiters that nobody calls.
+ */
+export class LimiterDriver implements ShardDriver {
+  readonly #shard: Shard
+  readonly #definition: LimiterDefinition
+  /** For each limiter whose rows are being read, the changes to them that the read may miss. */
+  readonly #refills = new Map<string, RowWrite[]>()
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+    this.#definition = shard.definition as LimiterDefinition
+  }
+
+  start(): void {
+    const hasLimiters = this.#shard.fence.summary.lastCommitAt > 0
+    if (hasLimiters && this.#definition.hostedLimits.size > 0) this.#applySettings().catch(this.#shard.end)
+  }
+
+  stop(): void {}
+
+  onChange(activation: Activation, step: Step | 'loaded'): void {
+    if (step !== 'loaded') this.#refills.get(activation.key.id)?.push(...step.rows)
+    this.#maybeRefill(activation)
+  }
+
+  async #applySettings(): Promise<void> {
+    for await (const activation of allEntities(this.#shard)) {
+      const { key, machine } = activation
+      if (machine?.exists && changedSettings(this.#definition, key.id, machine.state as LimiterState) !== null)
+        this.#step(activation, () => {})
+    }
+  }
+
+  #maybeRefill(activation: Activation): void {
+    const { key } = activation
+    const state = stateOf(activation)
+    if (this.#refills.has(key.id) || !needsRefill(state, this.#shard.host.ports.limits)) return
+    const changes: RowWrite[] = []
+    this.#refills.set(key.id, changes)
+    this.#refill(key, state.queue.overflowFrom!, changes).catch(this.#shard.end)
+  }
+
+  async #refill(key: EntityKey, from: Position, changes: readonly RowWrite[]): Promise<void> {
+    const shard = this.#shard
+    const { db, limits } = shard.host.ports
+    // The waiter after the page tells where the remaining rows start.
+    const count = limits.inlineWaitersMax + 1
+    await shard.commits.flushed()
+    const read = await shard.fetch(async () => {
+      const waiters: Waiter[] = []
+      for await (const waiter of overflowOf(db, key, { from, count })) waiters.push(waiter)
+      return waiters
+    })
+    const activation = await shard.load(key.id)
+    this.#refills.delete(key.id)
+    const page = { waiters: read, next: read.length === count ? read.at(-1)!.position : null }
+    this.#step(activation, (ctx) => refill(ctx, page, changes, limits))
+  }
+
+  #step(activation: Activation, action: (ctx: LimiterContext) => void): void {
+    const { limits } = this.#shard.host.ports
+    activation.step((ctx: LimiterContext) => withEffects(ctx, this.#definition, limits, () => action(ctx)))
+  }
+}
+
+function stateOf(activation: Activation): LimiterState {
+  return activation.runUserCode(() => activation.machine!.state as LimiterState)
+}

@@ -1,0 +1,49 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { type EntityDefinition, workflowsIn } from '../../../model/entity/definition.js'
+import { isEqualValue } from '../../../model/entity/equality.js'
+import type { AppLimits } from '../../../model/entity/limits.js'
+import { isLimit } from '../../../model/limit/limit.js'
+import { limiterDefinition } from '../../../model/limit/limiter.js'
+import { LIMITER, type LimitSettings, type LimitSpec } from '../../../model/limit/protocol.js'
+import { tasksIn } from '../../../model/workflow/task.js'
+import { workflowOf } from '../../../model/workflow/workflow.js'
+
+/**
+ * Adds the limiter to the types of a host that has workflows. Any run may need it, because a limit can be named in code
+ * that has not run yet.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if two limits have the same name but different numbers.
+ */
+export function withLimiter(
+  definitions: ReadonlyMap<string, EntityDefinition>,
+  modules: readonly object[],
+  limits: AppLimits,
+): ReadonlyMap<string, EntityDefinition> {
+  if (definitions.has(LIMITER.type))
+    throw new HoldfastError('INVALID_ARGUMENT', `the name ${LIMITER.type} is reserved; choose another`)
+  const hosted = settingsByName(limitsIn(modules))
+  if (workflowsIn(modules).length === 0) return definitions
+  return new Map(definitions).set(LIMITER.type, limiterDefinition(hosted, limits))
+}
+
+/** Finds the limits that are exported, or that a task or workflow names in its options. */
+function limitsIn(modules: readonly object[]): LimitSpec[] {
+  const exported = modules.flatMap((item) => [item, ...Object.values(item)]).filter(isLimit)
+  return [
+    ...exported.map(({ spec }) => spec),
+    ...[...tasksIn(modules).values()].flatMap(({ limits = [] }) => limits),
+    ...workflowsIn(modules).flatMap((definition) => workflowOf(definition).runLimits ?? []),
+  ]
+}
+
+function settingsByName(specs: readonly LimitSpec[]): ReadonlyMap<string, LimitSettings> {
+  const found = new Map<string, LimitSettings>()
+  for (const { name, settings } of specs) {
+    if (!isEqualValue(found.get(name) ?? settings, settings)) {
+      const problem = `the app has two different definitions of the limit ${name}`
+      throw new HoldfastError('INVALID_ARGUMENT', `${problem}; define it once, or rename one`)
+    }
+    found.set(name, settings)
+  }
+  return found
+}

@@ -1,0 +1,543 @@
+import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
+import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
+import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
+import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
+import type { RunContext } from '../../../model/workflow/commands.js'
+import type { FunctionReport } from '../../../model/workflow/functions/protocol.js'
+import {
+  classifyReport,
+  functionStartOf,
+  isPoll,
+  isStrayInlineReport,
+  recordFunctionReport,
+  recordResults,
+  replyTo,
+} from '../../../model/workflow/functions/reports.js'
+import {
+  abortJob,
+  argumentsOf,
+  isCurrentJob,
+  isNotice,
+  isSuspect,
+  type JobReport,
+  markNoWorker,
+  mayJoinSuspects,
+  reassign,
+  recordReport,
+  reportToRecord,
+} from '../../../model/workflow/jobs.js'
+import { unreportedStarts } from '../../../model/workflow/permits.js'
+import {
+  FUNCTION_NODE,
+  isRunningTask,
+  isStopping,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+} from '../../../model/workflow/run.js'
+import { schedulingOf } from '../../../model/workflow/workflow.js'
+import { earlyCallFailure } from '../../base/early-calls.js'
+import {
+  DONE,
+  type Failure,
+  type HostRequest,
+  type Job,
+  type Respond,
+  type RunRequest,
+  unavailable,
+} from '../../base/messages.js'
+import type { Activation, ShardDriver } from '../../owner/activation.js'
+import type { CallBatch } from '../../owner/search.js'
+import type { Shard } from '../../owner/shard.js'
+import { encodeJobArguments } from '../../storage/values/run-values.js'
+import { DeadlockDetector } from '../limits/deadlock-detector.js'
+import { ShardValues } from '../values/shard-values.js'
+import type { Dispatcher } from './dispatcher.js'
+import { FairQueue } from './fair-queue.js'
+import { JournalCleaner } from './journal-cleaner.js'
+import { RunOutputs } from './outputs.js'
+import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
+import { ResultWaiters } from './results.js'
+import { startRetention } from './retention.js'
+import { reportStuckChildren } from './stuck-children.js'
+import { TransactionResolver } from './transaction-resolver.js'
+
+/**
+ * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
+ * may have completed or terminated everything in its queue.
+ */
+const CONFIRMATION_AGE_MS_MAX = 500
+/**
+ * The same limit for prepared jobs. Sweeps reconfirm ownership within this time, so a prepared job does not repeatedly
+ * lose its worker slot while it waits for another confirmation.
+ */
+const PREPARED_CONFIRMATION_AGE_MS_MAX = 5_000
+const LOAD_CONCURRENCY = 8
+const NEW_OWNER_REASON = 'the run moved to a new owner while the task was queued or lost'
+const NONE: readonly never[] = []
+
+/**
+ * Connects the runs of one owned shard to the host's `Dispatcher`. It keeps a `QueuedTask` for every task whose status
+ * is 'running', and commits the reports of workers.
+ *
+ * A task is enqueued only after the commit that made it ready is durable. A new owner finds the runs with such tasks
+ * through the shard's index. Before dispatching any of them, it asks all workers which jobs they still have, so a
+ * failover does not start those jobs again.
+ */
+export class RunsDriver implements ShardDriver, TaskSource {
+  readonly #shard: Shard
+  readonly #dispatcher: Dispatcher
+  readonly #results: ResultWaiters
+  readonly #outputs: RunOutputs
+  readonly #journals: JournalCleaner
+  readonly #values: ShardValues
+  readonly #transactions: TransactionResolver
+  readonly #deadlocks: DeadlockDetector
+  /** The outstanding tasks, by run id. */
+  readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
+  #reconciled: Promise<unknown> = Promise.resolve()
+  /** The latest monotonic time at which this host is known to have owned the shard. */
+  #confirmedAtMs = Number.NEGATIVE_INFINITY
+  #stopRetention = () => {}
+
+  constructor(shard: Shard, dispatcher: Dispatcher) {
+    this.#shard = shard
+    this.#dispatcher = dispatcher
+    this.#results = new ResultWaiters(shard)
+    this.#outputs = new RunOutputs(shard)
+    this.#journals = new JournalCleaner(shard)
+    this.#values = new ShardValues(shard, dispatcher.values)
+    this.#transactions = new TransactionResolver(shard, dispatcher.values.storage)
+    this.#deadlocks = new DeadlockDetector(shard)
+  }
+
+  start(): void {
+    const hasRuns = this.#shard.fence.summary.lastCommitAt > 0
+    const workers = this.#dispatcher.findWorkers()
+    this.#dispatcher.sources.add(this)
+    this.#stopRetention = startRetention(this.#shard, {
+      isInUse: (id) => this.#journals.isPending(id),
+      onErased: () => this.#dispatcher.valueSweeper.onRunsErased(),
+    })
+    if (!hasRuns) return
+    this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
+    this.#loadBusyRuns()
+      .then(() => reportStuckChildren(this.#shard))
+      .catch(this.#shard.end)
+  }
+
+  /** Forgets the shard's tasks. Jobs already at workers keep running, and report to the next owner. */
+  stop(): void {
+    this.#stopRetention()
+    this.#deadlocks.stop()
+    this.#dispatcher.sources.delete(this)
+    for (const queuedTasks of this.#tasksByRun.values())
+      for (const queued of queuedTasks) this.#dispatcher.close(queued)
+    this.#tasksByRun.clear()
+  }
+
+  /** Brings the run's tasks in line with its new state: closes the obsolete ones, and enqueues those that became ready. */
+  onChange(activation: Activation, step: Step | 'loaded'): void {
+    const { id } = activation.key
+    const run = runOf(activation)
+    const before = this.#tasksByRun.get(id) ?? NONE
+    for (const queued of before) if (!isCurrentJob(run, queued.jobId)) this.#close(queued)
+    const existing = before.filter(({ isOpen }) => isOpen)
+    const created =
+      run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
+    if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
+    else this.#tasksByRun.set(id, [...existing, ...created])
+    this.#outputs.onChange(activation)
+    this.#results.onChange(activation)
+    if (run !== undefined) this.#values.onChange(activation, run)
+    if (run?.permits !== undefined) this.#deadlocks.onChange(activation, run)
+    if (run?.function !== undefined) this.#transactions.onChange(activation, run)
+    if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
+    if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)
+    if (created.length === 0) return
+    if (step === 'loaded') {
+      for (const queued of created) queued.holds++
+      void this.#reconciled.then(() => {
+        for (const queued of created) {
+          queued.holds--
+          this.#dispatcher.recover(queued)
+        }
+      })
+    } else {
+      // A function has no effects until its first report is committed, so it need not wait for this commit. If it runs
+      // on this host, its turn even joins the same batch. But a turn that kills its host then leaves no trace, and would
+      // kill each next owner too. So a run that an earlier owner may have seen waits, and its attempts are counted.
+      const [first] = created
+      const isFunction = run!.nodes[first!.jobId.node]!.number === FUNCTION_NODE
+      const isInherited = activation.hasCallFromBeforeClaim || this.#shard.isBeforeClaim(run!.startedAt)
+      const startsEarly = isFunction && !isInherited
+      if (startsEarly) this.#dispatcher.queueOf(first!).push(first!)
+      const tasks = startsEarly ? created.slice(1) : created
+      if (tasks.length === 0) return
+      this.#afterConfirmation(() => {
+        for (const queued of tasks) this.#dispatcher.queueOf(queued).push(queued)
+      })
+    }
+  }
+
+  beforeCommit(activation: Activation, step: Step): void {
+    this.#outputs.beforeCommit(activation, step)
+  }
+
+  /** Handles a caller's wait for a result or for output, or a worker's report. */
+  serve(activation: Activation, request: RunRequest, respond: Respond): void {
+    if (request.op === 'result')
+      return this.#results.serve(activation, this.#values.withChunk(activation, request.offset, respond))
+    if (request.op === 'output') return this.#outputs.read(activation, request, respond)
+    const report = decode<JobReport | FunctionReport>(request.args)
+    if ('turns' in report) return this.#serveFunction(activation, report, respond)
+    if (this.#values.maybeStoreResult(activation, report, respond)) return
+    const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
+    if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
+    const isCurrent =
+      queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
+    const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
+    const isSuperseded =
+      (others.length > 0 && others.length === queued!.workers.length) || isStrayInlineReport(runOf(activation), report)
+    const recorded = reportToRecord(runOf(activation), report, isSuperseded)
+    if (recorded !== null) {
+      // A result whose output is incomplete leaves the task open. It is queued again when its worker drops the job.
+      if (isCurrent && !isNotice(recorded.outcome) && recorded.outcome.type !== 'late') queued.workers = others
+      if (!activation.step((ctx: RunContext) => recordReport(ctx, recorded)))
+        return respond(unavailable('the run cannot commit the report now'))
+    }
+    this.#afterConfirmation(() => respond(DONE))
+  }
+
+  isOverloadedBy(request: HostRequest): boolean {
+    const call = request.op === 'calls' ? request.calls[0] : undefined
+    return (call?.name === 'start' || call?.name === 'startChild') && this.#dispatcher.isFull(() => fairnessKeyOf(call))
+  }
+
+  deferralOf(machine: EntityMachine, call: Call): Failure | null {
+    return earlyCallFailure(machine, call, this.#shard.nowMs())
+  }
+
+  maybeHold(activation: Activation, calls: CallBatch, resume: () => void): boolean {
+    return this.#values.maybeHold(activation, calls, resume)
+  }
+
+  /** Makes a run stuck if the message of one of its steps has found no host for too long. */
+  onUndelivered(activation: Activation, message: PendingMessage, { code, message: reason }: Failure): void {
+    const { limits } = this.#shard.host.ports
+    if (code === 'OVERLOADED' || !limits.exceeds('noWorkerMs', this.#shard.nowMs() - message.issuedAt)) return
+    const run = guardedRunOf(activation)
+    const node = run.nodes[message.node ?? -1]
+    if (node?.status === 'running' && !node.hasNoWorker)
+      activation.step((ctx: RunContext) => markNoWorker(ctx, message.node!, { reason: reason.toWellFormed() }))
+    // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
+    else if (run.status === 'terminated' && code === 'NOT_FOUND')
+      activation.settleMessage(message, { failed: code, message: reason })
+  }
+
+  /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
+  sweep(nowMs: number): void {
+    const hasReaders = this.#outputs.sweep(nowMs)
+    if (this.#results.sweep(nowMs) || hasReaders || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
+  }
+
+  maybeJob(queued: QueuedTask): Job | null {
+    const activation = this.#shard.activations.get(queued.id)
+    if (queued.reassignReason !== null || !activation?.machine) return null
+    const run = guardedRunOf(activation)
+    const needsConfirmation = run.nodes[queued.jobId.node]!.number !== FUNCTION_NODE
+    return needsConfirmation && !this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX) ? null : this.#jobOf(run, queued)
+  }
+
+  prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void {
+    this.#withRun(queued, (activation) => {
+      const before = guardedRunOf(activation)
+      if (isWaiting(queued)) this.#recordReassignment(activation, queued)
+      const run = activation.machine === null ? before : guardedRunOf(activation)
+      this.#afterConfirmation(() =>
+        done(() => (this.#isOwnershipConfirmed(PREPARED_CONFIRMATION_AGE_MS_MAX) ? this.#jobOf(run, queued) : null)),
+      )
+    })
+  }
+
+  markNoWorker(queued: QueuedTask): void {
+    if (queued.hasNoWorker) return
+    this.#withRun(queued, (activation) => {
+      if (!isWaiting(queued) || queued.hasNoWorker) return
+      queued.hasNoWorker = activation.step((ctx: RunContext) => markNoWorker(ctx, queued.jobId.node, queued))
+      queued.reassignReason = 'a worker for the task is available again'
+    })
+  }
+
+  endCancelled(queued: QueuedTask): void {
+    this.#withRun(queued, (activation) => {
+      if (isWaiting(queued))
+        activation.step((ctx: RunContext) => abortJob(ctx, queued.jobId.node, queued.mayHaveStarted))
+    })
+  }
+
+  failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean {
+    const job = blocked.find(({ name }) => name === this.#nameOf(queued))
+    if (job === undefined) return false
+    const { host, durationMs, error, maxAttempts } = job
+    const report: JobReport = {
+      jobId: queued.jobId,
+      host,
+      durationMs,
+      outcome: { type: 'failed', error, maxAttempts, killedHost: true },
+    }
+    this.#withRun(queued, (activation) => {
+      if (!activation.step((ctx: RunContext) => recordReport(ctx, report)))
+        this.#dispatcher.queueOf(queued).push(queued)
+    })
+    return true
+  }
+
+  reconcile(worker: WorkerLink): Promise<void> {
+    const [, type, shard] = this.#shard.key
+    return new Promise((resolve) => {
+      worker.send({ op: 'list', type, shard }, (reply) => {
+        for (const job of reply.type === 'jobs' && this.#shard.phase === 'owned' ? reply.jobs : NONE) {
+          if (this.#tasksByRun.has(job.id)) this.#adopt(worker, job)
+          else this.#shard.activation(job.id).whenLoaded(() => this.#adopt(worker, job))
+        }
+        resolve()
+      })
+    })
+  }
+
+  /** Commits the report of a function's job, and replies with the job's next work. */
+  #serveFunction(activation: Activation, report: FunctionReport, respond: Respond): void {
+    const run = runOf(activation)
+    const queued = this.#functionTaskOf(activation.key.id)
+    const workers = queued?.workers ?? NONE
+    const others = workers.filter(({ name }) => name !== report.host)
+    const kind = classifyReport(run, report, others.length < workers.length ? this.#shard.fence.claimId : null)
+    let refusal: string | undefined
+    let isRecorded = true
+    if (kind === 'new' && !isPoll(run!, report)) {
+      // The reply tells this worker all that it needs, so it must not be woken, or aborted when its job ends.
+      if (queued !== undefined) queued.workers = others
+      isRecorded = activation.step((ctx: RunContext) => {
+        refusal = recordFunctionReport(ctx, report)
+      })
+      if (queued !== undefined) queued.workers = workers
+    } else if (kind === 'fenced' && run !== undefined && report.results.length > 0)
+      isRecorded = activation.step((ctx: RunContext) => void recordResults(ctx, report.results, true))
+    if (!isRecorded) return respond(unavailable('the run cannot commit the report now'))
+    const outcomes = kind === 'fenced' ? [] : [encode(replyTo(run!, report, refusal))]
+    this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
+  }
+
+  #onFunctionChange(activation: Activation, run: RunState, { commit }: Step): void {
+    const { wakeups, round } = run.function!
+    const queued = this.#functionTaskOf(activation.key.id)
+    if (queued !== undefined && queued.wakeups !== wakeups) {
+      queued.wakeups = wakeups
+      for (const worker of queued.workers) this.#wake(worker, queued)
+    }
+    if (!commit.events?.some(([name]) => name === 'continued')) return
+    const journal = { run: activation.key, startedAt: run.startedAt, round }
+    this.#journals.onNewRound({ ...journal, hasOutput: run.hasOutput === true })
+  }
+
+  #functionTaskOf(id: string): QueuedTask | undefined {
+    return this.#tasksByRun.get(id)?.find(({ jobId }) => jobId.node === FUNCTION_NODE)
+  }
+
+  #wake(worker: WorkerLink, queued: QueuedTask): void {
+    worker.send({ op: 'wake', name: this.#nameOf(queued) }, () => {})
+  }
+
+  /** Asks the workers to stop the tasks of a stopping run, once the decision to stop is durable. */
+  #cancelTasks(run: RunState, tasks: readonly QueuedTask[]): void {
+    for (const queued of tasks) {
+      if (queued.isCancelled || !isStopping(run, run.nodes[queued.jobId.node]!)) continue
+      queued.isCancelled = true
+      this.#sendCancel(queued)
+    }
+  }
+
+  #sendCancel(queued: QueuedTask): void {
+    this.#afterConfirmation(() => {
+      for (const worker of queued.workers) worker.send({ op: 'cancel', name: this.#nameOf(queued) }, () => {})
+      this.endCancelled(queued)
+    })
+  }
+
+  #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
+    const queued = this.#tasksByRun.get(id)?.find((each) => this.#nameOf(each) === name)
+    // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
+    if (queued === undefined) return this.#afterConfirmation(() => worker.send({ op: 'abort', name }, () => {}))
+    if (queued.workers.includes(worker)) return
+    queued.wasLost = false
+    this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
+    if (queued.isCancelled) this.#sendCancel(queued)
+    // The job may have missed a request of the previous owner.
+    if (queued.wakeups !== undefined) this.#wake(worker, queued)
+    if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
+  }
+
+  #recordReassignment(activation: Activation, queued: QueuedTask): void {
+    const { reassignReason, wasLost, jobId } = queued
+    if (reassignReason !== null)
+      activation.step((ctx: RunContext) => reassign(ctx, jobId.node, reassignReason, wasLost))
+    queued.reassignReason = null
+    queued.wasLost = false
+    queued.hasNoWorker = false
+  }
+
+  #createTasks(
+    id: string,
+    run: RunState,
+    existing: readonly QueuedTask[],
+    reassignReason: string | null,
+  ): QueuedTask[] {
+    const { fairnessKey, priority = PRIORITY_DEFAULT, startedAt } = run
+    const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
+    const created: QueuedTask[] = []
+    for (const [position, state] of nodesOf(run).entries()) {
+      const { spec, jobNumber, execution, hasNoWorker, number: node = position } = state
+      if (!isRunningTask(state) || known?.has(node)) continue
+      const jobId = { startedAt, node, jobNumber, execution }
+      created.push({
+        source: this,
+        id,
+        fairnessKey,
+        priority,
+        task: spec.target,
+        jobId,
+        isOpen: true,
+        isQueued: true,
+        isCancelled: false,
+        hasNoWorker,
+        reassignReason,
+        wasLost: reassignReason !== null,
+        mayHaveStarted: reassignReason !== null,
+        holds: 0,
+        ...(state.number === FUNCTION_NODE && { wakeups: run.function!.wakeups }),
+        workers: NONE,
+      })
+      this.#dispatcher.onOpened(created.at(-1)!)
+    }
+    return created
+  }
+
+  /** Drops a task, and aborts its job at the workers once the current commit is durable. */
+  #close(queued: QueuedTask): void {
+    this.#dispatcher.close(queued)
+    for (const worker of queued.workers) {
+      this.#shard.commits.afterCommit(() => worker.send({ op: 'abort', name: this.#nameOf(queued) }, () => {}))
+    }
+  }
+
+  /**
+   * Loads the task's run, and calls `action` if the task is still open. If the run is suspended, its tasks are dropped;
+   * they are recreated when it loads again.
+   */
+  #withRun(queued: QueuedTask, action: (activation: Activation) => void): void {
+    if (!queued.isOpen || this.#shard.phase !== 'owned') return
+    const activation = this.#shard.activation(queued.id)
+    activation.whenLoaded(() => {
+      if (activation.machine !== null) return void (queued.isOpen && action(activation))
+      for (const each of this.#tasksByRun.get(queued.id) ?? NONE) this.#close(each)
+      this.#tasksByRun.delete(queued.id)
+    })
+  }
+
+  /**
+   * Builds the job for a worker. An open task's inputs never change, so they are durable if the commit that made it
+   * ready is.
+   */
+  #jobOf(run: RunState, queued: QueuedTask): Job {
+    const { id, task, jobId } = queued
+    const [, type, shard] = this.#shard.key
+    const node = run.nodes[jobId.node]!
+    const isFunction = node.number === FUNCTION_NODE
+    const args = isFunction
+      ? encode(functionStartOf(run, this.#shard.fence.claimId))
+      : encodeJobArguments(argumentsOf(run, node))
+    const { compensates } = node.spec
+    return {
+      type,
+      id,
+      name: this.#nameOf(queued),
+      shard,
+      task,
+      jobId,
+      attempt: node.count + 1,
+      ...(node.deferrals !== undefined && { deferrals: node.deferrals }),
+      isSuspect: isSuspect(node),
+      ...(unreportedStarts(run, jobId.node).length > 0 && { reportsStart: true }),
+      ...(mayJoinSuspects(node) && { mayJoinSuspects: true }),
+      args,
+      ...(run.hashesKeys && { hashesKeys: true }),
+      ...(run.parentScope && { parentScope: [...run.parentScope] }),
+      ...(run.function && { round: run.function.round }),
+      ...(run.keyOrigin && { keyOrigin: run.keyOrigin }),
+      ...(run.traceparent && { traceparent: run.traceparent }),
+      ...(node.progress && { progress: encode([node.progress.value]) }),
+      ...(compensates !== undefined && {
+        compensates: { node: compensates, execution: run.nodes[compensates]!.execution },
+      }),
+    }
+  }
+
+  #nameOf({ id, jobId }: QueuedTask): string {
+    return `${this.#shard.key[1]}/${id}/${jobId.startedAt}.${jobId.node}.${jobId.jobNumber}`
+  }
+
+  #isOwnershipConfirmed(maxAgeMs: number): boolean {
+    return this.#shard.phase === 'owned' && this.#nowMs() - this.#confirmedAtMs < maxAgeMs
+  }
+
+  /** Calls `action` once earlier commits are durable and the store has confirmed that this host owns the shard. */
+  #afterConfirmation(action: () => void): void {
+    const requestedAtMs = this.#nowMs()
+    this.#shard.afterConfirmedCommit(() => {
+      this.#confirmedAtMs = Math.max(this.#confirmedAtMs, requestedAtMs)
+      action()
+    })
+  }
+
+  #nowMs(): number {
+    return this.#shard.host.ports.clock.monotonicMs()
+  }
+
+  /**
+   * Loads all runs that have outstanding tasks, round-robin by fairness key. The index entries buffered in the shard
+   * record are read first, because they may be flushed to rows during the scan.
+   */
+  async #loadBusyRuns(): Promise<void> {
+    const shard = this.#shard
+    const { bufferedEntries = [] } = shard.fence.summary.stored
+    const ids = new FairQueue<string>()
+    for (const entry of bufferedEntries) if (entry[0] === 'busy') ids.push(entry[1], entry[2])
+    await shard.fetch(async () => {
+      for await (const { key } of shard.host.ports.db.scan({ prefix: keys.index(shard.key, 'busy'), keysOnly: true })) {
+        ids.push(...((key as RowKey).slice(2) as [string, string]))
+      }
+    })
+    const loadNext = async () => {
+      while (ids.size > 0) await shard.load(ids.shift()!)
+    }
+    await Promise.all(Array.from({ length: LOAD_CONCURRENCY }, loadNext))
+  }
+}
+
+/** Extracts the fairness key from a `start` call. Malformed arguments are left for the command to reject. */
+function fairnessKeyOf({ args }: Call): string {
+  try {
+    return String(schedulingOf(decodeArguments(args)[1] as string).fairnessKey ?? '')
+  } catch {
+    return ''
+  }
+}
+
+function guardedRunOf(activation: Activation): RunState {
+  return activation.runUserCode(() => runOf(activation)!)
+}
+
+function runOf({ machine }: Activation): RunState | undefined {
+  return (machine!.state as RunEntityState).run
+}

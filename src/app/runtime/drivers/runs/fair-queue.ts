@@ -1,0 +1,82 @@
+import { PRIORITIES } from '../../../model/limit/priority.js'
+import type { Priority } from '../../../model/limit/types.js'
+
+/**
+ * A FIFO queue with amortized constant-time operations, which neither `shift` on a long array nor taking a Set's first
+ * item offers.
+ */
+class Fifo<T> {
+  #front: T[] = []
+  #back: T[] = []
+
+  get size(): number {
+    return this.#front.length + this.#back.length
+  }
+
+  push(item: T): void {
+    this.#back.push(item)
+  }
+
+  shift(): T | undefined {
+    if (this.#front.length === 0) [this.#front, this.#back] = [this.#back.reverse(), this.#front]
+    return this.#front.pop()
+  }
+
+  toArray(): T[] {
+    return [...this.#front.toReversed(), ...this.#back]
+  }
+}
+
+/** Round robin over keys, in order within each (Nagle's fair queuing, RFC 970). */
+export class FairQueue<T> {
+  size = 0
+  readonly #queues = new Map<string, Fifo<T>>()
+  readonly #rotation = new Fifo<string>()
+
+  push(key: string, item: T): void {
+    let queue = this.#queues.get(key)
+    if (queue === undefined) {
+      queue = new Fifo()
+      this.#queues.set(key, queue)
+      this.#rotation.push(key)
+    }
+    queue.push(item)
+    this.size++
+  }
+
+  shift(): T | undefined {
+    const key = this.#rotation.shift()
+    if (key === undefined) return undefined
+    const queue = this.#queues.get(key)!
+    if (queue.size > 1) this.#rotation.push(key)
+    else this.#queues.delete(key)
+    this.size--
+    return queue.shift()
+  }
+
+  /** Returns all items, grouped by key. */
+  toArray(): T[] {
+    return this.#rotation.toArray().flatMap((key) => this.#queues.get(key)!.toArray())
+  }
+}
+
+/** Strict priority, with a `FairQueue` for each level. */
+export class PriorityQueue<T extends { readonly priority: Priority; readonly fairnessKey: string }> {
+  size = 0
+  readonly #levels = PRIORITIES.map(() => new FairQueue<T>())
+
+  push(item: T): void {
+    this.#levels[item.priority - 1]!.push(item.fairnessKey, item)
+    this.size++
+  }
+
+  shift(): T | undefined {
+    const level = this.#levels.find(({ size }) => size > 0)
+    if (level !== undefined) this.size--
+    return level?.shift()
+  }
+
+  toArray(): T[] {
+    return this.#levels.flatMap((level) => level.toArray())
+  }
+}

@@ -1,0 +1,96 @@
+/** Deletes the rows that a durable function no longer needs. All deletes go through the shard's fence. */
+import type { Commit, EntityKey } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type StoredTurn,
+} from '../../../model/workflow/functions/journal.js'
+import { rowsOldestFirst } from '../../base/log.js'
+import type { Shard } from '../../owner/shard.js'
+import { trimOutput } from './output-store.js'
+import { eraseLog, eraseSpan } from './retention.js'
+
+/**
+ * Commits stay at least this long, because a repeated call is recognized by finding it in the log. So does output, or a
+ * reader could not keep up with short rounds.
+ */
+const LOG_KEPT_MS = 600_000
+
+interface NewRound extends JournalId {
+  readonly hasOutput: boolean
+}
+
+/** Erases the old rounds of a shard's functions, one run at a time. */
+export class JournalCleaner {
+  readonly #shard: Shard
+  /** The current round of each run that is waiting or being cleaned, oldest first. */
+  readonly #pending = new Map<string, NewRound>()
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+  }
+
+  /** Such a run must not be erased yet. The cleaner could otherwise delete the log of a new run with the same id. */
+  isPending(id: string): boolean {
+    return this.#pending.has(id)
+  }
+
+  onNewRound(journal: NewRound): void {
+    const wasIdle = this.#pending.size === 0
+    this.#pending.set(journal.run.id, journal)
+    if (wasIdle) this.#cleanAll().catch(this.#shard.end)
+  }
+
+  async #cleanAll(): Promise<void> {
+    for (const [id, journal] of this.#pending) {
+      await eraseOldRounds(this.#shard, journal)
+      const latest = this.#pending.get(id)!
+      this.#pending.delete(id)
+      if (latest !== journal) this.#pending.set(id, latest)
+    }
+  }
+}
+
+/**
+ * Erases the rounds before the previous one, with their commits and output. If this is interrupted, the next round or
+ * the run's retention completes it.
+ */
+async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
+  const { run, startedAt, round, hasOutput } = current
+  if (round < 2) return
+  await shard.commits.flushed()
+  const previous = { ...current, round: round - 1 }
+  await eraseSpan(shard, { start: journalKeys.round({ ...current, round: 0 }), end: journalKeys.round(previous) })
+  const firstTurn = await shard.fetch(() => firstTurnOf(shard, previous))
+  if (firstTurn === undefined) return
+  const beforeMs = Math.min(firstTurn.at, shard.nowMs() - LOG_KEPT_MS)
+  const { commit, snapshot } = await shard.fetch(() => lastRevisionsBefore(shard, run, beforeMs))
+  if (hasOutput && commit > 0) await trimOutput(shard, { key: run, startedAt }, commit + 1)
+  if (snapshot > 1) await eraseLog(shard, run, snapshot - 1)
+}
+
+/** The first entries of a journal are withdrawals if the round was restarted before it had committed a turn. */
+async function firstTurnOf({ host }: Shard, journal: JournalId): Promise<StoredTurn | undefined> {
+  for (let index = 0; ; ) {
+    const entries = await host.ports.db.get<JournalEntry[]>(journalKeys.entries(journal, index))
+    if (entries === undefined) return undefined
+    const turn = entries.find((entry): entry is StoredTurn => !isWithdrawal(entry))
+    if (turn !== undefined) return turn
+    index += entries.length
+  }
+}
+
+/** Returns the revisions of the newest commit and snapshot that are older than the given time, or 0. */
+async function lastRevisionsBefore({ host }: Shard, run: EntityKey, beforeMs: number) {
+  let found = { commit: 0, snapshot: 0 }
+  let snapshotRevision = 0
+  for await (const { rowType, revision, bytes } of rowsOldestFirst(host.ports.db, run)) {
+    if (rowType === 'snapshot') snapshotRevision = revision
+    else if (decode<Commit>(bytes).timeMs >= beforeMs) break
+    else found = { commit: revision, snapshot: snapshotRevision }
+  }
+  return found
+}

@@ -1,0 +1,112 @@
+import type { EntityKey } from '../../../model/entity/rows.js'
+import { encode } from '../../../model/entity/values.js'
+import { comparePositions, type Position } from '../../../model/workflow/output-rows.js'
+import { isFinished, type RunState } from '../../../model/workflow/run.js'
+import type { RunStatus } from '../../../model/workflow/types.js'
+import { failureOf, type HostReply, type OutputPage, type OutputRequest, type Respond } from '../../base/messages.js'
+import type { Shard } from '../../owner/shard.js'
+import { readRows } from './output-store.js'
+import type { OutputRow, OutputTail } from './output-tail.js'
+
+/** A reader gets an empty page after this time, so readers that have gone away do not accumulate. */
+const WAIT_MS = 20_000
+
+/** The readers that have reached the same position. They share one reply, and one read of the store. */
+interface ReaderGroup {
+  readonly after: Position
+  readonly sinceMs: number
+  readonly callers: Respond[]
+}
+
+/** Answers the long polls for one run's output. Readers pull, so nothing is queued for one that is slow. */
+export class OutputReaders {
+  readonly #shard: Shard
+  readonly #key: EntityKey
+  readonly #startedAt: number
+  readonly #tail: OutputTail
+  /** The groups that wait for new events, and those that wait for the store, by position. */
+  readonly #waiting = new Map<string, ReaderGroup>()
+  readonly #catchingUp = new Map<string, ReaderGroup>()
+
+  constructor(shard: Shard, key: EntityKey, startedAt: number, tail: OutputTail) {
+    this.#shard = shard
+    this.#key = key
+    this.#startedAt = startedAt
+    this.#tail = tail
+  }
+
+  serve(run: RunState, { after, isFirst }: OutputRequest, respond: Respond): void {
+    const group = { after, sinceMs: this.#shard.host.ports.clock.monotonicMs(), callers: [respond] }
+    if (comparePositions(after, this.#tail.cachedAfter) < 0) return this.#catchUp(group)
+    if (this.#maybeRespond(run, group)) return
+    if (isFirst) this.#respondEmpty(group)
+    else join(this.#waiting, group)
+  }
+
+  /** Must follow every change of the run or its stream. */
+  publish(run: RunState): void {
+    for (const [name, group] of this.#waiting) if (this.#maybeRespond(run, group)) this.#waiting.delete(name)
+  }
+
+  /** Expires old long polls. Returns whether any readers remain. */
+  sweep(nowMs: number): boolean {
+    for (const [name, group] of this.#waiting) {
+      if (nowMs - group.sinceMs < WAIT_MS) break
+      this.#waiting.delete(name)
+      this.#respondEmpty(group)
+    }
+    return this.#waiting.size + this.#catchingUp.size > 0
+  }
+
+  #maybeRespond({ status }: RunState, { after, callers }: ReaderGroup): boolean {
+    const rows = this.#tail.rowsAfter(after)
+    const endedAs = isFinished(status) ? status : undefined
+    if (rows.length === 0 && endedAs === undefined) return false
+    const reply = this.#replyOf(rows, rows.at(-1)?.last ?? after, endedAs)
+    // Committed events are final even if the shard has been lost since, but a rerun may have reopened the run.
+    if (endedAs === undefined) this.#shard.commits.afterCommit(() => respondAll(callers, reply))
+    else this.#shard.afterConfirmedCommit(() => respondAll(callers, reply))
+    return true
+  }
+
+  #respondEmpty({ after, callers }: ReaderGroup): void {
+    respondAll(callers, this.#replyOf([], after))
+  }
+
+  #catchUp(group: ReaderGroup): void {
+    if (!join(this.#catchingUp, group)) return
+    const shard = this.#shard
+    const span = { after: group.after, upTo: this.#tail.cachedAfter }
+    const finish = (reply: HostReply) => {
+      this.#catchingUp.delete(group.after.join())
+      respondAll(group.callers, reply)
+    }
+    // The reply says that there are no other events up to `cachedAfter`. A replaced owner cannot know that, because it may
+    // have loaded a revision under which its successor is still writing.
+    shard.afterConfirmedCommit(() =>
+      shard.readLast(() => readRows(shard.host.ports.db, this.#key, span), {
+        done: ({ rows, upTo }) => finish(this.#replyOf(rows, upTo)),
+        failed: (error) => finish(failureOf(error)),
+      }),
+    )
+  }
+
+  #replyOf(rows: readonly OutputRow[], upTo: Position, endedAs?: RunStatus): HostReply {
+    const startedAt = this.#startedAt
+    const reply: OutputPage = { startedAt, rows: rows.map(({ bytes }) => bytes), upTo, ...(endedAs && { endedAs }) }
+    return { type: 'outcomes', outcomes: [encode({ reply })] }
+  }
+}
+
+/** Adds a group, or its callers to the group at the same position. Returns whether the position is new. */
+function join(groups: Map<string, ReaderGroup>, group: ReaderGroup): boolean {
+  const name = group.after.join()
+  const existing = groups.get(name)
+  if (existing === undefined) groups.set(name, group)
+  else existing.callers.push(...group.callers)
+  return existing === undefined
+}
+
+function respondAll(callers: readonly Respond[], reply: HostReply): void {
+  for (const respond of callers) respond(reply)
+}

@@ -1,0 +1,93 @@
+import type { AppLimits } from '../../../model/entity/limits.js'
+import type { EntityKey, RowWrite } from '../../../model/entity/rows.js'
+import {
+  comparePositions,
+  decodeRow,
+  encodeRow,
+  joinSegments,
+  lastPositionOf,
+  type OutputContent,
+  outputKey,
+  type Position,
+  type Segment,
+} from '../../../model/workflow/output-rows.js'
+
+export interface OutputRow {
+  readonly last: Position
+  readonly bytes: Uint8Array
+}
+
+/**
+ * The end of one run's output stream, in its owner's memory. It numbers new events, and keeps the newest rows for
+ * readers. Some of those may not be committed yet.
+ *
+ * A row with a few tokens is mostly its key. So such *loose* rows are merged into one once there are enough of them.
+ */
+export class OutputTail {
+  /** All events after this position are in memory. */
+  cachedAfter: Position
+  readonly #key: EntityKey
+  readonly #limits: AppLimits
+  /** The position of the next event. Null until `startRevision`. */
+  #next: Position | null = null
+  /** The rows that were merged last. Readers that are slightly behind need only some of them. */
+  #merged: OutputRow[] = []
+  #loose: OutputRow[] = []
+
+  constructor(key: EntityKey, cachedAfter: Position, limits: AppLimits) {
+    this.#key = key
+    this.cachedAfter = cachedAfter
+    this.#limits = limits
+  }
+
+  get canAppend(): boolean {
+    return this.#next !== null
+  }
+
+  /** Numbers the next events under a commit that the run has just made, so that no earlier owner has used it. */
+  startRevision(revision: number): void {
+    this.#next = [revision, 1]
+  }
+
+  /** Returns the writes that store the events. */
+  append(contents: readonly OutputContent[]): RowWrite[] {
+    if (contents.length === 0) return []
+    const segments = contents.map((content) => this.#number(content))
+    const row = { last: lastPositionOf(segments.at(-1)!), bytes: encodeRow(segments) }
+    this.#loose.push(row)
+    const looseBytes = this.#loose.reduce((sum, { bytes }) => sum + bytes.length, 0)
+    const isFull =
+      this.#limits.exceeds('looseOutputRowsMax', this.#loose.length) ||
+      this.#limits.exceeds('outputBatchBytesMax', 2 * looseBytes)
+    const merge = isFull ? this.merge() : []
+    return merge.length > 0 ? merge : [this.#writeOf(row.last, row.bytes)]
+  }
+
+  /** Returns the writes that merge the loose rows. Those rows are never written again. */
+  merge(): RowWrite[] {
+    const rows = this.#loose
+    if (rows.length === 0) return []
+    this.cachedAfter = this.#merged.at(-1)?.last ?? this.cachedAfter
+    this.#merged = rows
+    this.#loose = []
+    if (rows.length === 1) return []
+    const bytes = encodeRow(joinSegments(rows.flatMap((row) => decodeRow(row.bytes))))
+    return rows.map((row) => this.#writeOf(row.last, row === rows.at(-1) ? bytes : null))
+  }
+
+  /** `after` must not be before `cachedAfter`. */
+  rowsAfter(after: Position): OutputRow[] {
+    return [...this.#merged, ...this.#loose].filter(({ last }) => comparePositions(last, after) > 0)
+  }
+
+  #number(content: OutputContent): Segment {
+    const segment = { ...content, first: this.#next! }
+    const [revision, offset] = lastPositionOf(segment)
+    this.#next = [revision, offset + 1]
+    return segment
+  }
+
+  #writeOf(last: Position, value: Uint8Array | null): RowWrite {
+    return { key: outputKey(this.#key, last), value, dedupKey: `output ${last.join()} ${this.#key.id}` }
+  }
+}

@@ -1,0 +1,192 @@
+import type { Step } from '../../../model/entity/machine.js'
+import { type Outcome, rejectionOutcome } from '../../../model/entity/outcome.js'
+import { encode } from '../../../model/entity/values.js'
+import { type RunContext, runNotFound } from '../../../model/workflow/commands.js'
+import { isStrayInlineReport } from '../../../model/workflow/functions/reports.js'
+import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs.js'
+import { isWriter, openOutput } from '../../../model/workflow/output.js'
+import { isOutputEvent, outputNameOf, outputOfEvent } from '../../../model/workflow/output-events.js'
+import { type ChunkBatch, STREAM_START } from '../../../model/workflow/output-rows.js'
+import type { NodeState, RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { DONE, failure, failureOf, type OutputRequest, type Respond, unavailable } from '../../base/messages.js'
+import type { Activation } from '../../owner/activation.js'
+import type { Shard } from '../../owner/shard.js'
+import { OutputReaders } from './output-readers.js'
+import { countChunks } from './output-store.js'
+import { OutputTail } from './output-tail.js'
+import type { QueuedTask } from './queued-task.js'
+
+/** A stream without writers and readers stays in memory for this long. */
+const IDLE_MS = 5_000
+const REFUSED = failure({ code: 'FAILED_PRECONDITION', message: 'the output of this attempt is no longer needed' })
+const NOT_NOW = unavailable('the run cannot store the output now')
+
+/** Whether the owner knows a job to be at the reporting worker, at other workers only, or at none. */
+type Holder = 'reporter' | 'other' | 'unknown'
+
+interface Stream {
+  readonly startedAt: number
+  readonly tail: OutputTail
+  readonly readers: OutputReaders
+  /** For the number of each running step, how many chunks of its writer the stream has. Missing if that is not known. */
+  readonly counts: Map<number, number>
+  /** When a sweep first found the stream unused, or null. */
+  idleSinceMs: number | null
+}
+
+/**
+ * Stores and serves the output streams of one shard's runs (decision 0092). Chunks go into the shard's batches, and so
+ * through its fence, but need no commit of their run. A stream does not keep its run in memory.
+ */
+export class RunOutputs {
+  readonly #shard: Shard
+  readonly #streams = new Map<string, Stream>()
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+  }
+
+  /** Stores the chunks of a report exactly once, or refuses them if their handler has been replaced. */
+  write(activation: Activation, report: JobReport, queued: QueuedTask | undefined, respond: Respond): void {
+    const verdict = verdictOn(runOf(activation), report, queued)
+    if (verdict === 'refuse') return this.#shard.afterConfirmedCommit(() => respond(REFUSED))
+    if (verdict === 'wait') return respond(NOT_NOW)
+    const { counts } = this.#streamOf(activation)
+    if (verdict === 'open') {
+      const { jobId, host, serial } = report
+      const writer = { host, serial: serial!, jobNumber: jobId.jobNumber, revision: activation.machine!.revision + 1 }
+      if (!activation.step((ctx: RunContext) => openOutput(ctx, jobId.node, writer))) return respond(NOT_NOW)
+      counts.set(report.jobId.node, 0)
+    }
+    if (counts.has(report.jobId.node)) this.#append(activation, report.jobId.node, report.chunks!, respond)
+    else this.#recoverCount(activation, report.jobId.node, respond)
+  }
+
+  read(activation: Activation, request: OutputRequest, respond: Respond): void {
+    const run = runOf(activation)
+    // A position in a deleted run means nothing in a later run with the same id.
+    if (run !== undefined && (request.startedAt ?? run.startedAt) === run.startedAt)
+      return this.#streamOf(activation).readers.serve(run, request, respond)
+    const outcome: Outcome = rejectionOutcome(runNotFound(request.id))
+    this.#shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes: [encode(outcome)] }))
+  }
+
+  /** Adds the resets and links of a step to its rows, so that they are committed with it. */
+  beforeCommit(activation: Activation, { commit: { events }, revision, rows }: Step): void {
+    if (!events?.some(([name]) => isOutputEvent(name))) return
+    const { tail } = this.#streamOf(activation, revision - 1)
+    tail.startRevision(revision)
+    rows.push(...tail.append(events.flatMap(([name, data]) => outputOfEvent(name, data))))
+  }
+
+  onChange(activation: Activation): void {
+    const stream = this.#streams.get(activation.key.id)
+    if (stream === undefined) return
+    const run = runOf(activation)
+    if (run?.startedAt !== stream.startedAt) return
+    for (const number of stream.counts.keys()) if (!isWriting(run.nodes[number])) stream.counts.delete(number)
+    stream.readers.publish(run)
+    // Retention deletes rows only at a time without writers, and a later merge must not bring them back.
+    const merge = stream.counts.size === 0 ? stream.tail.merge() : []
+    if (merge.length > 0) this.#shard.commits.add(merge)
+  }
+
+  /** Expires old long polls and idle streams. Returns whether readers are waiting. */
+  sweep(nowMs: number): boolean {
+    let hasReaders = false
+    for (const [id, stream] of this.#streams) {
+      const isRead = stream.readers.sweep(nowMs)
+      hasReaders ||= isRead
+      stream.idleSinceMs = isRead || stream.counts.size > 0 ? null : (stream.idleSinceMs ?? nowMs)
+      if (nowMs - (stream.idleSinceMs ?? nowMs) >= IDLE_MS) this.#streams.delete(id)
+    }
+    return hasReaders
+  }
+
+  #append(activation: Activation, number: number, chunks: ChunkBatch, respond: Respond): void {
+    const { tail, readers, counts } = this.#streamOf(activation)
+    const count = counts.get(number)!
+    // The stream has lost acknowledged chunks, as after the restore of a backup.
+    if (chunks.index > count) return this.#shard.afterConfirmedCommit(() => respond(REFUSED))
+    if (chunks.index === count) {
+      if (!tail.canAppend) {
+        if (!activation.step(() => {})) return respond(NOT_NOW)
+        tail.startRevision(activation.machine!.revision)
+      }
+      const run = runOf(activation)!
+      this.#shard.commits.add(tail.append([{ type: 'chunks', step: outputNameOf(run, run.nodes[number]!), ...chunks }]))
+      counts.set(number, count + chunks.count)
+      readers.publish(run)
+    }
+    this.#shard.commits.afterCommit(() => respond(DONE))
+  }
+
+  /** Finds out whether the previous owner has stored the batch that the worker repeats. The worker then sends it again. */
+  #recoverCount(activation: Activation, number: number, respond: Respond): void {
+    const shard = this.#shard
+    const { counts } = this.#streamOf(activation)
+    const run = runOf(activation)!
+    const node = run.nodes[number]!
+    const [step, { revision }] = [outputNameOf(run, node), node.writer!]
+    const done = (count: number) => {
+      const current = activation.machine === null ? undefined : runOf(activation)?.nodes[number]
+      const isUnchanged = isWriting(current) && current!.writer!.revision === revision && !counts.has(number)
+      if (isUnchanged && shard.activations.get(activation.key.id) === activation) counts.set(number, count)
+      respond(NOT_NOW)
+    }
+    const read = () => countChunks(shard.host.ports.db, activation.key, step, revision)
+    shard.commits.afterCommit(() => shard.read(read, { done, failed: (error) => respond(failureOf(error)) }))
+  }
+
+  /** A stream that is not in memory has no events after the commit `revision`. */
+  #streamOf(activation: Activation, revision = activation.machine!.revision): Stream {
+    const { key } = activation
+    const { startedAt, hasOutput } = runOf(activation)!
+    let stream = this.#streams.get(key.id)
+    if (stream?.startedAt !== startedAt) {
+      const tail = new OutputTail(key, hasOutput ? [revision + 1, 0] : STREAM_START, this.#shard.host.ports.limits)
+      const readers = new OutputReaders(this.#shard, key, startedAt, tail)
+      stream = { startedAt, tail, readers, counts: new Map(), idleSinceMs: null }
+      this.#streams.set(key.id, stream)
+    }
+    stream.idleSinceMs = null
+    return stream
+  }
+}
+
+/**
+ * Decides about the chunks of a report. Copies of a job share its number, so a copy that was presumed lost is told from
+ * its replacement by where the owner has sent the job.
+ */
+function verdictOn(
+  run: RunState | undefined,
+  report: JobReport,
+  queued: QueuedTask | undefined,
+): 'append' | 'open' | 'wait' | 'refuse' {
+  if (!isCurrentJob(run, report.jobId)) return 'refuse'
+  const holder = holderOf(run!, report, queued)
+  if (holder === 'other') return 'refuse'
+  const node = run!.nodes[report.jobId.node]!
+  if (isWriter(node, report)) return 'append'
+  const { writer } = node
+  const isOlder = writer?.host === report.host && writer.serial > report.serial!
+  if (report.chunks!.index > 0 || isOlder) return 'refuse'
+  // A new owner has yet to learn which copy is the replacement.
+  return writer !== undefined && holder === 'unknown' ? 'wait' : 'open'
+}
+
+function holderOf(run: RunState, report: JobReport, queued: QueuedTask | undefined): Holder {
+  if (isStrayInlineReport(run, report)) return 'other'
+  // An inline step runs where its function does.
+  if (queued === undefined) return 'reporter'
+  if (queued.workers.length === 0) return 'unknown'
+  return queued.workers.some(({ name }) => name === report.host) ? 'reporter' : 'other'
+}
+
+function isWriting(node: NodeState | undefined): boolean {
+  return node?.status === 'running' && node.writer !== undefined
+}
+
+function runOf({ machine }: Activation): RunState | undefined {
+  return (machine!.state as RunEntityState).run
+}

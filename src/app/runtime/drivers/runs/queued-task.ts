@@ -1,0 +1,63 @@
+import type { BlockedJob } from '../../../model/entity/rows.js'
+import type { Priority } from '../../../model/limit/types.js'
+import type { JobId } from '../../../model/workflow/jobs.js'
+import type { Job, Respond, WorkerRequest } from '../../base/messages.js'
+
+/** A shard owner's view of a worker, valid for the life of one connection. */
+export interface WorkerLink {
+  readonly name: string
+  readonly tasks: ReadonlySet<string>
+  send(send: WorkerRequest, respond: Respond): void
+}
+
+/**
+ * A task attempt that is queued or at a worker, as the run's owner tracks it. It holds no arguments, because it stays
+ * in memory after its run is evicted.
+ */
+export interface QueuedTask {
+  readonly source: TaskSource
+  /** The run id. */
+  readonly id: string
+  readonly fairnessKey: string
+  readonly priority: Priority
+  readonly task: string
+  readonly jobId: JobId
+  /** False once the run no longer needs this attempt, or this host has lost the shard. */
+  isOpen: boolean
+  /** Whether the task is in its queue, about to be enqueued, or being prepared. */
+  isQueued: boolean
+  /** The number of times that the task is being held back, because a worker may be running it unnoticed. */
+  holds: number
+  hasNoWorker: boolean
+  /** The run is stopping, and waits until no worker has this attempt. */
+  isCancelled: boolean
+  /** If set, the run must record a 'reassigned' event with this reason before the task is dispatched. */
+  reassignReason: string | null
+  /** Whether the reassignment may be due to a crash. */
+  wasLost: boolean
+  /** Whether this host has sent the attempt to a worker, or an earlier owner may have. */
+  mayHaveStarted: boolean
+  /** For a durable function, the last `FunctionState.wakeups` that its workers know of. */
+  wakeups?: number
+  /** The workers that currently have the job. */
+  workers: readonly WorkerLink[]
+}
+
+/** What the dispatcher needs from the shard that a task belongs to. Implemented by `RunsDriver`. */
+export interface TaskSource {
+  /** Returns the job if it can be sent immediately, or null if `prepare` is needed first. */
+  maybeJob(queued: QueuedTask): Job | null
+  /** Loads the run, records any reassignment and confirms ownership. Calls `done` only if all that succeeds. */
+  prepare(queued: QueuedTask, done: (jobOf: () => Job | null) => void): void
+  /** Ends a cancelled task, unless a worker may be running it. */
+  endCancelled(queued: QueuedTask): void
+  markNoWorker(queued: QueuedTask): void
+  /** Records a failed attempt if the task's job is among those that a watchdog has killed. Returns whether it is. */
+  failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean
+  /** Asks a worker for its jobs of this shard, adopts those that are still needed, and aborts the rest. */
+  reconcile(worker: WorkerLink): Promise<void>
+}
+
+export function isWaiting({ isOpen, holds, workers }: QueuedTask): boolean {
+  return isOpen && holds === 0 && workers.length === 0
+}

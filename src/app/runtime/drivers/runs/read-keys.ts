@@ -1,0 +1,11 @@
+import type { RowKey } from '../../../model/entity/rows.js'
+import type { Shard } from '../../owner/shard.js'
+
+/** The promise never settles if the shard is no longer owned. */
+export function readKeys(shard: Shard, span: { start: RowKey; end: RowKey; limit: number }): Promise<RowKey[]> {
+  return shard.fetch(async () => {
+    const found: RowKey[] = []
+    for await (const { key } of shard.host.ports.db.scan({ ...span, keysOnly: true })) found.push(key as RowKey)
+    return found
+  })
+}

@@ -1,0 +1,221 @@
+import { hostLabel } from '../../../model/entity/host-name.js'
+import type { Job, WorkerRequest } from '../../base/messages.js'
+import type { AppPorts } from '../../base/ports.js'
+import { PriorityQueue } from './fair-queue.js'
+import type { LostTasks } from './lost-tasks.js'
+import { isWaiting, type QueuedTask, type WorkerLink } from './queued-task.js'
+
+/**
+ * How long the queue waits for a task's run to load before it moves on, for example because the run's range is
+ * unavailable.
+ */
+const PREPARE_MS = 100
+const NO_WORKER_MARKS_PER_TICK = 200
+/** A worker that has granted no slot for this long is considered full, and the others take over its share. */
+const GRANT_MS = 100
+
+/**
+ * The queue of one task definition, across all shards that this host owns. It requests slots from the workers that have
+ * the task, and fills the granted slots by priority and fairness key, so that all workers get about the same number of
+ * jobs. If there is no such worker for too long, it marks the waiting runs as stuck.
+ */
+export class TaskQueue {
+  readonly #ports: AppPorts
+  readonly #task: string
+  readonly #workers: ReadonlyMap<unknown, WorkerLink>
+  /**
+   * Entries that were closed or found at a worker are removed lazily: when they reach the front, or when half the queue
+   * is obsolete.
+   */
+  #waiting = new PriorityQueue<QueuedTask>()
+  #obsolete = 0
+  /** Tasks that reached the front and whose runs have since been loaded. They get the next slots. */
+  readonly #prepared: (readonly [QueuedTask, () => Job | null])[] = []
+  #preparing = 0
+  readonly #awaitingSlotsFrom = new WeakSet<WorkerLink>()
+  readonly #full = new WeakSet<WorkerLink>()
+  /** How many of this queue's jobs each worker has. */
+  readonly #assigned = new WeakMap<WorkerLink, number>()
+  readonly #lost: LostTasks
+  #isRequestScheduled = false
+  #isYielding = false
+  #workerSeenMs: number
+  /** Tasks that have yet to be marked as having no worker. Null while there is a worker. */
+  #unmarked: QueuedTask[] | null = null
+
+  constructor(ports: AppPorts, task: string, workers: ReadonlyMap<unknown, WorkerLink>, lost: LostTasks) {
+    this.#lost = lost
+    this.#ports = ports
+    this.#task = task
+    this.#workers = workers
+    this.#workerSeenMs = ports.clock.monotonicMs()
+  }
+
+  get size(): number {
+    return this.#waiting.size + this.#prepared.length
+  }
+
+  push(queued: QueuedTask): void {
+    queued.isQueued = isWaiting(queued) && !queued.isCancelled
+    if (queued.isCancelled) queued.source.endCancelled(queued)
+    if (!queued.isQueued) return
+    this.#waiting.push(queued)
+    this.#unmarked?.push(queued)
+    this.#requestSlotsSoon()
+  }
+
+  onClosed({ isQueued }: QueuedTask): void {
+    if (isQueued) this.#obsolete++
+  }
+
+  /**
+   * Assigns a task to a worker. The worker replies when it no longer has the job; if the task is still open then, it is
+   * requeued.
+   */
+  assign(worker: WorkerLink, queued: QueuedTask, request: WorkerRequest): void {
+    queued.workers = [...queued.workers, worker]
+    queued.mayHaveStarted = true
+    this.#assigned.set(worker, this.#jobsAt(worker) + 1)
+    worker.send(request, (reply) => {
+      this.#assigned.set(worker, this.#jobsAt(worker) - 1)
+      queued.workers = queued.workers.filter((holder) => holder !== worker)
+      if (!queued.isOpen) return
+      if (reply.type !== 'failure') queued.reassignReason = `host ${hostLabel(worker.name)} dropped the task`
+      else if (reply.code !== 'OVERLOADED') {
+        queued.reassignReason = `the task was lost: ${reply.message}`
+        queued.wasLost = true
+        this.#lost.add(queued, [worker.name])
+      }
+      if (!queued.isQueued || queued.isCancelled) this.push(queued)
+    })
+  }
+
+  /** Periodic maintenance: drops obsolete entries, requests slots, and detects that the task has no worker. */
+  tick(): void {
+    const { clock, limits } = this.#ports
+    if (2 * this.#obsolete > this.#waiting.size) this.#compact()
+    if (this.#eligibleWorkers().length > 0) {
+      this.#workerSeenMs = clock.monotonicMs()
+      this.#unmarked = null
+      if (this.size > 0) this.#requestSlotsSoon()
+    } else if (limits.exceeds('noWorkerMs', clock.monotonicMs() - this.#workerSeenMs)) {
+      for (const [queued] of this.#prepared.splice(0)) this.push(queued)
+      this.#unmarked ??= this.#waiting.toArray()
+      for (const queued of this.#unmarked.splice(-NO_WORKER_MARKS_PER_TICK)) queued.source.markNoWorker(queued)
+    }
+  }
+
+  #compact(): void {
+    const queuedTasks = this.#waiting.toArray()
+    this.#waiting = new PriorityQueue()
+    this.#obsolete = 0
+    this.#unmarked = null
+    for (const queued of queuedTasks) this.push(queued)
+  }
+
+  /** Returns the workers that have this task, with this host's own worker first. */
+  #eligibleWorkers(): WorkerLink[] {
+    return [...this.#workers.values()].filter(({ tasks }) => tasks.has(this.#task))
+  }
+
+  #jobsAt(worker: WorkerLink): number {
+    return this.#assigned.get(worker) ?? 0
+  }
+
+  /** Returns how many jobs each worker should have, if all jobs are spread evenly over the workers that are not full. */
+  #evenShare(): number {
+    const workers = this.#eligibleWorkers().filter((worker) => !this.#full.has(worker))
+    const jobs = workers.reduce((sum, worker) => sum + this.#jobsAt(worker), this.size + this.#preparing)
+    return workers.length === 0 ? Number.POSITIVE_INFINITY : Math.ceil(jobs / workers.length)
+  }
+
+  #markFull(worker: WorkerLink): void {
+    if (this.#full.has(worker)) return
+    this.#full.add(worker)
+    this.#requestSlotsSoon()
+  }
+
+  /** Requests slots in a microtask, so that one request covers all tasks of a committed batch. */
+  #requestSlotsSoon(): void {
+    if (this.#isRequestScheduled) return
+    this.#isRequestScheduled = true
+    void Promise.resolve().then(() => {
+      this.#isRequestScheduled = false
+      const share = this.#evenShare()
+      for (const worker of this.#eligibleWorkers()) this.#requestSlots(worker, share)
+    })
+  }
+
+  #requestSlots(worker: WorkerLink, share: number): void {
+    const count = Math.min(this.#preparing > 0 ? this.#prepared.length : this.size, share - this.#jobsAt(worker))
+    if (count <= 0 || this.#isYielding || this.#awaitingSlotsFrom.has(worker)) return
+    this.#awaitingSlotsFrom.add(worker)
+    const cancel = this.#workers.size > 1 ? this.#ports.clock.setTimer(GRANT_MS, () => this.#markFull(worker)) : null
+    worker.send({ op: 'slots', task: this.#task, count }, (reply) => {
+      this.#awaitingSlotsFrom.delete(worker)
+      cancel?.()
+      if (reply.type !== 'slots') return this.#markFull(worker)
+      this.#full.delete(worker)
+      if (this.#fill(worker, reply.count) > 0) worker.send({ op: 'slots', task: this.#task, count: 0 }, () => {})
+      if (this.size > 0) this.#requestSlotsSoon()
+    })
+  }
+
+  /**
+   * Sends jobs into the granted slots, and returns how many are unused. It dequeues no more tasks than there are slots,
+   * because dequeued tasks would get ahead of fairness keys that arrive later.
+   */
+  #fill(worker: WorkerLink, slots: number): number {
+    let unused = slots
+    let bytes = 0
+    while (unused > 0 && (this.#prepared.length > 0 || (this.#waiting.size > 0 && unused > this.#preparing))) {
+      const [queued, prepared] = this.#prepared.shift() ?? [this.#waiting.shift()!]
+      queued.isQueued = false
+      if (!isWaiting(queued) || queued.isCancelled) continue
+      const job = prepared?.() ?? queued.source.maybeJob(queued)
+      if (job === null) this.#prepare(queued, slots)
+      else {
+        unused--
+        this.assign(worker, queued, { op: 'run', job })
+        bytes += job.args.length
+      }
+      if (this.#ports.limits.exceeds('messageBytesTarget', bytes)) {
+        this.#yield()
+        break
+      }
+    }
+    return unused
+  }
+
+  /**
+   * Yields to the event loop. Many tasks may take the same large value, and encoding it for all of them in one go would
+   * leave pings unanswered.
+   */
+  #yield(): void {
+    this.#isYielding = true
+    this.#ports.clock.setTimer(1, () => {
+      this.#isYielding = false
+      this.#requestSlotsSoon()
+    })
+  }
+
+  #prepare(queued: QueuedTask, slots: number): void {
+    let isAwaited = true
+    const stopWaiting = () => {
+      if (isAwaited) this.#preparing--
+      isAwaited = false
+      cancel()
+      this.#requestSlotsSoon()
+    }
+    const cancel = this.#ports.clock.setTimer(PREPARE_MS, stopWaiting)
+    this.#preparing++
+    queued.isQueued = true
+    queued.source.prepare(queued, (jobOf) => {
+      // While the store is unavailable, more and more tasks are dequeued and time out. Requeue the excess to stay fair
+      // to other keys.
+      if (isAwaited || this.#prepared.length < slots) this.#prepared.push([queued, jobOf])
+      else this.push(queued)
+      stopWaiting()
+    })
+  }
+}

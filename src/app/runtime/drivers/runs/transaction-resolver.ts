@@ -1,0 +1,107 @@
+import { messageOf } from '../../../model/entity/outcome.js'
+import { type EntityKey, entityName } from '../../../model/entity/rows.js'
+import { type RunContext, sizeLimitError } from '../../../model/workflow/commands.js'
+import { withEffects } from '../../../model/workflow/effects.js'
+import { intentKey } from '../../../model/workflow/functions/intents.js'
+import { isLargeValue, STORED_BYTES_MIN, scopeOf } from '../../../model/workflow/large-values.js'
+import {
+  awaitsResolution,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+  type SizedValue,
+} from '../../../model/workflow/run.js'
+import type { Activation } from '../../owner/activation.js'
+import type { Shard } from '../../owner/shard.js'
+import { toRunValue } from '../../storage/values/run-values.js'
+import type { ValueStorage } from '../../storage/values/storage.js'
+
+const RETRY_DELAY_MS = 1_000
+
+/** An attempt of a transaction step that has ended without a result. */
+interface Attempt {
+  readonly run: EntityKey
+  readonly startedAt: number
+  readonly node: number
+  readonly jobNumber: number
+}
+
+/**
+ * Finds out whether the transaction steps that are in doubt have committed, one at a time per run (decision 0093). This
+ * takes no user code, so it also works when the worker is lost or the function is gone.
+ */
+export class TransactionResolver {
+  readonly #shard: Shard
+  readonly #storage: ValueStorage
+  /** The ids of the runs in which a step is being resolved. */
+  readonly #active = new Set<string>()
+
+  constructor(shard: Shard, storage: ValueStorage) {
+    this.#shard = shard
+    this.#storage = storage
+  }
+
+  onChange({ key }: Activation, run: RunState): void {
+    const step = this.#active.has(key.id) ? undefined : nodesOf(run).find(awaitsResolution)
+    if (step === undefined) return
+    this.#active.add(key.id)
+    const attempt = { run: key, startedAt: run.startedAt, node: step.number!, jobNumber: step.jobNumber }
+    this.#resolveAndContinue(attempt).catch(this.#shard.end)
+  }
+
+  async #resolveAndContinue(attempt: Attempt): Promise<void> {
+    const shard = this.#shard
+    const { clock, logger } = shard.host.ports
+    try {
+      await this.#resolve(attempt)
+    } catch (error) {
+      logger.log(
+        'warn',
+        `the outcome of a transaction of ${entityName(attempt.run)} is not known yet: ${messageOf(error)}`,
+      )
+      await new Promise<void>((resolve) => clock.setTimer(RETRY_DELAY_MS, resolve))
+    }
+    const activation = await shard.load(attempt.run.id)
+    this.#active.delete(attempt.run.id)
+    const run = runOf(activation)
+    if (run !== undefined) this.onChange(activation, run)
+  }
+
+  async #resolve(attempt: Attempt): Promise<void> {
+    const shard = this.#shard
+    // Until the deletion of the intent row is committed, the transaction could still commit after the read.
+    await shard.commits.flushed()
+    const found = await shard.fetch(() => shard.host.ports.db.get<SizedValue>(intentKey(attempt, 'result')))
+    const result = found && (await this.#fitIntoRun(attempt, found))
+    const activation = await shard.load(attempt.run.id)
+    if (!isUnresolved(runOf(activation), attempt)) return
+    const record = (ctx: RunContext) => {
+      const event = { at: ctx.nowMs, node: attempt.node }
+      if (result === undefined) ctx.emit('rolledBack', event)
+      else ctx.emit('completed', { ...event, ...result })
+    }
+    if (!activation.step((ctx: RunContext) => withEffects(ctx, () => record(ctx))))
+      throw new Error('the run cannot commit now')
+  }
+
+  /** A step that has committed must complete, so a result for which the run has no room is stored apart. */
+  async #fitIntoRun(attempt: Attempt, result: SizedValue): Promise<SizedValue> {
+    const run = runOf(await this.#shard.load(attempt.run.id))
+    if (!isUnresolved(run, attempt) || result.bytes <= STORED_BYTES_MIN || isLargeValue(result.value)) return result
+    if (sizeLimitError(run!, run!.nodes[attempt.node]!, result.bytes) === null) return result
+    const scope = () => scopeOf(entityName(attempt.run), run!)
+    const { pending, ...reference } = toRunValue('the result', result.value, scope, { inlineBytesMax: 0 })
+    await this.#storage.store(pending!)
+    return reference
+  }
+}
+
+/** A later attempt may have committed since the result row was read. */
+function isUnresolved(run: RunState | undefined, { startedAt, node, jobNumber }: Attempt): boolean {
+  const step = run?.startedAt === startedAt ? run.nodes[node] : undefined
+  return step !== undefined && awaitsResolution(step) && step.jobNumber === jobNumber
+}
+
+function runOf({ machine }: Activation): RunState | undefined {
+  return (machine?.state as RunEntityState | undefined)?.run
+}

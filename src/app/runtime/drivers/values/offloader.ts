@@ -1,0 +1,71 @@
+import { messageOf } from '../../../model/entity/outcome.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import type { RunContext } from '../../../model/workflow/commands.js'
+import { encodeRunValue, scopeOf } from '../../../model/workflow/large-values.js'
+import { isStillHeld, nodeToOffload, offloadOf, recordOffload } from '../../../model/workflow/offloading.js'
+import type { NodeState, RunEntityState, RunState } from '../../../model/workflow/run.js'
+import type { Activation } from '../../owner/activation.js'
+import type { Shard } from '../../owner/shard.js'
+import { pendingValue, type ValueStorage } from '../../storage/values/storage.js'
+
+const RETRY_DELAY_MS = 1_000
+
+/**
+ * Moves values from the runs of one shard to the bucket, one at a time per run. Further results wait meanwhile, so that
+ * they cannot fill the run faster than it is emptied.
+ */
+export class Offloader {
+  readonly #shard: Shard
+  readonly #storage: ValueStorage
+  /** What waits for each run that is being offloaded. The shard's admission control bounds these requests. */
+  readonly #waiting = new Map<string, (() => void)[]>()
+
+  constructor(shard: Shard, storage: ValueStorage) {
+    this.#shard = shard
+    this.#storage = storage
+  }
+
+  onChange(activation: Activation, run: RunState): void {
+    const { id } = activation.key
+    const node = this.#waiting.has(id) ? undefined : nodeToOffload(run)
+    if (node === undefined) return
+    this.#waiting.set(id, [])
+    this.#offload(activation, run, node).catch(this.#shard.end)
+  }
+
+  /** If the run is being offloaded, returns true, and calls `resume` when that has ended or failed. */
+  maybeWait(id: string, resume: () => void): boolean {
+    this.#waiting.get(id)?.push(resume)
+    return this.#waiting.has(id)
+  }
+
+  async #offload({ key }: Activation, run: RunState, node: NodeState): Promise<void> {
+    const shard = this.#shard
+    const current = offloadOf(run, node)
+    const bytes = encodeRunValue('a result', current.value)
+    const offload = { ...current, value: decode(bytes) }
+    const pending = pendingValue(scopeOf(entityName(key), run), offload.value, bytes)
+    // A sweep would delete the value of a run or round that is not in the store yet.
+    await new Promise<void>((resolve) => shard.commits.afterCommit(resolve))
+    const failure = await this.#storage.store(pending).then(() => null, messageOf)
+    if (failure !== null) {
+      shard.host.ports.logger.log('warn', `a value of ${entityName(key)} could not be stored yet: ${failure}`)
+      await this.#pause()
+    }
+    const activation = await shard.load(key.id)
+    const runNow = () => (activation.machine?.state as RunEntityState | undefined)?.run
+    if (failure === null && isStillHeld(runNow(), offload)) {
+      if (!activation.step((ctx: RunContext) => recordOffload(ctx, offload, pending.reference))) await this.#pause()
+    }
+    const waiting = this.#waiting.get(key.id)!
+    this.#waiting.delete(key.id)
+    const changed = runNow()
+    if (changed !== undefined && shard.phase === 'owned') this.onChange(activation, changed)
+    for (const resume of waiting) resume()
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => this.#shard.host.ports.clock.setTimer(RETRY_DELAY_MS, resolve))
+  }
+}

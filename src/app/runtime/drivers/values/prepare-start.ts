@@ -1,0 +1,127 @@
+/** Loads a large input, builds the run's graph from it, and stores the large values in that graph. */
+import { Buffer } from 'node:buffer'
+import { errorCatalogue, HoldfastError } from '../../../../common/base/errors.js'
+import type { Call } from '../../../model/entity/machine.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { decode, decodeArguments } from '../../../model/entity/values.js'
+import type { ChildOptions } from '../../../model/workflow/child-protocol.js'
+import type { BuiltGraph } from '../../../model/workflow/commands.js'
+import { isEdge, type NodeInput } from '../../../model/workflow/graph.js'
+import type { PreparedStart } from '../../../model/workflow/large-start.js'
+import {
+  COLLECTED_BYTES_MAX,
+  encodeRunValue,
+  exceedsLimit,
+  INLINE_INPUT_BYTES_MAX,
+  INPUT_SCOPE,
+  isLargeValue,
+  LARGE_VALUE_BYTES_MAX,
+  type LargeValue,
+  STORED_BYTES_MIN,
+  scopeOf,
+  type ValueKey,
+} from '../../../model/workflow/large-values.js'
+import { workflowOf } from '../../../model/workflow/workflow.js'
+import type { Activation } from '../../owner/activation.js'
+import type { RunValues } from '../../storage/values/run-values.js'
+import { hashOf, type PendingValue, pendingValue } from '../../storage/values/storage.js'
+
+/** The values that stay in the graph share this much. */
+const GRAPH_VALUES_BYTES_TARGET = 64 * 1024
+const REFERENCE_TAG = Buffer.from('$largeValue')
+
+/** Whether a call starts a run with a `LargeValue` as its input. Other starts are not decoded. */
+export function isLargeStart({ name, args }: Call): boolean {
+  if (name !== 'start' && name !== 'startChild') return false
+  // The tag follows the headers of the argument list, of the reference, and of its only key.
+  if (REFERENCE_TAG.compare(args, Math.min(3, args.length), Math.min(3 + REFERENCE_TAG.length, args.length)) !== 0)
+    return false
+  return isLargeValue(decodeArguments(args)[0])
+}
+
+/** @throws HoldfastError if the store has failed, and the call should be retried. */
+export async function prepareStart(values: RunValues, activation: Activation, call: Call): Promise<PreparedStart> {
+  const [reference, , , , options] = decodeArguments(call.args) as [LargeValue, ...unknown[]]
+  const child = call.name === 'startChild' ? (Object(options) as ChildOptions) : undefined
+  const { key, shard } = activation
+  const build = (input: unknown) => {
+    const invocation = { handler: `the command ${call.name}`, input: call.args }
+    return activation.runUnlessQuarantined(
+      () => workflowOf(shard.definition).largeStarts.build(input, child),
+      invocation,
+    )
+  }
+  try {
+    const scope = child?.parentScope
+      ? scopeOf(entityName(key), { startedAt: 0, parentScope: child.parentScope })
+      : inputScopeOf(activation, reference)
+    return await values.useShared(reference, scope, async (bytes) => {
+      const graph = new GraphValues(scope)
+      const value = decode(bytes)
+      const input = graph.addInput(reference, value, bytes, child !== undefined)
+      const built = graph.addGraph(build(value))
+      await Promise.all(graph.pending.map((pending) => values.storage.store(pending)))
+      return { input, built }
+    })
+  } catch (error) {
+    const isStoreFailure =
+      error instanceof HoldfastError && (error.code === 'CANCELLED' || errorCatalogue[error.code].retry !== 'never')
+    if (isStoreFailure) throw error
+    return { error }
+  }
+}
+
+/** A root accepts only an input that was uploaded for it. Any other value could be deleted while the run needs it. */
+function inputScopeOf({ key: run }: Activation, { $largeValue: { key, item, isPaged } }: LargeValue): ValueKey {
+  const scope = [run.shard[1], run.id, INPUT_SCOPE, key[3]!]
+  if (item === undefined && isPaged === undefined && scope.every((element, at) => element === key[at])) return scope
+  const problem = 'the input is a reference to a large value of another run'
+  throw new HoldfastError('INVALID_ARGUMENT', `${problem}; pass the value itself to app.start`)
+}
+
+/** Replaces the large values of a run that is about to start with references. Equal values are stored once. */
+class GraphValues {
+  readonly pending: PendingValue[] = []
+  readonly #scope: ValueKey
+  readonly #references = new Map<string, LargeValue>()
+
+  constructor(scope: ValueKey) {
+    this.#scope = scope
+  }
+
+  addInput(reference: LargeValue, value: unknown, bytes: Uint8Array, isChild: boolean): unknown {
+    if (isChild && bytes.length <= INLINE_INPUT_BYTES_MAX && !isLargeValue(value)) return value
+    // An item gets a copy, so that its child does not have to load the whole list again.
+    if (reference.$largeValue.item !== undefined) return this.#referenceTo(value, bytes, COLLECTED_BYTES_MAX)
+    this.#references.set(hashOf(bytes), reference)
+    return reference
+  }
+
+  addGraph(built: BuiltGraph): BuiltGraph {
+    const { nodes, result } = built.graph
+    const count = 1 + nodes.reduce((sum, { inputs }) => sum + inputs.length, 0)
+    const inlineBytesMax = Math.max(STORED_BYTES_MIN, GRAPH_VALUES_BYTES_TARGET / count)
+    const replace = (input: NodeInput): NodeInput => {
+      if (isEdge(input)) return input
+      const bytes = encodeRunValue('a value in the graph', input.value, COLLECTED_BYTES_MAX)
+      if (bytes.length <= inlineBytesMax && !isLargeValue(input.value)) return input
+      return { value: this.#referenceTo(input.value, bytes, LARGE_VALUE_BYTES_MAX) }
+    }
+    // The arguments of a command go into its message.
+    const replaced = nodes.map((node) =>
+      node.type === 'command' ? node : { ...node, inputs: node.inputs.map(replace) },
+    )
+    return { ...built, graph: { ...built.graph, nodes: replaced, result: replace(result) } }
+  }
+
+  #referenceTo(value: unknown, bytes: Uint8Array, bytesMax: number): LargeValue {
+    const hash = hashOf(bytes)
+    const known = this.#references.get(hash)
+    if (known !== undefined) return known
+    if (bytes.length > bytesMax) throw exceedsLimit('a value in the graph', bytes.length, bytesMax)
+    const pending = pendingValue(this.#scope, value, bytes, hash)
+    this.pending.push(pending)
+    this.#references.set(hash, pending.reference)
+    return pending.reference
+  }
+}

@@ -1,0 +1,119 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { Outcome } from '../../../model/entity/outcome.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import { sizeLimitError } from '../../../model/workflow/commands.js'
+import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs.js'
+import { isLargeValue, type LargeValue, scopeOf } from '../../../model/workflow/large-values.js'
+import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { workflowOf } from '../../../model/workflow/workflow.js'
+import { type Failure, failureOf, type Respond, type ResultChunk, unavailable } from '../../base/messages.js'
+import type { Activation } from '../../owner/activation.js'
+import type { CallBatch } from '../../owner/search.js'
+import type { Shard } from '../../owner/shard.js'
+import { type RunValues, toRunValue } from '../../storage/values/run-values.js'
+import { Offloader } from './offloader.js'
+import { isLargeStart, prepareStart } from './prepare-start.js'
+
+const CHUNK_BYTES = 1024 * 1024
+
+/** What the owner of a workflow's shard does about large values. */
+export class ShardValues {
+  readonly #shard: Shard
+  readonly #values: RunValues
+  readonly #offloader: Offloader
+
+  constructor(shard: Shard, values: RunValues) {
+    this.#shard = shard
+    this.#values = values
+    this.#offloader = new Offloader(shard, values.storage)
+  }
+
+  onChange(activation: Activation, run: RunState): void {
+    this.#offloader.onChange(activation, run)
+  }
+
+  /** Holds a start until its large input is loaded, and the outcome of a child until the run has room for it. */
+  maybeHold(activation: Activation, { calls, respond }: CallBatch, resume: () => void): boolean {
+    if (runOf(activation) !== undefined)
+      return calls.some(({ name }) => name === 'childEnded') && this.#offloader.maybeWait(activation.key.id, resume)
+    const { largeStarts } = workflowOf(this.#shard.definition)
+    const start = calls.find(isLargeStart)
+    if (start === undefined || largeStarts.isPrepared) return false
+    prepareStart(this.#values, activation, start)
+      .then(
+        (prepared) => largeStarts.provide(prepared, resume),
+        (error: unknown) => respond(retryableFailure(error)),
+      )
+      .catch(this.#shard.end)
+    return true
+  }
+
+  /** Stores a reported result for which the run has no room, and then serves the report with a reference instead. */
+  maybeStoreResult(activation: Activation, report: JobReport, respond: Respond): boolean {
+    const { jobId, outcome } = report
+    const run = runOf(activation)
+    if (outcome.type !== 'completed' || isLargeValue(outcome.value) || !isCurrentJob(run, jobId)) return false
+    if (sizeLimitError(run!, run!.nodes[jobId.node]!, outcome.bytes) === null) return false
+    const { key } = activation
+    const { pending, ...result } = toRunValue('the result', outcome.value, () => scopeOf(entityName(key), run!), {
+      inlineBytesMax: 0,
+    })
+    if (pending === undefined || result.bytes >= outcome.bytes) return false
+    const args = encode({ ...report, outcome: { ...outcome, ...result } })
+    this.#values.storage
+      .store(pending)
+      .then(
+        async () =>
+          (await this.#shard.load(key.id)).serve({ op: 'report', type: key.shard[1], id: key.id, args }, respond),
+        (error: unknown) => respond(retryableFailure(error)),
+      )
+      .catch(this.#shard.end)
+    return true
+  }
+
+  /** Wraps the reply to a `result` request, so that a large result comes with its chunk at `offset`. */
+  withChunk(activation: Activation, offset: number | undefined, respond: Respond): Respond {
+    const run = runOf(activation)
+    if (run === undefined) return respond
+    const scope = scopeOf(entityName(activation.key), run)
+    return (reply) => {
+      const outcome: Outcome = reply.type === 'outcomes' ? decode(reply.outcomes[0]!) : {}
+      const result = 'reply' in outcome ? outcome.reply : undefined
+      if (!isLargeValue(result)) return respond(reply)
+      const outcomeOf = (bytes: Uint8Array): Outcome =>
+        offset === undefined ? wholeResult(bytes) : { reply: chunkOf(result, bytes, offset) }
+      this.#values.useShared(result, scope, outcomeOf).then(
+        (loaded) => respond({ type: 'outcomes', outcomes: [encode(loaded)] }),
+        (error: unknown) => respond(isPermanent(error) ? failedOutcome(error) : retryableFailure(error)),
+      )
+    }
+  }
+}
+
+function runOf({ machine }: Activation): RunState | undefined {
+  return (machine!.state as RunEntityState).run
+}
+
+function chunkOf(result: LargeValue, bytes: Uint8Array, offset: number): ResultChunk {
+  return { ...result, size: bytes.length, chunk: bytes.subarray(offset, offset + CHUNK_BYTES) }
+}
+
+/** A caller of release 0.2.0 would take a reference for the result itself. Every result of that release fits a chunk. */
+function wholeResult(bytes: Uint8Array): Outcome {
+  if (bytes.length <= CHUNK_BYTES) return { reply: decode(bytes) }
+  const problem = `the result has ${bytes.length} bytes, which is too much for a caller with Holdfast 0.2`
+  return { failed: 'TOO_LARGE', message: `${problem}; upgrade the caller` }
+}
+
+function isPermanent(error: unknown): error is HoldfastError {
+  return error instanceof HoldfastError && ['NOT_FOUND', 'DATA_LOSS', 'INVALID_ARGUMENT'].includes(error.code)
+}
+
+function failedOutcome({ code, message }: HoldfastError) {
+  return { type: 'outcomes', outcomes: [encode({ failed: code, message } satisfies Outcome)] } as const
+}
+
+function retryableFailure(error: unknown): Failure {
+  return unavailable(`a large value could not be read or written: ${failureOf(error).message}`)
+}

@@ -1,0 +1,462 @@
+import { expectNoExtraArguments, expectOptions, ONE_ID } from '../../../common/base/arguments.js'
+import { durationMs } from '../../../common/base/duration.js'
+import { type Random, randomBelow } from '../../../common/base/ports.js'
+import type {
+  App,
+  AppOptions,
+  DeadLetter,
+  DiscardWaitingMessagesOptions,
+  ListDeadLettersOptions,
+  ListEntitiesOptions,
+  RebuildEntityOptions,
+  ResendDeadLetterOptions,
+  WaitingMessage,
+} from '../../model/app-types.js'
+import type { ConsumerHandle } from '../../model/consumer/types.js'
+import {
+  DEFINITION_OPTION_TYPES,
+  definitionOf,
+  definitionsIn,
+  type EntityDefinition,
+  expectId,
+  expectName,
+  listedDefinitions,
+} from '../../model/entity/definition.js'
+import { newHostId } from '../../model/entity/host-name.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { keys } from '../../model/entity/rows.js'
+import { schedulesIn } from '../../model/schedule/schedule.js'
+import { SCHEDULER } from '../../model/schedule/scheduler.js'
+import type { Schedule, ScheduleHandle, ScheduleStatus } from '../../model/schedule/types.js'
+import type { InvokeOptions, RunFilter, RunList, StartOptions } from '../../model/workflow/run-types.js'
+import { type TaskDefinition, tasksIn } from '../../model/workflow/task.js'
+import { withHostedVersions } from '../../model/workflow/workflow.js'
+import type { HostLoad } from '../base/load.js'
+import type { EntityAddress } from '../base/messages.js'
+import type { AppPorts, HostListener } from '../base/ports.js'
+import { coalesced, every } from '../base/timing.js'
+import type { AppContext } from '../caller/built-in.js'
+import { ConsumerClient } from '../caller/consumer.js'
+import { listDeadLetters, repairDeadLetter } from '../caller/dead-letters.js'
+import { deleteEntity, listEntities, rebuildEntity } from '../caller/entities.js'
+import { callTimeoutMs, EntityHandle, type HandleSettings } from '../caller/handle.js'
+import { LeaseRenewer } from '../caller/leases.js'
+import { LivePoller } from '../caller/live.js'
+import { discardOutbox, listOutbox } from '../caller/outbox.js'
+import { RequestTracker } from '../caller/requests.js'
+import { invokeRun, RunHandle, startRun } from '../caller/run.js'
+import { RunQuery } from '../caller/runs.js'
+import { registerSchedules, scheduleHandle } from '../caller/schedule.js'
+import { withLimiter } from '../drivers/limits/hosted.js'
+import { withMemoryOptions } from '../owner/memory.js'
+import { HEARTBEAT_MS } from '../routing/failure-detector.js'
+import { InboundConnections } from '../routing/inbound.js'
+import { TICK_MS } from '../routing/link.js'
+import { Router } from '../routing/router.js'
+import { readSchedules } from '../storage/inspect/schedules.js'
+import { Worker } from '../worker/worker.js'
+import { HostGauges } from './gauges.js'
+import { LoadSampler } from './load-sampler.js'
+import { ShardOwner } from './owner.js'
+import { registerEntityType, rejectIfRestored, withScheduler } from './register.js'
+
+export const DEFAULT_TIMEOUT_MS = 10_000
+/** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
+const LEAVE_MS = 3_000
+
+/** The expected types of {@link AppOptions}, for `expectOptions`. */
+export const APP_OPTION_TYPES = {
+  name: 'a string',
+  ...DEFINITION_OPTION_TYPES,
+  timeout: 'a duration or undefined',
+  memory: 'an object or undefined',
+  taskLivenessTimeout: 'a duration or undefined',
+  shutdownGracePeriod: 'a duration or undefined',
+} as const
+
+interface WorkerTimeouts {
+  readonly livenessMs: number
+  readonly graceMs: number
+}
+
+/** Validates the options that concern running tasks, and applies their defaults. */
+export function workerTimeouts({
+  taskLivenessTimeout = '30s',
+  shutdownGracePeriod = '8s',
+}: AppOptions): WorkerTimeouts {
+  return {
+    livenessMs: durationMs('taskLivenessTimeout', taskLivenessTimeout, { minMs: 1_000, maxMs: 3_600_000 }),
+    graceMs: durationMs('shutdownGracePeriod', shutdownGracePeriod, { maxMs: 86_400_000 }),
+  }
+}
+
+/**
+ * Opens an app on the given ports, which are real in `createApp` and virtual in the simulator. The process also becomes
+ * a host if the options list any definitions.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`, or the store's error if the store cannot be reached.
+ */
+export async function openApp(ports: AppPorts, options: AppOptions): Promise<App> {
+  expectOptions(options, APP_OPTION_TYPES)
+  const { name, timeout = DEFAULT_TIMEOUT_MS } = options
+  expectName('name', name)
+  const modules = listedDefinitions(options)
+  const definitions = definitionsIn(modules)
+  const tasks = tasksIn(modules)
+  const schedules = schedulesIn(modules)
+  const app = new AppImpl(
+    { ...ports, limits: withMemoryOptions(ports.limits, options.memory) },
+    name,
+    callTimeoutMs(timeout),
+    workerTimeouts(options),
+  )
+  try {
+    const versioned = withHostedVersions(definitions, modules, () => app.workerTaskIds())
+    const hosted = withLimiter(versioned, modules, ports.limits)
+    await app.open(await withScheduler(ports, name, hosted, schedules.length > 0), tasks, schedules)
+  } catch (error) {
+    await app.close()
+    throw error
+  }
+  return app
+}
+
+/** Samples the load of a host. Call it about once a second, because idle time counts from the last busy sample. */
+export function hostLoadOf(app: App): Omit<HostLoad, 'utilization'> {
+  return (app as AppImpl).sampleLoad()
+}
+
+/** Shuts down the host of an app as `close` does, but leaves the app open for calls to other hosts. */
+export function stopHostingOf(app: App): Promise<void> {
+  return (app as AppImpl).stopHosting()
+}
+
+/** Returns the component through which the sockets of this process make their callers present. */
+export function leasesOf(app: App): LeaseRenewer {
+  return (app as AppImpl).leases
+}
+
+/** Returns the component through which the sockets of this process watch live views. */
+export function livePollerOf(app: App): LivePoller {
+  return (app as AppImpl).livePoller
+}
+
+interface Hosting {
+  readonly owner: ShardOwner
+  readonly inbound: InboundConnections
+  readonly listener: HostListener
+}
+
+/** Wires together the caller side of an app (router and requests) and, on a host, the shard owner and worker. */
+class AppImpl implements App {
+  readonly leases: LeaseRenewer
+  readonly livePoller: LivePoller
+  readonly #ports: AppPorts
+  readonly #router: Router
+  readonly #context: AppContext
+  readonly #settings: HandleSettings
+  readonly #workerTimeouts: WorkerTimeouts
+  readonly #timerCancels: (() => void)[] = []
+  #hosting: Hosting | null = null
+  /** It outlives `#hosting`, because a deployed host reports its load until its last HTTP request has ended. */
+  #sampler: LoadSampler | null = null
+  #hasLeft = false
+  #isStoreUnreachable = false
+  #closed: Promise<void> | null = null
+  #hostingStopped: Promise<void> | null = null
+
+  constructor(ports: AppPorts, name: string, timeoutMs: number, timeouts: WorkerTimeouts) {
+    const prefix = randomName(ports.random, 16)
+    let calls = 0
+    this.#ports = ports
+    this.#workerTimeouts = timeouts
+    this.#router = new Router(ports, name)
+    this.leases = new LeaseRenewer({ ports, router: this.#router, server: prefix, nowMs: () => this.nowMs() })
+    this.#settings = { caller: null, timeoutMs, isStale: false, key: null }
+    this.#context = {
+      requests: new RequestTracker(ports, this.#router),
+      db: ports.db,
+      clock: ports.clock,
+      directory: this.#router.directory,
+      timeoutMs,
+      limits: ports.limits,
+      polls: new Set(),
+      isClosed: false,
+      nowMs: () => this.nowMs(),
+      newCallId: () => {
+        calls++
+        return prefix + calls
+      },
+    }
+    this.livePoller = new LivePoller(this.#context)
+  }
+
+  get host(): string | null {
+    return this.#hosting?.owner.name ?? null
+  }
+
+  get #isStopping(): boolean {
+    return this.#closed !== null || this.#hostingStopped !== null
+  }
+
+  /** Returns the tasks of all of the app's workers. */
+  workerTaskIds(): string[] {
+    return [...new Set([...this.#router.directory.workers.values()].flatMap(({ taskIds }) => taskIds))]
+  }
+
+  async open(
+    definitions: ReadonlyMap<string, EntityDefinition>,
+    tasks: ReadonlyMap<string, TaskDefinition>,
+    schedules: readonly Schedule[],
+  ): Promise<void> {
+    const ports = this.#ports
+    const router = this.#router
+    if (definitions.size + tasks.size > 0) {
+      await rejectIfRestored(ports, router.directory.app)
+      const registering = [...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each))
+      const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, each]))
+      await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
+      const name = newHostId(ports.hostName, randomName(ports.random, 12))
+      const worker = new Worker(ports, router, name, tasks, this)
+      const onReleased = () => inbound.announce('released')
+      const owner = new ShardOwner(ports, router, { name, definitions: hosted, worker, onReleased })
+      const inbound: InboundConnections = new InboundConnections(ports, owner, router)
+      const listener = await ports.network
+        .listen((connection, principal) => inbound.accept(connection, principal))
+        .catch(async (error) => {
+          await owner.close(0)
+          throw error
+        })
+      this.#hosting = { owner, inbound, listener }
+      this.#sampler = new LoadSampler(owner)
+      ports.metrics?.setGaugeSource(new HostGauges(owner))
+    }
+    await this.#publish()
+    await router.directory.poll()
+    // Ignore a failure: a store that rejects writes may still serve queries.
+    if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
+    router.setLocal(this.#hosting?.owner ?? null)
+    const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
+    this.#timerCancels.push(
+      every(ports.clock, HEARTBEAT_MS, () => void heartbeat()),
+      every(ports.clock, TICK_MS, () => {
+        router.tick()
+        this.#hosting?.inbound.tick()
+        this.#hosting?.owner.worker.tick()
+        this.#hosting?.owner.dispatcher.tick()
+      }),
+    )
+    if (definitions.has(SCHEDULER.type))
+      await registerSchedules(this.#context, ports.logger, ports.generation ?? 0, schedules)
+  }
+
+  entity(definition: unknown, id: string, ...extra: unknown[]): never {
+    expectNoExtraArguments('app.entity', extra, ONE_ID)
+    return new EntityHandle(this.#context, targetOf(definition, id), this.#settings) as never
+  }
+
+  start(workflow: unknown, input?: unknown, options?: StartOptions): Promise<never> {
+    return startRun(this.#context, workflow, input, options) as never
+  }
+
+  invoke(workflow: unknown, input?: unknown, options?: InvokeOptions): Promise<never> {
+    return invokeRun(this.#context, workflow, input, options) as never
+  }
+
+  getRun(workflow: unknown, id: string, ...extra: unknown[]): never {
+    expectNoExtraArguments('app.getRun', extra, ONE_ID)
+    return new RunHandle(this.#context, workflow, id) as never
+  }
+
+  listRuns(filter: RunFilter): RunList {
+    return new RunQuery(this.#context, filter)
+  }
+
+  consumer(of: unknown): ConsumerHandle {
+    return new ConsumerClient(this.#context, of)
+  }
+
+  schedule(of: Schedule | string): ScheduleHandle {
+    return scheduleHandle(this.#context, of)
+  }
+
+  listSchedules(): Promise<ScheduleStatus[]> {
+    return readSchedules(this.#ports.db, this.#router.directory.app)
+  }
+
+  listEntities(definition: unknown, options: ListEntitiesOptions = {}): AsyncIterable<string> {
+    return listEntities(this.#context, typeNameOf(definition), options)
+  }
+
+  async deleteEntity(definition: unknown, id: string, ...extra: unknown[]): Promise<boolean> {
+    expectNoExtraArguments('app.deleteEntity', extra, ONE_ID)
+    return deleteEntity(this.#context, targetOf(definition, id))
+  }
+
+  async rebuildEntity(definition: unknown, id: string, options: RebuildEntityOptions = {}): Promise<never> {
+    return rebuildEntity(this.#context, targetOf(definition, id), options) as never
+  }
+
+  listDeadLetters(sender: unknown, options: ListDeadLettersOptions = {}): AsyncIterable<DeadLetter> {
+    return listDeadLetters(this.#context, typeNameOf(sender), options)
+  }
+
+  resendDeadLetter(id: string, options?: ResendDeadLetterOptions): Promise<boolean> {
+    return repairDeadLetter(this.#context, 'resend', id, options)
+  }
+
+  discardDeadLetter(id: string): Promise<boolean> {
+    return repairDeadLetter(this.#context, 'discard', id)
+  }
+
+  listWaitingMessages(sender: unknown, id?: string): AsyncIterable<WaitingMessage> {
+    return listOutbox(this.#context, typeNameOf(sender), id)
+  }
+
+  async discardWaitingMessages(sender: unknown, id: string, options: DiscardWaitingMessagesOptions): Promise<number> {
+    return discardOutbox(this.#context, targetOf(sender, id), options)
+  }
+
+  async resumeEntity(definition: unknown, id: string): Promise<void> {
+    await this.#context.requests.query({ op: 'resume', ...targetOf(definition, id) }, this.#settings.timeoutMs).promise
+  }
+
+  nowMs(): number {
+    return this.#router.directory.nowMs()
+  }
+
+  sampleLoad(): Omit<HostLoad, 'utilization'> {
+    return this.#sampler!.sample(this.#isStopping)
+  }
+
+  idempotencyKey(): string {
+    return `${this.#context.newCallId()}@${this.nowMs()}`
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close()
+    return this.#closed
+  }
+
+  stopHosting(): Promise<void> {
+    this.#hostingStopped ??= this.#closed ?? this.#stopHosting()
+    return this.#hostingStopped
+  }
+
+  async #stopHosting(): Promise<void> {
+    const hosting = this.#hosting
+    if (hosting === null) return
+    await this.#drain(hosting)
+    await this.#leave(hosting)
+    this.#hosting = null
+    // The app is a caller from now on, and so polls the directory again.
+    this.#router.directory.self = null
+    this.#hasLeft = false
+    hosting.inbound.close()
+    await hosting.listener.close()
+  }
+
+  async #close(): Promise<void> {
+    const context = this.#context
+    if (this.#hostingStopped !== null) await this.#hostingStopped
+    // Drain the worker first, because running tasks may still call entities and start runs.
+    if (this.#hosting !== null) await this.#drain(this.#hosting)
+    context.isClosed = true
+    this.leases.close()
+    for (const end of context.polls) end()
+    // Finish outstanding calls before releasing the shards, because no other host may be able to serve them.
+    await context.requests.drain()
+    if (this.#hosting !== null) await this.#leave(this.#hosting)
+    this.#hasLeft = true
+    for (const stop of this.#timerCancels) stop()
+    this.#router.close()
+    this.#hosting?.inbound.close()
+    await this.#hosting?.listener.close()
+  }
+
+  /** Waits for running tasks. Shards move to other hosts meanwhile, but this host still serves those that none can take. */
+  async #drain({ owner, inbound }: Hosting): Promise<void> {
+    if (!owner.worker.isIdle) {
+      inbound.announce('draining')
+      this.#router.drain()
+    }
+    await owner.worker.close(this.#workerTimeouts.graceMs)
+  }
+
+  async #leave({ owner, inbound }: Hosting): Promise<void> {
+    this.#router.setLocal(null)
+    inbound.announce('leaving')
+    await owner.close(LEAVE_MS)
+    this.#hasLeft = true
+    inbound.announce('released')
+    // If the host row cannot be deleted, it expires.
+    await this.#router.directory.withdraw(owner.name, LEAVE_MS).catch(() => {})
+  }
+
+  async #publish(): Promise<void> {
+    if (this.#hasLeft || this.#hosting === null) return
+    const { owner, listener } = this.#hosting
+    const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion }) => ({ type, schemaVersion }))
+    const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
+    const tasks = owner.worker.taskStats
+    const taskIds = Object.keys(tasks)
+    const hasConsumers = [...owner.definitions.values()].some(({ category }) => category === 'consumer')
+    const livenessTimeoutMs = taskIds.length === 0 && !hasConsumers ? 0 : this.#workerTimeouts.livenessMs
+    const { assignment, generation = 0 } = this.#ports
+    const isDraining = this.#isStopping && this.#sampler!.hasHandedOver()
+    await this.#router.directory.publish(
+      owner.name,
+      {
+        address: listener.address,
+        entityTypes,
+        taskIds,
+        hashesKeys: true,
+        livenessTimeoutMs,
+        silentSinceMs: null,
+        ...(assignment && { planned: { id: assignment.id, generation } }),
+      },
+      { ...sizes, tasks, queued: owner.dispatcher.queued, ...(isDraining && { isDraining }) },
+    )
+  }
+
+  /**
+   * Writes a heartbeat and starts to poll the directory. The poll is not awaited: it can queue behind entity loads, and
+   * delayed heartbeats would make a host look dead while it takes over shards.
+   */
+  async #heartbeat(): Promise<void> {
+    await this.#publish()
+    this.#pollDirectory().catch((error) => this.#warnOnce(error))
+  }
+
+  readonly #pollDirectory = coalesced(async () => {
+    if (this.#hasLeft) return
+    if (await this.#router.directory.poll()) this.#hosting?.inbound.announce('registryChanged')
+    this.#isStoreUnreachable = false
+  })
+
+  #warnOnce(error: unknown): void {
+    if (this.#isStoreUnreachable || this.#hasLeft) return
+    this.#isStoreUnreachable = true
+    this.#ports.logger.log('warn', `the app ${this.#router.directory.app} can't reach the store: ${messageOf(error)}`)
+  }
+}
+
+function targetOf(definition: unknown, id: string): EntityAddress {
+  expectId('the id', id)
+  return { type: typeNameOf(definition), id }
+}
+
+function typeNameOf(definition: unknown): string {
+  if (typeof definition !== 'string') return definitionOf(definition).type
+  expectName('the entity type', definition)
+  return definition
+}
+
+/** Returns a random base-32 string, with five bits per character. */
+function randomName(random: Random, length: number): string {
+  return Array.from({ length }, () => randomBelow(random, 32).toString(32)).join('')
+}

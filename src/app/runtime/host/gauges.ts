@@ -1,0 +1,101 @@
+import { keys, type ShardIndex, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
+import { LIMITER, parseLimiterId } from '../../model/limit/protocol.js'
+import { estimateLength } from '../../model/limit/queue.js'
+import type { LimiterState } from '../../model/limit/state.js'
+import type { GaugeSource, MemoryGauge, Sample, StoredGauge } from '../base/metrics.js'
+import { readConsumer } from '../storage/inspect/consumers.js'
+import { readLimiter } from '../storage/inspect/limits.js'
+import { readIndexKeys, shardsOf } from '../storage/inspect/lists.js'
+import type { ShardOwner } from './owner.js'
+
+const CONCURRENT_SHARDS = 8
+
+/**
+ * Computes a host's gauges. Each host reads the shards that are assigned to it, whether or not it has claimed them. So
+ * the sum over all hosts covers the app once, including entities that are not in memory.
+ */
+export class HostGauges implements GaugeSource {
+  readonly #owner: ShardOwner
+
+  constructor(owner: ShardOwner) {
+    this.#owner = owner
+  }
+
+  *sampleMemory(): Iterable<Sample<MemoryGauge>> {
+    const { load, shards, worker, dispatcher } = this.#owner
+    yield ['pending_bytes', load.bytes]
+    yield ['watchers', load.watchers]
+    for (const { definition, activations, ticker } of shards) {
+      let outboxBytes = 0
+      for (const { machine } of activations.values()) outboxBytes += machine?.pending.messageBytes ?? 0
+      let failingTimers = 0
+      for (const activation of activations.values()) failingTimers += activation.failingTimers
+      yield ['failing_timers', failingTimers, definition.type]
+      if (definition.live !== undefined) yield ['ticking_entities', ticker.size, definition.type]
+      yield ['shards', 1, definition.type]
+      yield ['entities', activations.size, definition.type]
+      yield ['outbox_bytes', outboxBytes, definition.type]
+    }
+    for (const [task, { concurrency, running }] of Object.entries(worker.taskStats)) {
+      yield ['task_slots', concurrency, task]
+      yield ['tasks_running', running, task]
+      yield ['tasks_queued', 0, task]
+    }
+    for (const [task, count] of Object.entries(dispatcher.queued)) yield ['tasks_queued', count, task]
+  }
+
+  async readStored(): Promise<Sample<StoredGauge>[]> {
+    const owner = this.#owner
+    const { router, ports } = owner
+    const { app, entityTypes } = router.directory
+    const samples: Sample<StoredGauge>[] = []
+    for (const [type, row] of entityTypes) {
+      const stored = { app, type, ...row }
+      const shards = shardsOf(stored).filter(([, , index]) => router.hostOf(type, index) === owner)
+      while (shards.length > 0) {
+        const reads = shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(shard))
+        samples.push(...(await Promise.all(reads)).flat())
+      }
+      // Lag matters most when no host runs the consumer. A host of its source reports it then.
+      if (row.source === undefined || (router.hostOf(type, 0) ?? router.hostOf(row.source, 0)) !== owner) continue
+      const { lag, missed, deadLetters } = await readConsumer(ports.db, stored)
+      samples.push(
+        ['consumer_lag_commits', lag, type],
+        ['consumer_missed_commits', missed, type],
+        ['consumer_dead_letters', deadLetters.length, type],
+      )
+    }
+    return samples
+  }
+
+  async #readShard(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
+    const { definitions, ports } = this.#owner
+    const [, type] = shard
+    const suspended = ['suspended_entities', await this.#count(shard, 'suspended'), type] as const
+    if (definitions.get(type)?.category !== 'workflow') {
+      const limits = type === LIMITER.type ? await this.#readLimits(shard) : []
+      return [suspended, ['dead_letters', await this.#count(shard, 'deadLetters'), type], ...limits]
+    }
+    const { running = 0, stuck = 0 } = (await ports.db.get<ShardRecord>(keys.shardRecord(shard)))?.counts ?? {}
+    return [suspended, ['runs_running', running, type], ['runs_stuck', stuck, type]]
+  }
+
+  /** Nearly all keys that are in use are in memory, so few have to be read. */
+  async #readLimits(shard: ShardKey): Promise<Sample<StoredGauge>[]> {
+    const { ports, shards } = this.#owner
+    const owned = [...shards].find(({ key }) => key[1] === shard[1] && key[2] === shard[2])
+    const samples: Sample<StoredGauge>[] = []
+    for (const row of await readIndexKeys(ports.db, shard, 'all')) {
+      const id = row[2] as string
+      const machine = owned?.activations.get(id)?.machine ?? (await readLimiter(ports.db, { shard, id }))
+      const { holders, queue } = machine.state as LimiterState
+      const { name } = parseLimiterId(id)
+      samples.push(['limit_holders', holders.size, name], ['limit_waiters', estimateLength(queue), name])
+    }
+    return samples
+  }
+
+  async #count(shard: ShardKey, index: ShardIndex): Promise<number> {
+    return (await readIndexKeys(this.#owner.ports.db, shard, index)).length
+  }
+}

@@ -1,0 +1,40 @@
+import type { HostLoad } from '../base/load.js'
+import type { ShardOwner } from './owner.js'
+
+/** Measures a host's load. It compares counters between samples, so that a request costs no reading of the clock. */
+export class LoadSampler {
+  readonly #owner: ShardOwner
+  readonly #openedMs: number
+  #activity: number | null = null
+  #activeMs = 0
+
+  constructor(owner: ShardOwner) {
+    this.#owner = owner
+    this.#openedMs = owner.ports.clock.monotonicMs()
+  }
+
+  sample(isClosing: boolean): Omit<HostLoad, 'utilization'> {
+    const { name, ports, worker, dispatcher, load, requestsServed } = this.#owner
+    const nowMs = ports.clock.monotonicMs()
+    const activity = requestsServed + worker.jobsAccepted
+    if (activity !== this.#activity || load.bytes + load.watchers > 0 || !worker.isIdle) this.#activeMs = nowMs
+    this.#activity = activity
+    const running = Object.entries(worker.taskStats).flatMap(([id, task]) =>
+      task.running > 0 ? [[id, task.running]] : [],
+    )
+    return {
+      name,
+      uptimeMs: Math.floor(nowMs - this.#openedMs),
+      idleMs: Math.floor(nowMs - this.#activeMs),
+      running: Object.fromEntries(running),
+      queued: dispatcher.queued,
+      isDraining: isClosing && this.hasHandedOver(),
+    }
+  }
+
+  /** Whether this host owns only shards that no other host can take. */
+  hasHandedOver(): boolean {
+    const { shards, router } = this.#owner
+    return [...shards].every(({ key: [, type, index] }) => router.ranking(type, index)[0] === this.#owner)
+  }
+}

@@ -1,0 +1,259 @@
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { type ShardKey, type ShardRecord, shardNumber } from '../../model/entity/rows.js'
+import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
+import type { AppPorts } from '../base/ports.js'
+import { TimeSlice } from '../base/time-slice.js'
+import { backoffMs, coalesced, every } from '../base/timing.js'
+import { PartitionDriver } from '../drivers/consumers/driver.js'
+import { LimiterDriver } from '../drivers/limits/driver.js'
+import { Dispatcher } from '../drivers/runs/dispatcher.js'
+import { RunsDriver } from '../drivers/runs/driver.js'
+import type { ShardDriver } from '../owner/activation.js'
+import { FencedError } from '../owner/fence.js'
+import { IncomingHandover, OutgoingHandovers } from '../owner/handover.js'
+import { hasExpiredCommits, needsBackfill } from '../owner/log-cleaner.js'
+import { MemoryManager } from '../owner/memory.js'
+import { OwnershipChecker } from '../owner/ownership-checker.js'
+import { Shard, type ShardHost, scanTimerIndex } from '../owner/shard.js'
+import { HostLink } from '../routing/link.js'
+import type { LocalHost, Router } from '../routing/router.js'
+import type { Worker } from '../worker/worker.js'
+
+/** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
+const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
+const LOSS_REMEMBERED_MS = 10_000
+const CHECK_RETRY_MS = 500
+const CHECK_READS_MAX = 256
+
+/** This host's bookkeeping for one shard of a hosted type, whether or not it owns the shard. */
+interface ShardSlot {
+  readonly definition: EntityDefinition
+  readonly key: ShardKey
+  shard: Shard | null
+  /** The handover in progress, which precedes the claim. */
+  incoming: IncomingHandover | null
+  /**
+   * The number of claims lost in a row. `lostMs` is the time of the last loss, and `claimableMs` the end of the
+   * backoff.
+   */
+  losses: number
+  lostMs: number
+  claimableMs: number
+  /** The shard record's sequence number when the shard was last found to have no work due in this period. */
+  idleAtSequence: number | null
+}
+
+/**
+ * Manages the shards that this host owns. It claims a shard lazily, when a request arrives or work becomes due, and
+ * releases it when the router assigns the shard to another host.
+ */
+export class ShardOwner implements LocalHost, ShardHost {
+  readonly name: string
+  readonly definitions: ReadonlyMap<string, EntityDefinition>
+  readonly ports: AppPorts
+  readonly router: Router
+  readonly load = { bytes: 0, watchers: 0, viewBytes: 0, reads: 0, idFilterBytes: 0 }
+  readonly slice: TimeSlice
+  readonly shards = new Set<Shard>()
+  readonly memory: MemoryManager
+  readonly ownership: OwnershipChecker
+  readonly worker: Worker
+  readonly dispatcher: Dispatcher
+  requestsServed = 0
+  readonly #slots = new Map<string, readonly ShardSlot[]>()
+  readonly #outgoing: OutgoingHandovers
+  readonly #onReleased: () => void
+  readonly #timerCancels: (() => void)[]
+  /** The shards whose records `#checkShards` has yet to read. */
+  readonly #unchecked = new Set<ShardSlot>()
+  #claims = 0
+  #isClosed = false
+  #onEmpty = () => {}
+
+  /** `onReleased` is called after a shard was released, so that other hosts can be told to check its timer index. */
+  constructor(
+    ports: AppPorts,
+    router: Router,
+    {
+      name,
+      definitions,
+      worker,
+      onReleased,
+    }: Pick<LocalHost, 'name' | 'definitions'> & { worker: Worker; onReleased(): void },
+  ) {
+    this.ports = ports
+    this.router = router
+    this.name = name
+    this.definitions = definitions
+    this.worker = worker
+    this.dispatcher = new Dispatcher(ports, router, worker, worker.values)
+    this.#onReleased = onReleased
+    this.ownership = new OwnershipChecker(ports, router.directory.app)
+    this.#outgoing = new OutgoingHandovers(ports.clock, (shard) => this.#hasSuccessor(shard))
+    this.slice = new TimeSlice(ports.clock)
+    this.memory = new MemoryManager(ports, this.shards)
+    for (const [type, definition] of definitions) {
+      const slots = Array.from({ length: definition.shards }, (_, index): ShardSlot => {
+        const key = [router.directory.app, type, index] as const
+        return {
+          definition,
+          key,
+          shard: null,
+          incoming: null,
+          losses: 0,
+          lostMs: 0,
+          claimableMs: 0,
+          idleAtSequence: null,
+        }
+      })
+      this.#slots.set(type, slots)
+    }
+    this.#timerCancels = [
+      every(ports.clock, ports.limits.recentCallsMs, () => this.memory.sweep()),
+      every(ports.clock, ports.limits.timerIndexPeriodMs, () => this.#nextPeriod()),
+      every(ports.clock, CHECK_RETRY_MS, () => void this.#checkShards()),
+    ]
+  }
+
+  serve(request: HostRequest, shard: number, respond: Respond): void {
+    // A stale query needs no store. A report runs no code of the app, and a draining worker waits until it is recorded.
+    const needsLease = request.op !== 'report' && !('isStale' in request && request.isStale)
+    if (needsLease && this.ports.assignment?.hasLease() === false)
+      return respond(unavailable('the host cannot reach the store to confirm that it has not been replaced'))
+    this.requestsServed++
+    this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
+  }
+
+  serveOwned(request: HostRequest, respond: Respond): void {
+    const slots = this.#slots.get(request.type)
+    const shard = slots?.[shardNumber(request.id, slots.length)]?.shard
+    if (shard?.phase === 'owned') shard.serve(request, respond)
+    else respond(unavailable('the shard is moving to another host'))
+  }
+
+  release(type: string, index: number, done: () => void): void {
+    const shard = this.#slots.get(type)?.[index]?.shard
+    if (shard) this.#outgoing.add(shard, done)
+    else done()
+  }
+
+  readonly onPlacementChanged: () => void = () => void this.#rebalance()
+
+  createDriver(shard: Shard): ShardDriver | null {
+    const { category } = shard.definition
+    if (category === 'entity' || category === 'scheduler') return null
+    if (category === 'limiter') return new LimiterDriver(shard)
+    return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
+  }
+
+  onEnded(shard: Shard, error: unknown): void {
+    const { clock, logger, random } = this.ports
+    const [, type, index] = shard.key
+    const slot = this.#slots.get(type)![index]!
+    slot.shard = null
+    this.shards.delete(shard)
+    if (this.shards.size === 0) this.#onEmpty()
+    if (this.#isClosed) return
+    if (error === null) {
+      this.#unchecked.add(slot)
+      return this.#onReleased()
+    }
+    if (error instanceof FencedError) this.router.raiseMinVersion(type, index, error.record?.schemaVersion ?? 1)
+    else logger.log('error', `shard ${index} of ${type} was unloaded after an error: ${messageOf(error)}`, { error })
+    const nowMs = clock.monotonicMs()
+    if (nowMs - slot.lostMs > LOSS_REMEMBERED_MS) slot.losses = 0
+    slot.lostMs = nowMs
+    slot.claimableMs = nowMs + backoffMs(random, slot.losses, CLAIM_BACKOFF)
+    slot.losses++
+    // If two hosts cannot reach each other, only the top-ranked one reclaims the shard just to fire its timers.
+    if (!(error instanceof FencedError) || this.router.ranking(type, index)[0] === this) this.#unchecked.add(slot)
+    this.router.directory.refresh().catch(() => {})
+  }
+
+  /** Releases all shards. A shard whose last batch has not committed within `timeoutMs` is abandoned. */
+  async close(timeoutMs: number): Promise<void> {
+    await this.#outgoing.releaseAll([...this.shards].filter((shard) => this.#hasSuccessor(shard)))
+    this.#isClosed = true
+    this.ownership.isClosed = true
+    for (const stop of this.#timerCancels) stop()
+    for (const shard of this.shards) shard.release()
+    if (this.shards.size === 0) return
+    const cancel = this.ports.clock.setTimer(timeoutMs, () => {
+      for (const shard of this.shards) shard.end(new Error('the host has stopped'))
+    })
+    await new Promise<void>((resolve) => {
+      this.#onEmpty = resolve
+    })
+    cancel()
+  }
+
+  #ensureClaimed(slot: ShardSlot): Shard | IncomingHandover {
+    if (slot.shard !== null) return slot.shard
+    slot.incoming ??= new IncomingHandover(this, slot.key, () => {
+      slot.incoming = null
+      if (this.router.hostOf(slot.key[1], slot.key[2]) !== this) return null
+      this.#claims++
+      slot.shard = new Shard(this, slot.definition, slot.key, `${this.name}.${this.#claims}`)
+      slot.shard.claim(Math.max(0, slot.claimableMs - this.ports.clock.monotonicMs()))
+      this.shards.add(slot.shard)
+      return slot.shard
+    })
+    return slot.incoming
+  }
+
+  #hasSuccessor({ key }: Shard): boolean {
+    const host = this.router.hostOf(key[1], key[2])
+    return host instanceof HostLink && host.state === 'up'
+  }
+
+  readonly #rebalance = coalesced(async () => {
+    for (const shard of this.shards) if (this.#hasSuccessor(shard)) this.#outgoing.add(shard)
+    for (const slots of this.#slots.values()) for (const slot of slots) this.#unchecked.add(slot)
+    void this.#checkShards()
+  })
+
+  #nextPeriod(): void {
+    for (const slots of this.#slots.values()) for (const slot of slots) slot.idleAtSequence = null
+    for (const shard of this.shards) if (shard.phase === 'owned') shard.scheduleFromTimerIndex()
+    this.onPlacementChanged()
+  }
+
+  readonly #checkShards = coalesced(async () => {
+    const slots = [...this.#unchecked]
+    this.#unchecked.clear()
+    while (slots.length > 0 && !this.#isClosed) {
+      const batch = slots.splice(0, CHECK_READS_MAX)
+      const records = this.ownership.readShardRecords(batch)
+      await Promise.all(batch.map((slot, at) => this.#check(slot, records[at]!).catch(() => this.#unchecked.add(slot))))
+    }
+  })
+
+  /** Claims the shard if it is assigned to this host and has work due soon. Also detects that a claim has been lost. */
+  async #check(slot: ShardSlot, read: Promise<ShardRecord | undefined>): Promise<void> {
+    const [, type, index] = slot.key
+    const owned = slot.shard?.phase === 'owned' ? slot.shard : null
+    const record = await read
+    const isMine = () => this.router.hostOf(type, index) === this
+    // Drivers have work even without calls or timers: a consumer's always, and the others' once they have entities.
+    const { category } = slot.definition
+    const isDriven = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
+    // A new owner may have the code that ends a failure, and finds that out by trying.
+    const hasWork = isDriven || record?.failures !== undefined
+    if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
+    if (record === undefined) return
+    this.router.raiseMinVersion(type, index, record.schemaVersion)
+    const { shard } = slot
+    if (shard !== null) {
+      if (record.claimId === shard.fence.claimId) return
+      // If the claim was not yet committed when the read began, the record may just predate it. Check again later.
+      if (shard === owned) shard.end(new FencedError(record))
+      return void this.#unchecked.add(slot)
+    }
+    if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
+    for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
+    if (needsBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
+      return void (isMine() && this.#ensureClaimed(slot))
+    slot.idleAtSequence = record.sequence
+  }
+}

@@ -1,0 +1,217 @@
+import type { RestoredRow } from '../../../common/base/app-keys.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { isConsumer } from '../../model/consumer/consumer.js'
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import { applicableBackfills, diffFields, fieldName, listFields, namesOf } from '../../model/entity/fields.js'
+import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
+import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
+import { cloneValue, expectSynchronous } from '../../model/entity/values.js'
+import { scheduler } from '../../model/schedule/scheduler.js'
+import type { AppPorts } from '../base/ports.js'
+import { registryChange } from '../routing/registry.js'
+import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
+import { writeOrigins } from '../storage/consumers/source.js'
+import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
+
+/**
+ * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
+ * `retentionHold`, or one of its migrations or state fields is new. Returns the definition to host, which has the row's
+ * backfills, and `needsStoredSnapshot` if that applies.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
+ * or if its entities lack a state field that was added without a new version and a migration.
+ */
+export async function registerEntityType(
+  ports: Pick<AppPorts, 'db' | 'logger'>,
+  app: string,
+  definition: EntityDefinition,
+): Promise<EntityDefinition> {
+  const { category, type, shards, schemaVersion } = definition
+  const key = keys.entityTypes(app, type)
+  const current = entityTypeRow(definition)
+  const entry = await ports.db.getEntry<EntityTypeRow>(key)
+  if (entry === undefined) await purgeDeletedConsumer(ports.db, app, type)
+  const stored = entry?.value ?? { ...current, schemaVersion: 0 }
+  if (stored.category !== category || stored.source !== current.source) {
+    const what = (row: EntityTypeRow) => (row.source === undefined ? row.category : `${row.category} of ${row.source}`)
+    const problem = `${type} of the app ${app} is stored as ${what(stored)}, not as ${what(current)}`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; give it another name`)
+  }
+  if (stored.shards !== shards) {
+    const advice = `set ${isConsumer(definition) ? 'partitions' : 'shards'}: ${stored.shards}, or rename the app or the ${category}`
+    const problem = `${type} of the app ${app} is stored in ${stored.shards} shards, not ${shards}`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+  }
+  const isSameVersion = stored.schemaVersion === schemaVersion
+  const added = newMembers(current, stored)
+  // A new event or timer leaves the stored states valid, and matters only while older hosts are running.
+  const hasNewField = isSameVersion && added.some((member) => /^(live )?field /.test(member))
+  if (isSameVersion && added.length > 0) {
+    const problem = `${type} has a new ${added.join(', ')}, but is still version ${schemaVersion}`
+    const advice = adviceOnNewMembers(added, schemaVersion)
+    if (hasNewField && (await hasEntities(ports, { app, type, shards })))
+      throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+    ports.logger.log('warn', `${problem}; ${advice}`)
+  }
+  const unmigrated = entry === undefined ? null : missingMigration(type, current, stored)
+  if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
+    throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
+  if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
+  const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
+  const isNewer =
+    stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
+  const lacksFields = isSameVersion && stored.fields === undefined && current.fields !== undefined
+  const { backfills } = stored
+  let hosted = definition
+  if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
+  // The live hosts would not tell, because an older one may start or wake up at any time.
+  const hadOlderHosts = entry !== undefined && (stored.replayVersion ?? stored.schemaVersion) < schemaVersion
+  if (category === 'workflow' && hadOlderHosts) hosted = { ...hosted, needsStoredSnapshot: true }
+  if (!isNewer && !lacksFields && migrations.length === (stored.migrations?.length ?? 0)) return hosted
+  const row: EntityTypeRow = {
+    ...(isNewer ? current : stored),
+    ...(lacksFields && { fields: current.fields }),
+    ...(backfills && { backfills }),
+    ...(migrations.length > 0 && { migrations }),
+    ...(entry !== undefined && { replayVersion: stored.replayVersion ?? stored.schemaVersion }),
+  }
+  if (entry === undefined && isConsumer(definition) && definition.isFromNow)
+    await writeOrigins(ports.db, app, definition)
+  try {
+    await ports.db.batch([
+      { check: key, ifVersion: entry?.version ?? 0 },
+      { check: keys.deletedConsumer(app, type), ifAbsent: true },
+      { put: key, value: row, codec: 'msgpack' },
+      registryChange(app),
+    ])
+    return hosted
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    return registerEntityType(ports, app, definition)
+  }
+}
+
+/**
+ * Lists the members that stored entities may not be ready for. A live state gets its new fields by itself, so these count
+ * only if one may have been renamed.
+ */
+export function newMembers(next: EntityTypeRow, stored: EntityTypeRow): string[] {
+  const isLiveField = (member: string) => member.startsWith('live field ')
+  const lostLiveField = stored.members.some((member) => isLiveField(member) && !next.members.includes(member))
+  const members = next.members.filter(
+    (member) => !stored.members.includes(member) && (lostLiveField || !isLiveField(member)),
+  )
+  const { added } = diffFields(stored.fields ?? [], next.fields ?? [])
+  const nested = added.filter(({ path }) => path.length > 1).map((field) => `field ${fieldName(field)}`)
+  return [...members, ...nested]
+}
+
+/** Tells what to do about members that were added under the same version. */
+export function adviceOnNewMembers(added: readonly string[], version: number): string {
+  const raise = `set version: ${version + 1}`
+  if (added.every((member) => member.startsWith('live field ')))
+    return `${raise}, so that live.initialState runs again, with the last live state as its second argument`
+  return `${raise}, and add new fields to stored states with migrations: { ${version}: (old) => … }`
+}
+
+/** Describes the state fields that a higher version adds without a migration. Returns null if there are none. */
+export function missingMigration(type: string, next: EntityTypeRow, stored: EntityTypeRow): string | null {
+  const fields = newMembers(next, stored).filter((member) => member.startsWith('field '))
+  const hasMigration = next.migrations?.some((version) => version >= stored.schemaVersion)
+  if (next.schemaVersion <= stored.schemaVersion || fields.length === 0 || hasMigration) return null
+  const problem = `${type} has a new ${fields.join(', ')}, which is undefined in stored states`
+  return `${problem}; add it with migrations: { ${next.schemaVersion - 1}: (old) => … }`
+}
+
+/**
+ * Adds the scheduler to a host's types if the app has ever had a schedule. After the last one is removed from the code,
+ * some host must still delete it, and receive the outcomes of its runs.
+ */
+export async function withScheduler(
+  { db }: Pick<AppPorts, 'db'>,
+  app: string,
+  definitions: ReadonlyMap<string, EntityDefinition>,
+  hasSchedules: boolean,
+): Promise<ReadonlyMap<string, EntityDefinition>> {
+  if (definitions.has(scheduler.type))
+    throw new HoldfastError('INVALID_ARGUMENT', `the name ${scheduler.type} is reserved; choose another`)
+  const isNeeded =
+    hasSchedules || (definitions.size > 0 && (await db.get(keys.entityTypes(app, scheduler.type))) !== undefined)
+  return isNeeded ? new Map(definitions).set(scheduler.type, scheduler) : definitions
+}
+
+/** Returns the row that registers a definition. */
+export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
+  const { category, shards, schemaVersion } = definition
+  const migrations = [...definition.migrations.keys()].map(Number)
+  const source = isConsumer(definition) && {
+    source: definition.source.type,
+    retentionHoldMs: definition.retentionHoldMs,
+  }
+  return {
+    category,
+    ...source,
+    shards,
+    schemaVersion,
+    ...(category === 'entity' ? membersOf(definition) : { members: [] }),
+    ...(migrations.length > 0 && { migrations }),
+  }
+}
+
+/** Throws `FAILED_PRECONDITION` if the app was restored from a backup and an operator has not resumed it yet. */
+export async function rejectIfRestored({ db }: Pick<AppPorts, 'db'>, app: string): Promise<void> {
+  const restored = await db.get<RestoredRow>(keys.restored(app))
+  if (restored === undefined) return
+  const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
+  const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
+  throw new HoldfastError(
+    'FAILED_PRECONDITION',
+    `${what}, and ${why}. If you intend that, run \`holdfast app resume ${app}\``,
+  )
+}
+
+export async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEntityType): Promise<boolean> {
+  for await (const _ of entityIds(db, type, 'all')) return true
+  return false
+}
+
+/** Also records the initial state, because no reducer of this host has run yet. */
+function membersOf({
+  initialState,
+  events,
+  timers,
+  presence,
+  live,
+}: EntityDefinition): Pick<EntityTypeRow, 'members' | 'fields'> {
+  const named = (what: string, names: Iterable<string>) => [...names].map((name) => `${what} ${name}`)
+  const parts = [...named('event', events.keys()), ...named('timer', timers.keys())]
+  if (presence !== undefined) parts.push('option presence')
+  if (live !== undefined) parts.push('option live')
+  try {
+    const state = initialState('0')
+    recordInitialState(state)
+    const members = [...named('field', fieldsOf(state)), ...parts, ...named('live field', liveFieldsOf(live, state))]
+    return { members, fields: listFields(state, initialState('0')) }
+  } catch {
+    // `initialState` may accept only ids of a certain form. The state's fields are then not compared.
+    return { members: parts }
+  }
+}
+
+function fieldsOf(state: unknown): string[] {
+  return namesOf(state as Record<string, unknown>)
+}
+
+/** Returns the fields that a tick of this code expects in a checkpoint. */
+function liveFieldsOf(live: EntityDefinition['live'], durableState: unknown): string[] {
+  if (live === undefined) return []
+  const create = () => expectSynchronous('initialState', live.initialState(cloneValue(durableState), undefined))
+  try {
+    const [first, second] = [create(), create()]
+    // Indexes and random ids are not fields.
+    return Array.isArray(first) ? [] : fieldsOf(first).filter((name) => fieldsOf(second).includes(name))
+  } catch {
+    // It may need an entity that has been set up. The fields are then not compared.
+    return []
+  }
+}

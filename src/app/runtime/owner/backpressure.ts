@@ -1,0 +1,101 @@
+import type { Call, EntityMachine, SendGate } from '../../model/entity/machine.js'
+import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
+import { entityName } from '../../model/entity/rows.js'
+import { type Failure, failure } from '../base/messages.js'
+
+/** How long a refusal postpones log trimming. The sender retries much sooner, and each refusal renews the hold. */
+const LOG_HOLD_MS = 30_000
+const REFUSED_CALLS_MAX = 10_000
+/** A waiting timer is tried again after this time, in case it no longer sends. Each further one adds `each`. */
+const TIMER_RETRY_MS = { first: 5_000, each: 50 }
+
+/**
+ * Decides which work must wait for one of an entity's receivers to catch up (decisions 0050 and 0088).
+ *
+ * Only running a handler shows where it sends. So it runs, and its step is undone if one of its receivers is full.
+ */
+export class Backpressure {
+  /** Until this cluster time the log must not be trimmed, because a refused call needs it for deduplication. */
+  holdsLogUntilMs = 0
+  /** The ids of refused calls that have not run since. Their retries need no search of the log. */
+  readonly refusedCalls = new Set<string>()
+  /** The handlers that have been refused. For any other, preparing a cheap undo would most likely be wasted. */
+  readonly #refusedHandlers = new Set<string>()
+  readonly #waitingTimers = new Map<string, { readonly receiver: Receiver; readonly retryAtMs: number }>()
+
+  /**
+   * For a message, the limit is raised by its sender's backlog for this entity. Backlogs cannot increase all the way
+   * around a cycle, so entities that send to each other cannot deadlock.
+   */
+  gateForCall(machine: EntityMachine, { name }: Call, senderBacklogBytes = 0): SendGate | undefined {
+    return this.#gate(machine, `command ${name}`, senderBacklogBytes)
+  }
+
+  /** Timers have twice the limit, so that callers that keep a receiver full do not starve them. */
+  gateForTimer(machine: EntityMachine, name: string): SendGate | undefined {
+    this.#waitingTimers.delete(name)
+    return this.#gate(machine, timerHandlerOf(name), machine.limits.outboxBytesTarget)
+  }
+
+  /** Returns the time before which a timer must not be tried, as long as no message is settled. */
+  timerReadyAtMs(machine: EntityMachine, name: string): number {
+    const waiting = this.#waitingTimers.get(name)
+    const mustWait = waiting !== undefined && isFull(machine, waiting.receiver, machine.limits.outboxBytesTarget)
+    return mustWait ? waiting.retryAtMs : 0
+  }
+
+  onTimerRefused({ pending }: EntityMachine, name: string, receiver: Receiver, nowMs: number): void {
+    this.#refusedHandlers.add(timerHandlerOf(name))
+    for (const each of this.#waitingTimers.keys()) if (!pending.timers.has(each)) this.#waitingTimers.delete(each)
+    const retryAtMs = nowMs + TIMER_RETRY_MS.first + TIMER_RETRY_MS.each * this.#waitingTimers.size
+    this.#waitingTimers.set(name, { receiver, retryAtMs })
+  }
+
+  /**
+   * Postpones log trimming if a refused call is about to become older than the retention. Without the log since
+   * `issuedAt`, the entity could not tell that the call has never run, and would answer its retry with OUTCOME_UNKNOWN.
+   */
+  onCallRefused({ definition }: EntityMachine, { id, name, issuedAt }: Call, nowMs: number): void {
+    if (definition.commands.has(name)) this.#refusedHandlers.add(`command ${name}`)
+    if (this.refusedCalls.size >= REFUSED_CALLS_MAX) this.refusedCalls.clear()
+    this.refusedCalls.add(id)
+    if (issuedAt + definition.retentionMs < nowMs + LOG_HOLD_MS) this.holdsLogUntilMs = nowMs + LOG_HOLD_MS
+  }
+
+  /** Runs and consumers get no gate, because they pace their own messages. */
+  #gate(machine: EntityMachine, handler: string, extraBytes: number): SendGate | undefined {
+    const { definition, limits, pending } = machine
+    if (definition.category === 'workflow' || definition.category === 'consumer') return undefined
+    if (pending.messageBytes - extraBytes <= limits.outboxBytesTarget) return undefined
+    return {
+      isFull: (receiver) => isFull(machine, receiver, extraBytes),
+      expectsRefusal: this.#refusedHandlers.has(handler),
+    }
+  }
+}
+
+export function isFull({ limits, pending }: EntityMachine, receiver: Receiver, extraBytes = 0): boolean {
+  return limits.exceeds('outboxBytesTarget', pending.queues.backlogOf(receiver) - extraBytes)
+}
+
+/** Returns the reply to a request that would send to a full receiver. */
+export function outboxFull({ key, pending }: EntityMachine, receiver: Receiver): Failure {
+  const { limitingName, count } = describeBacklog(pending.queues, receiver)
+  const sender = entityName(key)
+  const problem = `${sender} cannot send to ${receiverName(receiver)} now, because ${count} of its messages wait for ${limitingName}`
+  const advice = `retry later, and check that the receiver has a host and is not suspended. See: holdfast outbox list ${sender} --app ${key.shard[0]}`
+  return failure({ code: 'OVERLOADED', message: `${problem}; ${advice}` })
+}
+
+function describeBacklog(queues: EntityMachine['pending']['queues'], receiver: Receiver) {
+  const own = queues.queueOf(receiver)
+  if (own !== undefined && 2 * own.bytes >= queues.backlogOf(receiver))
+    return { limitingName: 'it', count: own.messages.size }
+  let count = 0
+  for (const { messages } of queues.byType.get(receiver.type)?.receivers.values() ?? []) count += messages.size
+  return { limitingName: `receivers of the type ${receiver.type}`, count }
+}
+
+function timerHandlerOf(timer: string): string {
+  return `timer ${timer.split(':', 1)[0]}`
+}

@@ -1,0 +1,152 @@
+import type { Step } from '../../model/entity/machine.js'
+import type { RowWrite } from '../../model/entity/rows.js'
+import { type BatchStats, LISTING_CHANGE_ROWS_MAX, type ListingChange } from '../../model/entity/shard-summary.js'
+import type { AppPorts } from '../base/ports.js'
+import type { Fence } from './fence.js'
+
+/** The assumed size of a key. Longer keys are safe, because batches stay far below the store's size limit. */
+const KEY_BYTES = 64
+
+interface Batch extends BatchStats {
+  readonly rows: RowWrite[]
+  /** Maps each `dedupKey` to its position in `rows`. */
+  positions: Map<string, number> | null
+  bytes: number
+  /** The monotonic time at which the batch got its first rows. */
+  readonly createdMs: number
+  readonly callbacks: (() => void)[]
+}
+
+interface CommitBatcherEvents {
+  /** Called after the `afterCommit` callbacks of each batch. */
+  onCommitted(): void
+  onError(error: unknown): void
+}
+
+/**
+ * Writes a shard's steps to the store with group commit: one batch is in flight while new steps collect in the next.
+ *
+ * It also acts as an output gate, as in Cloudflare's Durable Objects: any reply, message or update that could reveal an
+ * uncommitted step is held back with `afterCommit`.
+ */
+export class CommitBatcher {
+  readonly #ports: AppPorts
+  readonly #fence: Fence
+  readonly #load: { bytes: number }
+  readonly #events: CommitBatcherEvents
+  readonly #queued: Batch[] = []
+  #inFlight: Batch | null = null
+
+  /** `load` is the host-wide count of waiting bytes, to which uncommitted rows are added. */
+  constructor(ports: AppPorts, fence: Fence, load: { bytes: number }, events: CommitBatcherEvents) {
+    this.#ports = ports
+    this.#fence = fence
+    this.#load = load
+    this.#events = events
+  }
+
+  /** Whether there is a batch that has not been sent yet. */
+  get hasQueuedBatch(): boolean {
+    return this.#queued.length > 0
+  }
+
+  /** The monotonic time since which the oldest uncommitted row has been waiting, or Infinity. */
+  get waitingSinceMs(): number {
+    return (this.#inFlight ?? this.#queued[0])?.createdMs ?? Number.POSITIVE_INFINITY
+  }
+
+  addStep({ rows, commit, listingChange }: Step): void {
+    const stats = this.add(rows, listingChange)
+    stats.lastCommitAt = Math.max(stats.lastCommitAt, commit.timeMs)
+    if (commit.events !== undefined) stats.changes++
+  }
+
+  /** Adds rows that must be written atomically. Returns the stats of their batch, for the caller to update. */
+  add(rows: readonly RowWrite[], listingChange: ListingChange | null = null): BatchStats {
+    const bytes = rows.reduce((sum, { value }) => sum + KEY_BYTES + (value?.length ?? 0), 0)
+    const batch = this.#batchWithCapacity(rows.length + (listingChange === null ? 0 : LISTING_CHANGE_ROWS_MAX), bytes)
+    if (listingChange !== null) batch.listingChanges.push(listingChange)
+    batch.bytes += bytes
+    this.#load.bytes += bytes
+    for (const row of rows) {
+      if (row.dedupKey === undefined) batch.rows.push(row)
+      else {
+        batch.positions ??= new Map()
+        const position = batch.positions.get(row.dedupKey) ?? batch.rows.length
+        batch.positions.set(row.dedupKey, position)
+        batch.rows[position] = row
+      }
+    }
+    return batch
+  }
+
+  /** Calls `action` once all rows added so far are committed. It is never called if the claim ends first. */
+  afterCommit(action: () => void): void {
+    if (this.#fence.hasEnded) return
+    const last = this.#queued.at(-1) ?? this.#inFlight
+    if (last === null) action()
+    else last.callbacks.push(action)
+  }
+
+  /** Like `afterCommit`, but returns a promise. */
+  flushed(): Promise<void> {
+    return new Promise((resolve) => this.afterCommit(resolve))
+  }
+
+  /** Drops the unsent batches when the claim ends. */
+  discard(): void {
+    for (const { bytes } of this.#queued.splice(0)) this.#load.bytes -= bytes
+  }
+
+  #batchWithCapacity(rows: number, bytes: number): Batch {
+    const { limits } = this.#ports
+    const last = this.#queued.at(-1)
+    if (last === undefined) {
+      if (this.#inFlight === null) this.#sendSoon()
+    } else if (
+      !limits.exceeds(
+        'commitRowsMax',
+        last.rows.length + LISTING_CHANGE_ROWS_MAX * last.listingChanges.length + rows,
+      ) &&
+      !limits.exceeds('commitBytesMax', last.bytes + bytes)
+    ) {
+      return last
+    }
+    const batch: Batch = {
+      rows: [],
+      positions: null,
+      bytes: 0,
+      createdMs: this.#ports.clock.monotonicMs(),
+      callbacks: [],
+      lastCommitAt: 0,
+      changes: 0,
+      erasedAt: 0,
+      purgedRevision: 0,
+      listingChanges: [],
+    }
+    this.#queued.push(batch)
+    return batch
+  }
+
+  /** Defers the send, so that callers that just got their replies can add their next steps to the batch. */
+  #sendSoon(): void {
+    this.#ports.clock.defer(() => void this.#send().catch(this.#events.onError))
+  }
+
+  async #send(): Promise<void> {
+    const batch = this.#queued.shift()
+    if (batch === undefined) return
+    this.#inFlight = batch
+    batch.rows.push(...this.#fence.summary.applyBatch(batch, this.#ports.limits))
+    try {
+      await this.#fence.commit(batch.rows)
+    } finally {
+      this.#load.bytes -= batch.bytes
+    }
+    // The batch still counts as in flight here, so callbacks registered by a callback run after the existing ones.
+    for (const action of batch.callbacks) if (!this.#fence.hasEnded) action()
+    this.#inFlight = null
+    if (this.hasQueuedBatch) this.#sendSoon()
+    this.#events.onCommitted()
+  }
+}

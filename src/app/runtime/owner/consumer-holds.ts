@@ -1,0 +1,43 @@
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
+import { partitionOf } from '../../model/consumer/partition.js'
+import { currentPosition, START_POSITION } from '../storage/consumers/source.js'
+import { readPartitionState } from '../storage/inspect/consumers.js'
+import type { ShardServices } from './services.js'
+
+/** A consumer's claim on the commits of one source shard, which keeps them beyond their retention. */
+export interface RetentionHold {
+  readonly consumer: string
+  /** The consumer needs no commit up to and including this store version. */
+  readonly consumedVersion: number
+  /** The time of the oldest commit that the consumer may still need, or Infinity if it has caught up. */
+  readonly neededFromMs: number
+  /** How long after their retention the hold keeps commits. */
+  readonly holdMs: number
+}
+
+/** Reads the committed offsets of all registered consumers of a shard, whether or not a host is running them. */
+export async function readRetentionHolds({ host, key, definition }: ShardServices): Promise<RetentionHold[]> {
+  const { db } = host.ports
+  const { directory } = host.router
+  const [app, type, number] = key
+  await directory.refresh()
+  const consumers = [...directory.entityTypes].filter(([, { source }]) => source === type)
+  if (consumers.length === 0) return []
+  const current = await currentPosition(db, key)
+  return Promise.all(
+    consumers.map(async ([consumer, { shards: partitions, retentionHoldMs }]) => {
+      const partition = partitionOf(number, { shards: definition.shards, partitions })
+      const { offset } = await readPartitionState(db, [app, consumer, partition], type, partitions)
+      const { after, changes } = offset.positions[number] ?? START_POSITION
+      // `changes` counts only commits with events. A consumer that has read them all needs nothing else in the shard.
+      const hasCaughtUp = changes >= current.changes
+      return {
+        consumer,
+        consumedVersion: hasCaughtUp ? current.after : after,
+        neededFromMs: hasCaughtUp ? Number.POSITIVE_INFINITY : versionMs(after as Version),
+        holdMs: retentionHoldMs ?? Number.POSITIVE_INFINITY,
+      }
+    }),
+  )
+}

@@ -1,0 +1,159 @@
+import type { HoldfastError } from '../../../common/base/errors.js'
+import type { PendingWork } from '../../model/entity/pending-work.js'
+import type { PresenceChange } from '../../model/entity/presence.js'
+import {
+  type EntityFailure,
+  type FailureKind,
+  keys,
+  type PendingMessage,
+  type RowKey,
+} from '../../model/entity/rows.js'
+import { encode } from '../../model/entity/values.js'
+import { describeFailure, failureLines } from '../../model/workflow/failure.js'
+import type { ShardServices } from './services.js'
+
+/** A younger message is probably just waiting for its receiver to start or move. */
+const BLOCKED_AFTER_MS = 10_000
+/** Failures beyond these limits are only logged, until earlier ones have ended. */
+const FAILING_ENTITIES_MAX = 1_000
+const FAILURES_PER_ENTITY_MAX = 5
+const TEXT_LENGTH_MAX = 1_500
+
+/**
+ * Stores why the entities of a shard cannot make progress. A failed step commits nothing, so the log cannot tell. The
+ * shard record counts the failing entities, so that a reader finds them without visiting the others (decision 0089).
+ *
+ * The rows are only for operators. No decision of a host depends on them.
+ */
+export class FailureIndex {
+  readonly #shard: ShardServices
+  readonly #failures = new Map<string, readonly EntityFailure[]>()
+
+  constructor(shard: ShardServices) {
+    this.#shard = shard
+  }
+
+  /** Takes over the rows of earlier owners. `recheck` must lead to `onProgress` if an entity has recovered. */
+  load(recheck: (id: string) => void): void {
+    const shard = this.#shard
+    if (shard.fence.summary.lastCommitAt === 0) return
+    const read = async () => {
+      const rows = new Map<string, readonly EntityFailure[]>()
+      const prefix = keys.index(shard.key, 'failures')
+      for await (const { key, value } of shard.host.ports.db.scan<EntityFailure[]>({ prefix }))
+        rows.set((key as RowKey)[2] as string, value)
+      return rows
+    }
+    const done = (rows: Map<string, readonly EntityFailure[]>) => {
+      for (const [id, failures] of rows) if (!this.#failures.has(id)) this.#failures.set(id, failures)
+      if (this.#failures.size === 0 && shard.fence.summary.failures === undefined) return
+      this.#updateCounts()
+      shard.commits.add([])
+      // Which presence handlers are due depends on leases, which this owner does not inherit.
+      for (const [id, failures] of rows) this.#remove(id, (each) => each.kind === 'presence' && failures.includes(each))
+      for (const id of rows.keys()) recheck(id)
+    }
+    shard.read(read, { done, failed: shard.end })
+  }
+
+  onTimerFailed(id: string, name: string, dueMs: number, error: HoldfastError): void {
+    this.#report(id, { kind: 'timer', subject: name, since: dueMs, ...textsOf(error) })
+  }
+
+  onPresenceFailed(id: string, { handler, caller }: PresenceChange, error: HoldfastError): void {
+    const known = this.#failures.get(id)?.find(({ kind, subject }) => kind === 'presence' && subject === caller)
+    const texts = textsOf(error)
+    const since = known?.since ?? this.#shard.nowMs()
+    this.#report(id, { kind: 'presence', subject: caller, since, ...texts, error: `${handler}: ${texts.error}` })
+  }
+
+  /** Called when a presence handler that has failed succeeds, or no longer has to run. */
+  onPresenceResolved(id: string, caller: string): void {
+    this.#remove(id, ({ kind, subject }) => kind === 'presence' && subject === caller)
+  }
+
+  onTickFailed(id: string, error: HoldfastError): void {
+    const since = this.#failures.get(id)?.find(({ kind }) => kind === 'tick')?.since ?? this.#shard.nowMs()
+    this.#report(id, { kind: 'tick', subject: '', since, ...textsOf(error) })
+  }
+
+  onTicked(id: string): void {
+    if (this.#failures.has(id)) this.#remove(id, ({ kind }) => kind === 'tick')
+  }
+
+  onUndelivered(id: string, { id: messageId, type, to, issuedAt }: PendingMessage, reason: string): void {
+    if (this.#shard.nowMs() - issuedAt < BLOCKED_AFTER_MS) return
+    this.#report(id, { kind: 'outbox', subject: `${type}/${to}`, messageId, since: issuedAt, error: clip(reason) })
+  }
+
+  onLoadFailed(id: string, error: HoldfastError): void {
+    const since = this.#failures.get(id)?.find(({ kind }) => kind === 'load')?.since ?? this.#shard.nowMs()
+    const failure: EntityFailure = { kind: 'load', subject: '', since, ...textsOf(error), error: clip(error.message) }
+    this.#report(id, failure)
+  }
+
+  /** Removes the failures whose work is no longer pending. Null stands for a suspension, which has its own index. */
+  onProgress(id: string, pending: PendingWork | null): void {
+    const failures = this.#failures.get(id)
+    if (failures === undefined) return
+    const remaining = failures.filter((failure) => pending !== null && isPending(failure, pending))
+    if (remaining.length < failures.length) this.#write(id, remaining)
+  }
+
+  #remove(id: string, matches: (failure: EntityFailure) => boolean): void {
+    const failures = this.#failures.get(id) ?? []
+    const remaining = failures.filter((failure) => !matches(failure))
+    if (remaining.length < failures.length) this.#write(id, remaining)
+  }
+
+  /** A retry that fails in the same way writes nothing. */
+  #report(id: string, failure: EntityFailure): void {
+    const failures = this.#failures.get(id) ?? []
+    const at = failures.findIndex(({ kind, subject }) => kind === failure.kind && subject === failure.subject)
+    const known = failures[at]
+    if (known?.error === failure.error && known.since === failure.since) return
+    if (known !== undefined) return this.#write(id, failures.with(at, failure))
+    if (failures.length === 0 && this.#failures.size >= FAILING_ENTITIES_MAX) return
+    if (failures.filter(({ kind }) => kind === failure.kind).length < FAILURES_PER_ENTITY_MAX)
+      this.#write(id, [...failures, failure])
+  }
+
+  #write(id: string, failures: readonly EntityFailure[]): void {
+    const shard = this.#shard
+    if (shard.phase !== 'owned') return
+    if (failures.length === 0) this.#failures.delete(id)
+    else this.#failures.set(id, failures)
+    this.#updateCounts()
+    const value = failures.length === 0 ? null : encode(failures)
+    shard.commits.add([{ key: keys.index(shard.key, 'failures', id), value, dedupKey: `failures ${id}` }])
+  }
+
+  #updateCounts(): void {
+    const counts: Partial<Record<FailureKind, number>> = {}
+    for (const failures of this.#failures.values()) {
+      for (const kind of new Set(failures.map(({ kind }) => kind))) counts[kind] = (counts[kind] ?? 0) + 1
+    }
+    this.#shard.fence.summary.failures = this.#failures.size === 0 ? undefined : counts
+  }
+}
+
+function isPending(
+  { kind, subject, since, messageId }: EntityFailure,
+  { timers, messages, present }: PendingWork,
+): boolean {
+  if (kind === 'tick') return present.size > 0
+  if (kind === 'presence') return true
+  if (kind === 'timer') return timers.get(subject) === since
+  return kind === 'outbox' && messages.has(messageId!)
+}
+
+/** Describes what the user's code has thrown, without the library's wrapper around it. */
+function textsOf(error: HoldfastError): Pick<EntityFailure, 'error' | 'stack'> {
+  if (error.cause === undefined) return { error: clip(error.message) }
+  const [first = '', ...frames] = failureLines(describeFailure(error.cause))
+  return { error: clip(first), ...(frames.length > 0 && { stack: clip(frames.join('\n')) }) }
+}
+
+function clip(text: string): string {
+  return text.slice(0, TEXT_LENGTH_MAX).toWellFormed()
+}

@@ -1,0 +1,128 @@
+import type { BatchOperation, Entry } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { keys, type RowWrite, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
+import { ShardSummary } from '../../model/entity/shard-summary.js'
+import { encode } from '../../model/entity/values.js'
+import type { AppPorts } from '../base/ports.js'
+import { growingTimeout, retryTransient } from '../base/timing.js'
+
+/** Thrown when another claim owns the shard, or when the shard requires a higher definition version. */
+export class FencedError extends Error {
+  override readonly name = 'FencedError'
+  readonly record: ShardRecord | undefined
+
+  constructor(record: ShardRecord | undefined) {
+    super(`the shard was claimed by ${record?.claimId ?? 'another host'}`)
+    this.record = record
+  }
+}
+
+/** A claim is retried because the previous owner's last batches may commit between reading and writing the record. */
+const CLAIM_ATTEMPTS_MAX = 5
+
+/**
+ * Guarantees that a shard has a single writer. An instance represents one claim of the shard by this host.
+ *
+ * Every batch is conditional on the version of the shard record, and rewrites that record. So once a claim is
+ * committed, no batch of an earlier claim can be applied, however long its process was paused. What the owner then
+ * reads and caches stays authoritative until one of its own batches is rejected.
+ */
+export class Fence {
+  readonly claimId: string
+  /** Set when the claim ends. Store operations are then no longer retried. */
+  hasEnded = false
+  /** The shard's summary as of the last batch that was sent. */
+  summary: ShardSummary
+  readonly #ports: AppPorts
+  readonly #shard: ShardKey
+  #schemaVersion: number
+  readonly #isWanted = () => !this.hasEnded
+  #sequence = 0
+  #recordVersion = 0
+
+  /** `claimId` must never be reused for another claim. */
+  constructor(
+    ports: AppPorts,
+    shard: ShardKey,
+    { claimId, schemaVersion }: Pick<ShardRecord, 'claimId' | 'schemaVersion'>,
+  ) {
+    this.summary = new ShardSummary(shard)
+    this.#ports = ports
+    this.#shard = shard
+    this.claimId = claimId
+    this.#schemaVersion = schemaVersion
+  }
+
+  /**
+   * Takes ownership of the shard by rewriting its record. `mayClaim` decides whether to take over a shard that a higher
+   * definition version has claimed before.
+   *
+   * @throws FencedError if the record keeps changing, or `mayClaim` returns false.
+   */
+  async claim(mayClaim: (claimedVersion: number) => boolean): Promise<void> {
+    let found = await this.readRecord()
+    for (let attempt = 0; attempt < CLAIM_ATTEMPTS_MAX && !this.hasEnded; attempt++) {
+      const claimedVersion = found?.value.schemaVersion ?? 1
+      if (claimedVersion > this.#schemaVersion && !mayClaim(claimedVersion)) break
+      this.#schemaVersion = Math.max(this.#schemaVersion, claimedVersion)
+      this.#sequence = found?.value.sequence ?? 0
+      this.#recordVersion = found?.version ?? 0
+      this.summary = new ShardSummary(this.#shard, found?.value)
+      const conflict = await this.#tryCommit([])
+      if (conflict === null) return
+      found = conflict
+    }
+    throw new FencedError(found?.value)
+  }
+
+  /**
+   * Writes the rows atomically. Each key may appear only once, and calls must not overlap.
+   *
+   * @throws FencedError if another claim owns the shard. The rows may still have been written before that claim.
+   */
+  async commit(rows: readonly RowWrite[]): Promise<void> {
+    const conflict = await this.#tryCommit(rows)
+    if (conflict !== null) throw new FencedError(conflict?.value)
+  }
+
+  readRecord(): Promise<Entry<ShardRecord> | undefined> {
+    return retryTransient(this.#ports, this.#isWanted, (attempt) => {
+      return this.#ports.db.getEntry<ShardRecord>(keys.shardRecord(this.#shard), growingTimeout(attempt))
+    })
+  }
+
+  /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
+  async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
+    const { db } = this.#ports
+    const record: ShardRecord = {
+      claimId: this.claimId,
+      sequence: ++this.#sequence,
+      schemaVersion: this.#schemaVersion,
+      ...this.summary.stored,
+    }
+    const recordKey = keys.shardRecord(this.#shard)
+    const operations: BatchOperation[] = [
+      { check: recordKey, ifVersion: this.#recordVersion },
+      operationOf({ key: recordKey, value: encode(record) }),
+      ...rows.map(operationOf),
+    ]
+    try {
+      // Retries send the identical batch, and the version check lets at most one copy apply. If the check fails, the
+      // record shows whether an earlier copy succeeded.
+      const written = await retryTransient(this.#ports, this.#isWanted, (attempt) =>
+        db.batch(operations, growingTimeout(attempt)),
+      )
+      this.#recordVersion = written.version
+    } catch (error) {
+      if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+      const found = await this.readRecord()
+      if (found?.value.claimId !== record.claimId || found.value.sequence !== record.sequence) return found
+      this.#recordVersion = found.version
+    }
+    return null
+  }
+}
+
+export function operationOf({ key, value }: RowWrite): BatchOperation {
+  return value === null ? { delete: key } : { put: key, value, codec: 'msgpack', raw: true }
+}

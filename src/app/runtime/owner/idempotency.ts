@@ -1,0 +1,70 @@
+import { createHash } from 'node:crypto'
+import type { Call, EntityMachine } from '../../model/entity/machine.js'
+import type { Outcome } from '../../model/entity/outcome.js'
+import { type Commit, type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
+import { decodeArguments, encode } from '../../model/entity/values.js'
+import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
+
+/** 96 bits in base64. */
+const HASH_LENGTH = 16
+
+/** What the log or an idempotency record says about an earlier call with the same id. */
+export interface EarlierCall {
+  /** An encoded `Outcome`. */
+  readonly outcome: Uint8Array
+  readonly argsHash?: string | undefined
+}
+
+/** Whether the call gets an idempotency record. Its key has no time at which a search of the log could stop. */
+export function hasRecord({ id }: Pick<Call, 'id'>): boolean {
+  return id.startsWith(RECORDED_CALL_PREFIX)
+}
+
+export function recordKey({ shard, id }: EntityKey, callId: string): RowKey {
+  return keys.index(shard, 'idempotency', id, callId)
+}
+
+/** Returns the idempotency record of a commit's call, and the entry that tells the log cleaner when to delete it. */
+export function recordRows(
+  { key: entity, limits }: EntityMachine,
+  { call, timeMs }: Commit,
+  outcome: Uint8Array,
+): RowWrite[] {
+  const { id, argsHash } = call!
+  return [
+    { key: recordKey(entity, id), value: encode({ outcome, argsHash } satisfies EarlierCall) },
+    { key: keys.index(entity.shard, 'retention', timeMs + limits.idempotencyRecordMs, entity.id, id), value: NO_VALUE },
+  ]
+}
+
+/** Hashes the arguments of a call with an idempotency key. Other calls need no hash, because their ids are generated. */
+export function argsHashOf({ id, args }: Call): string | undefined {
+  if (!id.startsWith(IDEMPOTENT_CALL_PREFIX)) return undefined
+  return createHash('sha256').update(canonical(args)).digest('base64').slice(0, HASH_LENGTH)
+}
+
+/** Returns the outcome of the earlier call if `call` is a retry of it, and otherwise an error. */
+export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall): Uint8Array {
+  if (argsHash === undefined || argsHash === argsHashOf(call)) return outcome
+  const problem = `the idempotency key was already used for a call of ${call.name} with other arguments`
+  const message = `${problem}; use a new key for a new call, and the same arguments for a retry`
+  return encode({ failed: 'INVALID_ARGUMENT', message } satisfies Outcome)
+}
+
+/** Ignores the order of properties, which the JSON libraries of some languages do not keep between attempts. */
+function canonical(args: Uint8Array): Uint8Array {
+  try {
+    return encode(withSortedProperties(decodeArguments(args)))
+  } catch {
+    // Malformed arguments must fail only their own command.
+    return args
+  }
+}
+
+function withSortedProperties(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(withSortedProperties)
+  if (value instanceof Map) return new Map(Array.from(value, ([key, inner]) => [key, withSortedProperties(inner)]))
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value
+  const entries = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
+  return Object.fromEntries(entries.map(([name, inner]) => [name, withSortedProperties(inner)]))
+}

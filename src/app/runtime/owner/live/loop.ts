@@ -1,0 +1,163 @@
+import type { HoldfastError } from '../../../../common/base/errors.js'
+import { Inputs, parseInput } from '../../../model/entity/live/inputs.js'
+import { LiveState } from '../../../model/entity/live/state.js'
+import type { Checkpoint, LiveOrigin, StoredLiveState } from '../../../model/entity/live/types.js'
+import type { EntityMachine } from '../../../model/entity/machine.js'
+import { messageOf } from '../../../model/entity/outcome.js'
+import { entityName, keys } from '../../../model/entity/rows.js'
+import { backoffMs } from '../../base/timing.js'
+import { HANDLER_BACKOFF } from '../timer-retries.js'
+import type { LiveActivation } from './services.js'
+import type { Ticking } from './ticker.js'
+import { LiveWatchers } from './watchers.js'
+
+const WARNING_INTERVAL_MS = 10_000
+
+/**
+ * The live state of an entity on its owner: it ticks while callers are present, and writes the checkpoints. It belongs
+ * to the activation and not to the machine, so a reload after a failed command rewinds nothing.
+ */
+export class LiveLoop implements Ticking {
+  readonly watchers: LiveWatchers
+  readonly #activation: LiveActivation
+  readonly #inputs: Inputs
+  /** Null until the checkpoint has been read. */
+  #state: LiveState | null = null
+  #hasStartedLoad = false
+  #isTicking = false
+  #nextWarningMs = 0
+  /** The results of ticks that could see an uncommitted revision, oldest first. Each revision has only its newest. */
+  #unpublished: { readonly revision: number; readonly value: object }[] = []
+  /** Set while ticks keep failing. `retryAtMs` is a monotonic time. */
+  #failure: { readonly count: number; readonly retryAtMs: number } | null = null
+
+  constructor(activation: LiveActivation) {
+    this.#activation = activation
+    this.watchers = new LiveWatchers(activation)
+    this.#inputs = new Inputs((bytes) => this.#parseInput(bytes))
+  }
+
+  /** An estimate of the live state's encoded size. */
+  get bytes(): number {
+    return this.#state?.bytes ?? 0
+  }
+
+  /** Starts or stops the ticks. Call it after every load and step, which may change who is present. */
+  followPresence(): void {
+    const { machine, shard } = this.#activation
+    const shouldTick = machine !== null && machine.pending.present.size > 0
+    if (shouldTick === this.#isTicking) return
+    this.#isTicking = shouldTick
+    if (shouldTick) {
+      shard.ticker.add(this)
+      if (!this.#hasStartedLoad) this.#load()
+    } else {
+      shard.ticker.delete(this)
+      this.#failure = null
+      this.checkpoint()
+    }
+  }
+
+  /** Ends the backoff of a failing tick. */
+  retryNow(): void {
+    this.#failure = null
+  }
+
+  /** Forgets the live state. The step that deletes the entity also deletes its checkpoint. */
+  onDeleted(revision: number): void {
+    this.#state = this.#stateFrom({})
+    this.#unpublished = []
+    this.watchers.clear(revision)
+  }
+
+  /** Shows watchers the newest state whose tick could see only committed steps. */
+  publish(): void {
+    const { committed } = this.#activation
+    const count = this.#unpublished.findLastIndex(({ revision }) => revision <= committed) + 1
+    if (count > 0) this.watchers.publish(this.#unpublished.splice(0, count).at(-1)!.value)
+    else this.watchers.reportDeletion()
+  }
+
+  tick(count: number): number {
+    let done = 0
+    while (done < count && this.#maybeTick()) done++
+    this.publish()
+    return done
+  }
+
+  checkpoint(): void {
+    const rows = this.#state?.checkpoint() ?? []
+    if (rows.length > 0) this.#activation.shard.commits.add(rows)
+  }
+
+  #maybeTick(): boolean {
+    const activation = this.#activation
+    const { machine, shard } = activation
+    const { clock, metrics } = shard.host.ports
+    const state = this.#state
+    const startedMs = clock.monotonicMs()
+    if (machine === null || state === null || !this.#isTicking) return false
+    if (this.#failure !== null && startedMs < this.#failure.retryAtMs) return false
+    const inputs = this.#inputs.update(activation.presence!.inputs(), machine.pending.present)
+    if (!activation.tryTick(machine, () => state.tick(machine, inputs, shard.nowMs()), this.#onFailure)) return false
+    metrics?.onTick(shard.definition.type, clock.monotonicMs() - startedMs)
+    this.#failure = null
+    shard.failures.onTicked(activation.key.id)
+    // The tick may have deleted the entity.
+    if (state === this.#state) this.#enqueue(machine, state.value!)
+    return true
+  }
+
+  #parseInput(bytes: Uint8Array): unknown {
+    const { shard, key } = this.#activation
+    const { clock, logger } = shard.host.ports
+    const invocation = { handler: 'the schema of the input', input: bytes }
+    try {
+      return this.#activation.runUnlessQuarantined(() => parseInput(shard.definition, bytes), invocation)
+    } catch (error) {
+      if (clock.monotonicMs() >= this.#nextWarningMs) {
+        this.#nextWarningMs = clock.monotonicMs() + WARNING_INTERVAL_MS
+        logger.log('warn', `an input for ${entityName(key)} is ignored: ${messageOf(error)}`)
+      }
+      throw error
+    }
+  }
+
+  #enqueue({ revision }: EntityMachine, value: object): void {
+    if (this.#unpublished.at(-1)?.revision === revision) this.#unpublished.pop()
+    this.#unpublished.push({ revision, value })
+  }
+
+  readonly #onFailure = (error: HoldfastError): void => {
+    const { shard, key } = this.#activation
+    const { clock, random } = shard.host.ports
+    const count = this.#failure?.count ?? 0
+    const retryAtMs = clock.monotonicMs() + backoffMs(random, count, HANDLER_BACKOFF)
+    this.#failure = { count: count + 1, retryAtMs }
+    shard.failures.onTickFailed(key.id, error)
+  }
+
+  /** The read waits for the shard's writes, which may include a checkpoint or the deletion of an earlier activation. */
+  #load(): void {
+    const { shard, key } = this.#activation
+    this.#hasStartedLoad = true
+    const read = async (): Promise<StoredLiveState> => {
+      const { db } = shard.host.ports
+      const [checkpoint, origin] = await Promise.all([
+        db.get<Checkpoint>(keys.index(key.shard, 'live', key.id)),
+        db.get<LiveOrigin>(keys.index(key.shard, 'live', key.id, 'origin')),
+      ])
+      return { checkpoint, origin }
+    }
+    const done = (stored: StoredLiveState) => {
+      // There is a state already if the entity was deleted during the read.
+      this.#state ??= this.#stateFrom(stored)
+    }
+    shard.commits.afterCommit(() => shard.read(read, { done, failed: shard.end }))
+  }
+
+  #stateFrom(stored: StoredLiveState): LiveState {
+    const { key, shard } = this.#activation
+    return new LiveState(key, shard.definition.schemaVersion, stored)
+  }
+}

@@ -1,0 +1,308 @@
+/**
+ * Enforces the retention of entities: trims their logs, and purges the logs of deleted entities (decision 0049).
+ * Workflow runs keep their whole log, and are erased by `startRetention` instead.
+ *
+ * Every commit that can expire is covered by an entry in its shard's retention index. So the cleaner finds entities that
+ * nobody calls any more, and its work depends on the rate of commits, not on the number of entities.
+ */
+
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../model/entity/retention.js'
+import {
+  type EntityKey,
+  keys,
+  type RowKey,
+  type RowWrite,
+  type ShardKey,
+  type StoredShardSummary,
+} from '../../model/entity/rows.js'
+import { rowTypeOf } from '../base/log.js'
+import type { Activation, ParentShard } from './activation.js'
+import { type RetentionHold, readRetentionHolds } from './consumer-holds.js'
+import { recordKey } from './idempotency.js'
+import type { HostServices } from './services.js'
+
+/** The number of entities per shard that are cleaned at a time. Their reads share a queue with loads for calls. */
+const CONCURRENCY = 8
+const PAGE_ROWS = 500
+
+/** What the cleaner uses of a `Shard`, which documents the members. */
+interface CleanedShard extends ParentShard {
+  fetch<T>(read: () => Promise<T>): Promise<T>
+  load(id: string): Promise<Activation>
+}
+
+/** Cleans the logs of an owned shard about once per timer index period. Returns a function that stops this. */
+export function startLogCleaner(shard: CleanedShard): () => void {
+  const { clock, limits, logger, random } = shard.host.ports
+  const { summary } = shard.fence
+  const { expireAfterMs } = shard.definition
+  if (summary.lastCommitAt === 0 || expireAfterMs > summary.expireAfterMs) summary.expireAfterMs = expireAfterMs
+  if (summary.lastCommitAt === 0 && shard.definition.category === 'entity') summary.hasDeltas = true
+  // It runs only once per claim, because it never completes while an entity cannot be loaded.
+  let isSnapshotBackfillDue = needsSnapshotBackfill(shard.definition, summary)
+  // The jitter keeps the shards of a host from being cleaned at the same time.
+  const schedule = () => clock.setTimer((limits.timerIndexPeriodMs * (1 + random.next())) / 2, () => void pass())
+  const pass = async () => {
+    try {
+      if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
+        await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard))).run()
+      if (isSnapshotBackfillDue) await backfillSnapshots(shard)
+      isSnapshotBackfillDue = false
+      if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
+    } catch (error) {
+      const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
+      logger.log('warn', `${what}, which will be retried: ${messageOf(error)}`, { error })
+    }
+    if (shard.phase === 'owned') cancel = schedule()
+  }
+  let cancel = schedule()
+  return () => cancel()
+}
+
+/** Returns whether a shard's retention index has an entry that is due. */
+export async function hasExpiredCommits(
+  { ports, router }: HostServices,
+  definition: EntityDefinition,
+  shard: ShardKey,
+): Promise<boolean> {
+  const span = indexSpan(shard, router.directory.nowMs() - commitLifetimeMs(definition))
+  for await (const _ of ports.db.scan({ ...span, limit: 1, keysOnly: true })) return true
+  return false
+}
+
+/** Returns whether a shard has one-time work for all its entities. A host then claims it even if nobody calls them. */
+export function needsBackfill(definition: EntityDefinition, summary: StoredShardSummary): boolean {
+  return needsSnapshotBackfill(definition, summary) || needsExpiryBackfill(definition, summary)
+}
+
+/** Returns whether Holdfast 0.2.0 may have left logs in the shard that cannot be loaded without running reducers. */
+function needsSnapshotBackfill(
+  { category }: EntityDefinition,
+  summary: Pick<StoredShardSummary, 'hasDeltas'>,
+): boolean {
+  return category === 'entity' && summary.hasDeltas !== true
+}
+
+/** Loads every entity, which writes a snapshot if it needs one. A later deploy can then change the reducers safely. */
+async function backfillSnapshots(shard: CleanedShard): Promise<void> {
+  let isComplete = true
+  for await (const { machine } of allEntities(shard)) isComplete &&= machine !== null
+  if (shard.phase !== 'owned' || !isComplete) return
+  shard.fence.summary.hasDeltas = true
+  shard.commits.add([])
+}
+
+/** Returns whether a deploy has added or shortened `expireAfter`, and the shard's idle entities do not know yet. */
+export function needsExpiryBackfill(
+  definition: Pick<EntityDefinition, 'expireAfterMs'>,
+  summary: Pick<StoredShardSummary, 'expireAfterMs'>,
+): boolean {
+  return definition.expireAfterMs < (summary.expireAfterMs ?? Number.POSITIVE_INFINITY)
+}
+
+/**
+ * Sets the expiry timers of a shard's existing entities. They count from now, so that a deploy deletes nothing at once.
+ * An entity that cannot be loaded is skipped: it gets its timer with its next command.
+ */
+async function backfillExpiry(shard: CleanedShard): Promise<void> {
+  for await (const activation of allEntities(shard)) {
+    if (activation.machine?.needsExpiryTimer(shard.nowMs())) activation.step(() => {})
+  }
+  if (shard.phase !== 'owned') return
+  shard.fence.summary.expireAfterMs = shard.definition.expireAfterMs
+  shard.commits.add([])
+}
+
+/** Loads the shard's existing entities one by one. After each page, it waits until what they have written is committed. */
+export async function* allEntities(shard: CleanedShard): AsyncGenerator<Activation> {
+  // A nested tuple sorts after every string, and so after every id.
+  const span = { start: keys.index(shard.key, 'all'), end: keys.index(shard.key, 'all', []) }
+  for await (const page of pages(shard, span)) {
+    for (const { key } of page) yield await load(shard, key[2] as string)
+    await shard.commits.flushed()
+  }
+}
+
+/** Returns whether a live host runs an older version of the type. This host may then be a canary that is removed. */
+function hasOlderHosts({ host, definition }: CleanedShard): boolean {
+  return [...host.router.directory.hosts.values()].some(({ entityTypes }) =>
+    entityTypes.some(({ type, schemaVersion }) => type === definition.type && schemaVersion < definition.schemaVersion),
+  )
+}
+
+function indexSpan(shard: ShardKey, beforeMs: number): { start: RowKey; end: RowKey } {
+  return { start: keys.index(shard, 'retention'), end: keys.index(shard, 'retention', beforeMs) }
+}
+
+interface StoredRow {
+  readonly key: RowKey
+  readonly version: number
+}
+
+/** One pass over the due entries of a shard's retention index. It can be interrupted after any batch. */
+class CleaningPass {
+  readonly #shard: CleanedShard
+  readonly #holds: readonly RetentionHold[]
+  /** Commits from before this time have passed their retention. */
+  readonly #expiredBeforeMs: number
+  /** The pass handles the index entries before this time. Later ones have not expired, or wait for a consumer. */
+  readonly #endMs: number
+  readonly #warnedAbout = new Set<string>()
+
+  constructor(shard: CleanedShard, holds: readonly RetentionHold[]) {
+    this.#shard = shard
+    this.#holds = holds
+    // A new consumer must not inherit the losses of a deleted one with the same name.
+    const { overrunConsumers } = shard.fence.summary
+    for (const name of overrunConsumers)
+      if (holds.every(({ consumer }) => consumer !== name)) overrunConsumers.delete(name)
+    this.#expiredBeforeMs = shard.nowMs() - commitLifetimeMs(shard.definition)
+    const heldFromMs = holds.map(({ neededFromMs, holdMs }) => Math.max(neededFromMs, this.#expiredBeforeMs - holdMs))
+    this.#endMs = Math.min(this.#expiredBeforeMs, ...heldFromMs)
+  }
+
+  async run(): Promise<void> {
+    const shard = this.#shard
+    for await (const page of pages(shard, indexSpan(shard.key, this.#endMs))) {
+      const timesById = new Map<string, number[]>()
+      for (const { key } of page) {
+        const [ms, id, callId] = key.slice(2) as [number, string, string?]
+        if (callId === undefined) timesById.set(id, [...(timesById.get(id) ?? []), ms])
+        else this.#write([key, recordKey({ shard: shard.key, id }, callId)].map((each) => ({ key: each, value: null })))
+      }
+      const remaining = timesById.entries()
+      const cleanRemaining = async () => {
+        for (const [id, times] of remaining) {
+          const entity = { shard: shard.key, id }
+          const nextMs = await this.#clean(entity)
+          if (nextMs !== null) {
+            const indexMs = retentionIndexTime(shard.definition, id, Math.max(nextMs, this.#endMs))
+            this.#write([retentionIndexRow(entity, indexMs)])
+          }
+          for (const ms of times) this.#write([retentionIndexRow(entity, ms, null)])
+        }
+      }
+      // Wait for all workers even if one fails, so that two passes never work on the same entity.
+      const results = await Promise.allSettled(Array.from({ length: CONCURRENCY }, cleanRemaining))
+      await shard.commits.flushed()
+      for (const result of results) if (result.status === 'rejected') throw result.reason
+    }
+  }
+
+  /** Cleans one entity's log. Returns the time that its next index entry must cover, or null if it needs none. */
+  async #clean(entity: EntityKey): Promise<number | null> {
+    const shard = this.#shard
+    if (shard.activations.get(entity.id)?.holdsLog) return shard.nowMs()
+    if (!Number.isFinite(shard.definition.retentionMs)) {
+      const { machine } = await load(this.#shard, entity.id)
+      if (machine === null) return shard.nowMs()
+      if (machine.exists) return null
+    }
+    // The scan goes from old to new, and returns each snapshot just before its commit.
+    const span = { start: keys.commit(entity, Number.MAX_SAFE_INTEGER), end: keys.commit(entity, 0), reverse: true }
+    const rows: StoredRow[] = []
+    for await (const page of pages(shard, span)) {
+      const kept = page.find((row) => !isSnapshot(row) && !this.#isExpired(row))
+      rows.push(...(kept === undefined ? page : page.slice(0, page.indexOf(kept))))
+      // The log must start with a snapshot whose commit has expired. That commit proves to `searchLog` that no call
+      // within the retention is missing.
+      await this.#delete(rows.splice(0, Math.max(0, rows.slice(0, -1).findLastIndex(isSnapshot))))
+      if (kept !== undefined) return versionMs(kept.version as Version)
+    }
+    return rows.length === 0 || (await this.#compact(entity, rows)) ? null : shard.nowMs()
+  }
+
+  /**
+   * Reduces a log whose commits have all expired to its last commit and a snapshot. If the entity is deleted, it purges
+   * those too. Returns false if the entity is in use or suspended, so that this has to be tried again.
+   */
+  async #compact(entity: EntityKey, rows: readonly StoredRow[]): Promise<boolean> {
+    const last = rows.at(-1)!
+    const revision = -(last.key[2] as number)
+    if (rows.length > 2) {
+      const { machine } = await load(this.#shard, entity.id)
+      const snapshot = machine?.revision === revision ? machine.snapshotRow() : null
+      if (snapshot === null) return false
+      this.#write([snapshot])
+      await this.#delete(rows.slice(0, -1))
+    }
+    const activation = await load(this.#shard, entity.id)
+    const { machine } = activation
+    if (machine?.revision !== revision || this.#shard.phase !== 'owned') return false
+    if (machine.exists) return true
+    const { messages, wakeAt } = machine.pending
+    if (!activation.isIdle || messages.size > 0) return false
+    const purged = [keys.snapshot(entity, revision), last.key]
+    if (wakeAt !== null) purged.push(keys.index(entity.shard, 'timers', wakeAt, entity.id))
+    this.#recordOverruns([last])
+    activation.erase(purged.map((key) => ({ key, value: null })))
+    return true
+  }
+
+  #isExpired({ version }: StoredRow): boolean {
+    const overdueMs = this.#expiredBeforeMs - versionMs(version as Version)
+    return overdueMs > 0 && this.#holds.every((hold) => version <= hold.consumedVersion || overdueMs > hold.holdMs)
+  }
+
+  /** Deletes log rows in the given order, which must be oldest first so that the log never has a gap. */
+  async #delete(rows: readonly StoredRow[]): Promise<void> {
+    if (rows.length === 0) return
+    this.#recordOverruns(rows)
+    for (const { key } of rows) this.#write([{ key, value: null }])
+    await this.#shard.commits.flushed()
+  }
+
+  /** Reports the consumers that have not read these rows, which are about to be deleted. */
+  #recordOverruns(rows: readonly StoredRow[]): void {
+    const { fence, host, key } = this.#shard
+    const newest = rows.findLast((row) => !isSnapshot(row))?.version ?? 0
+    for (const { consumer, consumedVersion } of this.#holds) {
+      if (newest <= consumedVersion || this.#warnedAbout.has(consumer)) continue
+      this.#warnedAbout.add(consumer)
+      fence.summary.overrunConsumers.add(consumer)
+      const what = `commits in shard ${key[2]} of ${key[1]} are being deleted before it has read them`
+      const advice = 'repair the consumer, or increase its retentionHold'
+      host.ports.logger.log('warn', `consumer ${consumer} has exceeded its retentionHold, so ${what}; ${advice}`)
+    }
+  }
+
+  #write(rows: readonly RowWrite[]): void {
+    if (this.#shard.phase === 'owned') this.#shard.commits.add(rows)
+  }
+}
+
+/** Loads an entity. If only the cleaner needs it, it is the first to be evicted again. */
+async function load(shard: CleanedShard, id: string): Promise<Activation> {
+  const wasInMemory = shard.activations.has(id)
+  const activation = await shard.load(id)
+  if (!wasInMemory) activation.usedMs = Number.NEGATIVE_INFINITY
+  return activation
+}
+
+/** Reads the keys of a span with one scan per page, so that a long pass does not hold back garbage collection. */
+async function* pages(
+  shard: CleanedShard,
+  span: { start: RowKey; end: RowKey; reverse?: boolean },
+): AsyncGenerator<StoredRow[]> {
+  const { db } = shard.host.ports
+  for (let rest = span; ; ) {
+    const options = { ...rest, limit: PAGE_ROWS, keysOnly: true } as const
+    const page = await shard.fetch(async () => {
+      const rows: StoredRow[] = []
+      for await (const { key, version } of db.scan(options)) rows.push({ key: key as RowKey, version })
+      return rows
+    })
+    yield page
+    if (page.length < PAGE_ROWS) return
+    const { key } = page.at(-1)!
+    rest = span.reverse ? { ...span, end: key } : { ...span, start: [...key, null] }
+  }
+}
+
+function isSnapshot({ key }: StoredRow): boolean {
+  return rowTypeOf(key) === 'snapshot'
+}

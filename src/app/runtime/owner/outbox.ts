@@ -1,0 +1,138 @@
+import type { Call } from '../../model/entity/machine.js'
+import { type Receiver, type ReceiverQueue, receiverName } from '../../model/entity/message-queues.js'
+import type { Outcome } from '../../model/entity/outcome.js'
+import type { PendingWork } from '../../model/entity/pending-work.js'
+import { entityName, type PendingMessage } from '../../model/entity/rows.js'
+import { decode, encode } from '../../model/entity/values.js'
+import { callBytes, type HostReply } from '../base/messages.js'
+import { backoffMs } from '../base/timing.js'
+import { withTraceparent } from '../base/tracing.js'
+import type { ActiveEntity } from './services.js'
+
+const BACKOFF = { initialMs: 20, maxMs: 2_000 }
+/** With the backoff above, this attempt comes after about ten seconds. */
+const WARN_AT_ATTEMPT = 12
+/** After this many failed attempts, a request carries only the receiver's oldest message. */
+const PROBE_FROM_ATTEMPT = 4
+/** While a type has no host, only this many of its receivers are tried. */
+const UNHOSTED_PROBES_MAX = 16
+/** A receiver that has accepted nothing for this long is not just busy or moving to another host. */
+const STALLED_AFTER_MS = 5_000
+
+/** The attempts to deliver a receiver's oldest messages. */
+interface Delivery {
+  readonly receiver: Receiver
+  /** The cluster time of the first attempt. */
+  readonly sinceMs: number
+  /** The cluster time from which the next request may be sent. Infinity while a request is in flight. */
+  nextSendAtMs: number
+  attempt: number
+}
+
+/**
+ * Delivers the messages of one entity. They stay in order because each receiver has at most one request in flight,
+ * which starts with the oldest pending message. They take effect once because every retry uses the same call id.
+ */
+export class EntityOutbox {
+  /** The number of requests in flight. */
+  inFlight = 0
+  readonly #sender: ActiveEntity
+  readonly #receivers = new Map<string, Delivery>()
+
+  constructor(sender: ActiveEntity) {
+    this.#sender = sender
+  }
+
+  /** Sends committed messages to every receiver that is ready. Returns the time of the next retry, or Infinity. */
+  deliver({ queues }: PendingWork, nowMs: number): number {
+    const { router } = this.#sender.shard.host
+    let nextMs = Number.POSITIVE_INFINITY
+    for (const [type, { receivers }] of queues.byType) {
+      const isProbed = receivers.size > UNHOSTED_PROBES_MAX && router.hostOf(type, 0) === null
+      let remaining = isProbed ? UNHOSTED_PROBES_MAX : receivers.size
+      for (const [to, queue] of receivers) {
+        if (remaining === 0) break
+        remaining--
+        const receiver = { type, to }
+        const nextSendAtMs = this.#receivers.get(receiverName(receiver))?.nextSendAtMs ?? 0
+        if (nextSendAtMs > nowMs) nextMs = Math.min(nextMs, nextSendAtMs)
+        else this.#send(receiver, queue, queues.backlogOf(receiver))
+      }
+    }
+    return nextMs
+  }
+
+  /** Whether the messages that make a receiver full have stopped moving. */
+  isStalled({ queues }: PendingWork, receiver: Receiver, nowMs: number): boolean {
+    const [oldestOfType = ''] = queues.byType.get(receiver.type)?.receivers.keys() ?? []
+    return [receiver.to, oldestOfType].some((to) => {
+      const delivery = this.#receivers.get(receiverName({ type: receiver.type, to }))
+      return delivery !== undefined && nowMs - delivery.sinceMs >= STALLED_AFTER_MS
+    })
+  }
+
+  /** Forgets the failed attempts for receivers whose messages have been discarded. */
+  prune({ queues }: PendingWork): void {
+    for (const [name, { receiver, nextSendAtMs }] of this.#receivers)
+      if (Number.isFinite(nextSendAtMs) && queues.queueOf(receiver) === undefined) this.#receivers.delete(name)
+  }
+
+  #send(receiver: Receiver, queue: ReceiverQueue, senderOutboxBytes: number): void {
+    const name = receiverName(receiver)
+    const messages: PendingMessage[] = []
+    const { ports, router } = this.#sender.shard.host
+    const caller = entityName(this.#sender.key)
+    const calls: Call[] = []
+    let bytes = 0
+    const { attempt = 0, sinceMs = this.#sender.shard.nowMs() } = this.#receivers.get(name) ?? {}
+    for (const message of queue.messages) {
+      const { id, issuedAt, name: command, args, traceparent, receipt } = message
+      if (message.revision > this.#sender.committed) break
+      // Probe a receiver that keeps refusing with one message, instead of encoding and sending the backlog each time.
+      if (attempt >= PROBE_FROM_ATTEMPT && calls.length > 0) break
+      if (ports.limits.exceeds('requestCallsMax', calls.length + 1)) break
+      if (ports.limits.exceeds('messageBytesTarget', bytes)) break
+      messages.push(message)
+      calls.push(
+        withTraceparent(
+          { id, issuedAt, name: command, caller, args: encode(args), ...(receipt && { receipt }) },
+          traceparent,
+        ),
+      )
+      bytes += callBytes(calls.at(-1)!)
+    }
+    if (calls.length === 0) return
+    const delivery = { receiver, sinceMs, nextSendAtMs: Number.POSITIVE_INFINITY, attempt }
+    this.#receivers.set(name, delivery)
+    this.inFlight++
+    const { type, to } = receiver
+    // Defer the send to avoid reentrancy, because the receiver may be the sender itself.
+    new Promise<HostReply>((resolve) =>
+      ports.clock.defer(() => router.send({ op: 'calls', type, id: to, calls, senderOutboxBytes }, resolve)),
+    )
+      .then((reply) => this.#sender.whenLoaded(() => this.#onReply(name, messages, reply, delivery)))
+      .catch(this.#sender.shard.end)
+  }
+
+  #onReply(name: string, messages: readonly PendingMessage[], reply: HostReply, delivery: Delivery): void {
+    const { attempt } = delivery
+    const sender = this.#sender
+    const { shard } = sender
+    this.inFlight--
+    const settle = (outcome: Uint8Array, at: number) => sender.settleMessage(messages[at]!, decode<Outcome>(outcome))
+    if (reply.type === 'outcomes' && reply.outcomes.every(settle)) return void this.#receivers.delete(name)
+    const isDiscarded =
+      sender.machine !== null && sender.machine.pending.queues.queueOf(delivery.receiver) === undefined
+    if (isDiscarded) return void this.#receivers.delete(name)
+    if (reply.type === 'failure') sender.onUndelivered(messages[0]!, reply)
+    if (reply.type === 'failure' && attempt === WARN_AT_ATTEMPT) {
+      shard.host.ports.logger.log(
+        'warn',
+        `messages from ${entityName(sender.key)} to ${name} are waiting: ${reply.message}`,
+      )
+    }
+    const nextSendAtMs = shard.nowMs() + backoffMs(shard.host.ports.random, attempt, BACKOFF)
+    this.#receivers.set(name, { ...delivery, nextSendAtMs, attempt: attempt + 1 })
+    shard.setAlarm(sender.key.id, nextSendAtMs)
+  }
+}

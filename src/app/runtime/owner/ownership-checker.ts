@@ -1,0 +1,81 @@
+import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
+import type { AppPorts } from '../base/ports.js'
+import { coalesced, growingTimeout, retryTransient } from '../base/timing.js'
+import { FencedError } from './fence.js'
+import type { ShardServices } from './services.js'
+
+/** A multi-shard read is as slow as its slowest range. After this timeout, each shard record is read separately. */
+const SHARED_READ_OPTIONS = { timeout: 500 }
+
+/**
+ * Makes queries from memory linearizable, by confirming that no other host has committed to the shard. Like ReadIndex
+ * in Raft, one store read confirms all queries of an event loop tick.
+ *
+ * Every claim rewrites the app's epoch row after writing the shard record and before its first step. Suppose that we
+ * read the epoch row and then find our own claim in the shard record. As long as the epoch row keeps that version, no
+ * other claim can have taken a step. So usually only the epoch row has to be read.
+ */
+export class OwnershipChecker {
+  isClosed = false
+  readonly #ports: AppPorts
+  readonly #epochKey: RowKey
+  /** For each shard, the version of the epoch row after which its record was last seen to hold our claim. */
+  readonly #epochs = new WeakMap<ShardServices, number>()
+  #waiting = new Map<ShardServices, (() => void)[]>()
+
+  constructor(ports: AppPorts, app: string) {
+    this.#ports = ports
+    this.#epochKey = keys.epoch(app)
+  }
+
+  /** Rewrites the epoch row. Resolves after a write that started after this call. */
+  readonly announceClaim = coalesced(async () => {
+    const put = (tries: number) =>
+      this.#ports.db.put(this.#epochKey, null, { codec: 'msgpack', ...growingTimeout(tries) })
+    await retryTransient(this.#ports, () => !this.isClosed, put)
+  })
+
+  /**
+   * Calls `action` once a read started after this call shows that no other claim has taken a step. If the shard has
+   * been claimed by another host, ends the local claim instead.
+   */
+  confirm(shard: ShardServices, action: () => void): void {
+    if (this.#waiting.size === 0) this.#ports.clock.defer(() => void this.#runRound())
+    const actions = this.#waiting.get(shard)
+    if (actions === undefined) this.#waiting.set(shard, [action])
+    else actions.push(action)
+  }
+
+  /** Reads the record of each shard. A range without a leader delays the other results only briefly. */
+  readShardRecords(shards: readonly { readonly key: ShardKey }[]): Promise<ShardRecord | undefined>[] {
+    const { db } = this.#ports
+    const recordKeys = shards.map(({ key }) => keys.shardRecord(key))
+    const sharedRead = db.getMany<ShardRecord>(recordKeys, SHARED_READ_OPTIONS).catch(() => null)
+    return recordKeys.map((key, at) => sharedRead.then((all) => (all === null ? db.get<ShardRecord>(key) : all[at])))
+  }
+
+  async #runRound(): Promise<void> {
+    const waiting = this.#waiting
+    this.#waiting = new Map()
+    const confirmed = (shard: ShardServices) => {
+      for (const action of waiting.get(shard)!) if (shard.phase !== 'ended') action()
+    }
+    const epoch = (await this.#ports.db.getEntry(this.#epochKey, SHARED_READ_OPTIONS).catch(() => undefined))?.version
+    const unconfirmed: ShardServices[] = []
+    for (const shard of waiting.keys()) {
+      if (epoch !== undefined && this.#epochs.get(shard) === epoch) confirmed(shard)
+      else unconfirmed.push(shard)
+    }
+    for (const [at, read] of this.readShardRecords(unconfirmed).entries()) {
+      const shard = unconfirmed[at]!
+      read
+        .catch(async () => (await shard.fence.readRecord())?.value)
+        .then((record) => {
+          if (record?.claimId !== shard.fence.claimId) throw new FencedError(record)
+          if (epoch !== undefined) this.#epochs.set(shard, epoch)
+          confirmed(shard)
+        })
+        .catch(shard.end)
+    }
+  }
+}

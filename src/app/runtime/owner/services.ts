@@ -1,0 +1,125 @@
+/**
+ * A host keeps entities in three nested levels. Each level owns the next, which calls back through an interface in this
+ * file, so that the imports have no cycle.
+ *
+ * | level | class | as seen from below |
+ * |---|---|---|
+ * | the host: one per process and app | `ShardOwner` | {@link HostServices} |
+ * | a shard: a hash partition of one type's entities, written by one host at a time | `Shard` | {@link ShardServices} |
+ * | an entity in memory | `Activation` | {@link ActiveEntity} |
+ *
+ * A host *claims* a shard by writing its name into the shard's record. Another host can claim the shard at any moment,
+ * and this host finds out only when it next reads or writes that record. An entity changes in *steps*, such as one
+ * command or timer, which apply to memory first and are committed later. So memory can be both outdated and ahead of the
+ * store: before revealing it, wait for `confirmOwnership` and for `commits.afterCommit`.
+ */
+
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import type { EntityMachine } from '../../model/entity/machine.js'
+import type { Outcome } from '../../model/entity/outcome.js'
+import type { EntityKey, PendingMessage, RowWrite, ShardKey } from '../../model/entity/rows.js'
+import type { Failure } from '../base/messages.js'
+import type { AppPorts } from '../base/ports.js'
+import type { TimeSlice } from '../base/time-slice.js'
+import type { Router } from '../routing/router.js'
+import type { CommitBatcher } from './commit-batcher.js'
+import type { Fence } from './fence.js'
+
+/** What all shards of a host share. */
+export interface HostServices {
+  /** The store client, clock, logger and limits. */
+  readonly ports: AppPorts
+  /** Sends a request to the owner of any entity, which may be this host. */
+  readonly router: Router
+  /** Outstanding work summed over all shards of the host, for admission control. */
+  readonly load: {
+    /** The size of unanswered requests and uncommitted rows. */
+    bytes: number
+    /** The number of waiting long polls. */
+    watchers: number
+    /** The size of query results that have not been sent yet. */
+    viewBytes: number
+    /** The number of store reads in flight. */
+    reads: number
+    /** The size of the filters of `StoredIds`. */
+    idFilterBytes: number
+  }
+  /** Tells synchronous work when to yield, so that the host keeps answering pings. */
+  readonly slice: TimeSlice
+  readonly memory: {
+    /** The size of the arguments of all watched views. */
+    feedBytes: number
+    /** Accounts for more entities or state bytes in memory. Above the limits, idle entities are evicted. */
+    grow(activations: number, bytes: number): void
+  }
+}
+
+/** One claim of a shard by this host. A later claim of the same shard is a new object. */
+export interface ShardServices {
+  readonly host: HostServices
+  /** The user's code and options for the shard's entity type. */
+  readonly definition: EntityDefinition
+  /** The app, the entity type and the shard number. */
+  readonly key: ShardKey
+  /** Makes writes fail once another host has claimed the shard. It also holds the totals in the shard's record. */
+  readonly fence: Fence
+  /** Writes rows in batches through the fence, and runs callbacks once they are durable. */
+  readonly commits: CommitBatcher
+  /** Only moves forward. Entities take steps only while it is 'owned'; 'releasing' waits for the last batch. */
+  readonly phase: 'claiming' | 'owned' | 'releasing' | 'ended'
+  /**
+   * Ends the claim, drops unsent writes, and makes the callers of outstanding requests retry. This is the safe response
+   * to any unexpected error, because the next claim starts from the store. `error` is null for a voluntary release.
+   */
+  readonly end: (error: unknown) => void
+  /**
+   * Calls `action` once the store has shown that this host still owned the shard at some point after this call. If the
+   * shard was lost, the claim ends and `action` is never called.
+   */
+  confirmOwnership(action: () => void): void
+  /** Like `confirmOwnership`, but also waits until all steps so far are committed. */
+  afterConfirmedCommit(action: () => void): void
+  /**
+   * Queues a store read, and repeats it after transient errors. Neither callback runs once the shard is no longer owned.
+   *
+   * @param watcherLoadOf The entity's id, if the read loads it only for watchers. Such a read waits behind all others,
+   * until another request needs that entity.
+   */
+  read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string): void
+  /**
+   * Wakes an entity at the cluster time `atMs` to fire timers and send messages, loading it if necessary. Only its
+   * earliest alarm is kept. Distant times are ignored, because a later scan of the stored timer index finds them.
+   */
+  setAlarm(id: string, atMs: number): void
+  /** Adds an unsent query result to `load.viewBytes`. Pass the negated size once it has been sent. */
+  trackViewBytes(bytes: number): void
+  /** The estimated cluster time, in milliseconds since the Unix epoch. */
+  nowMs(): number
+}
+
+/** Receives the result of a read, or its permanent error. A callback that throws ends the claim. */
+export interface ReadCallbacks<T> {
+  done(value: T): void
+  failed(error: unknown): void
+}
+
+/** What an entity's outbox, dead letters and watchers use of the entity. */
+export interface ActiveEntity {
+  readonly shard: ShardServices
+  /** The entity's shard and id. */
+  readonly key: EntityKey
+  /** The last revision that is durable. Messages and updates of later revisions must not be sent yet. */
+  readonly committed: number
+  /** Null while the entity is being loaded, or if it cannot run. */
+  readonly machine: EntityMachine | null
+  /** Runs `action` now, or after the load in progress, even if that fails. It never runs once the shard is lost. */
+  whenLoaded(action: () => void): void
+  /** Takes a step that records the receiver's outcome. Returns false if the message stays pending and needs a retry. */
+  settleMessage(message: PendingMessage, outcome: Outcome): boolean
+  /** Called after each failed attempt to deliver a message. */
+  onUndelivered(message: PendingMessage, reason: Failure): void
+  /** Puts a dead letter back into the outbox, atomically with the `deletion` of its row. Returns null on success. */
+  resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
+  /** Returns the encoded `Outcome` of a view, which runs in a clean async context and under the watchdog. */
+  evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array
+}

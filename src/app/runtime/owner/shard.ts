@@ -1,0 +1,400 @@
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { keys, type RowKey, type ShardKey } from '../../model/entity/rows.js'
+import { rethrowExpiredScan } from '../base/log.js'
+import {
+  type HostReply,
+  type HostRequest,
+  isLongPoll,
+  overloaded,
+  type Respond,
+  requestBytes,
+  unavailable,
+} from '../base/messages.js'
+import { retryTransient } from '../base/timing.js'
+import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
+import { CommitBatcher } from './commit-batcher.js'
+import { FailureIndex } from './failures.js'
+import { Fence } from './fence.js'
+import { Ticker } from './live/ticker.js'
+import { startLogCleaner } from './log-cleaner.js'
+import type { MemoryManager } from './memory.js'
+import type { OwnershipChecker } from './ownership-checker.js'
+import { PresenceSweeper } from './presence/sweeper.js'
+import type { HostServices, ReadCallbacks } from './services.js'
+import { StoredIds } from './stored-ids.js'
+
+/** What a shard uses of its `ShardOwner`. */
+export interface ShardHost extends HostServices {
+  readonly memory: MemoryManager
+  readonly ownership: OwnershipChecker
+  createDriver(shard: Shard): ShardDriver | null
+  /** Called when a claim ends. `error` is null if the shard was released voluntarily. */
+  onEnded(shard: Shard, error: unknown): void
+}
+
+/**
+ * A shard that this host has claimed, with its entities in memory. It admits requests, schedules reads from the store,
+ * and keeps the alarms for timers. When the claim ends the whole object is discarded, and a later claim creates a new
+ * one.
+ */
+export class Shard implements ParentShard {
+  readonly host: ShardHost
+  readonly definition: EntityDefinition
+  readonly key: ShardKey
+  readonly fence: Fence
+  readonly commits: CommitBatcher
+  readonly driver: ShardDriver | null
+  readonly storedIds: StoredIds
+  readonly presenceSweeper: PresenceSweeper
+  readonly failures: FailureIndex = new FailureIndex(this)
+  readonly ticker: Ticker = new Ticker(this)
+  readonly activations = new Map<string, Activation>()
+  /** Entities take steps only in the phase 'owned'. */
+  phase: ParentShard['phase'] = 'claiming'
+  /** Entities with a step in the batch that was just committed. */
+  justCommitted = new Set<Activation>()
+  /**
+   * The reply callbacks of outstanding requests. This is an array with a free list because the discarded hash tables of
+   * a Set would keep the callbacks alive past young-generation garbage collection.
+   */
+  readonly #responders: (Respond | null)[] = []
+  readonly #freeSlots: number[] = []
+  readonly #alarms = new Map<string, { readonly atMs: number; readonly cancel: () => void }>()
+  /** Entities whose alarm has fired but that are not in memory. They are loaded one at a time, to limit read load. */
+  readonly #dueEntities = new Set<string>()
+  readonly #reads: (() => void)[] = []
+  /**
+   * Loads that only watchers wait for, by entity id. They have the lowest priority, since no call is changing the
+   * entity. The reads of `readLast` wait here too, under keys of their own.
+   */
+  readonly #watcherLoads = new Map<string | symbol, () => void>()
+  /** Every entity that is stored but not in memory was created at or before this time. */
+  #unloadedCreatedByMs = Number.POSITIVE_INFINITY
+  #claimedAtMs = Number.POSITIVE_INFINITY
+  #readsInFlight = 0
+  #isLoadingDueEntity = false
+  #calls = 0
+  #viewBytes = 0
+  #cancelClaim = () => {}
+  #stopLogCleaner = () => {}
+
+  constructor(host: ShardHost, definition: EntityDefinition, key: ShardKey, claimId: string) {
+    this.host = host
+    this.definition = definition
+    this.key = key
+    this.fence = new Fence(host.ports, key, { claimId, schemaVersion: definition.schemaVersion })
+    this.commits = new CommitBatcher(host.ports, this.fence, host.load, {
+      onError: this.end,
+      onCommitted: () => {
+        for (const activation of this.justCommitted) if (this.phase !== 'ended') activation.onCommitted()
+        this.justCommitted = new Set()
+      },
+    })
+    this.storedIds = new StoredIds(this)
+    this.presenceSweeper = new PresenceSweeper(host.ports, this.end)
+    this.driver = host.createDriver(this)
+  }
+
+  /** Claims the shard after a delay. Requests are accepted meanwhile, and wait for the claim. */
+  claim(delayMs: number): void {
+    const claim = async () => {
+      await this.fence.claim((claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
+      await this.host.ownership.announceClaim()
+      if (this.phase !== 'claiming') return
+      this.phase = 'owned'
+      this.#claimedAtMs = this.nowMs()
+      this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
+      this.#startReads()
+      this.scheduleFromTimerIndex()
+      this.failures.load((id) => this.#recheckFailures(id))
+      if (this.definition.category !== 'workflow') this.#stopLogCleaner = startLogCleaner(this)
+      this.driver?.start()
+    }
+    this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => void claim().catch(this.end))
+  }
+
+  /** Admits a request and passes it to its entity, or rejects it with OVERLOADED. */
+  serve(request: HostRequest, respond: Respond): void {
+    const { clock, metrics } = this.host.ports
+    if (metrics === undefined || request.op === 'leases') return this.#admit(request, respond)
+    const startedMs = clock.monotonicMs()
+    this.#admit(request, (reply) => {
+      const durationMs = isLongPoll(request) ? null : clock.monotonicMs() - startedMs
+      metrics.onRequest(this.definition.type, reply.type === 'failure' ? reply.code : 'OK', durationMs)
+      respond(reply)
+    })
+  }
+
+  #admit(request: HostRequest, respond: Respond): void {
+    const { load, ports } = this.host
+    if (this.phase === 'releasing') return respond(unavailable('the shard is moving to another host'))
+    const bytes = requestBytes(request)
+    const watchers = isLongPoll(request) ? 1 : 0
+    const calls = request.op === 'calls' ? request.calls.length : 1 - watchers
+    const isFull =
+      watchers > 0
+        ? ports.limits.exceeds('watchersMax', load.watchers + 1)
+        : this.#calls > 0 && ports.limits.exceeds('shardCallsMax', this.#calls + calls)
+    // Leases are answered at once, so they add to no backlog. Refusing them would disconnect the callers of a busy host.
+    if (request.op !== 'leases' && (isFull || ports.limits.exceeds('hostBytesMax', load.bytes)))
+      return respond(overloaded(request.type))
+    if (this.driver?.isOverloadedBy?.(request)) return respond(overloaded(request.type))
+    const slot = this.#freeSlots.pop() ?? this.#responders.length
+    const respondOnce = (reply: HostReply) => {
+      if (this.#responders[slot] !== respondOnce) return
+      this.#responders[slot] = null
+      this.#freeSlots.push(slot)
+      this.#calls -= calls
+      load.watchers -= watchers
+      load.bytes -= bytes
+      respond(reply)
+    }
+    this.#responders[slot] = respondOnce
+    this.#calls += calls
+    load.watchers += watchers
+    load.bytes += bytes
+    try {
+      this.activation(request.id, this.#loadPriorityFor(request)).serve(request, respondOnce)
+    } catch (error) {
+      this.end(error)
+    }
+  }
+
+  /** Accounts for a query result that is waiting to be sent. Pass a negative number once it has been sent. */
+  trackViewBytes(bytes: number): void {
+    this.#viewBytes += bytes
+    this.host.load.viewBytes += bytes
+  }
+
+  /**
+   * Calls `action` once the store has confirmed that this host still owned the shard at some point after this call. The
+   * commit of a batch that has not been sent yet proves that without an extra read.
+   */
+  confirmOwnership(action: () => void): void {
+    if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
+    else this.host.ownership.confirm(this, action)
+  }
+
+  /** Like `confirmOwnership`, but also waits until all steps so far are committed. */
+  afterConfirmedCommit(action: () => void): void {
+    if (this.commits.hasQueuedBatch) this.commits.afterCommit(action)
+    else this.confirmOwnership(() => this.commits.afterCommit(action))
+  }
+
+  /**
+   * Queues a read from the store, with retries and limited concurrency. Reads start only once the claim is committed,
+   * because until then the previous owner can add commits. No callback is called once the shard is no longer owned.
+   */
+  read<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>, watcherLoadOf?: string | symbol): void {
+    const isOwned = () => this.phase === 'owned'
+    const finish = (action: () => void) => {
+      this.#readsInFlight--
+      this.host.load.reads--
+      this.#startReads()
+      if (isOwned()) action()
+    }
+    const start = () => {
+      retryTransient(this.host.ports, isOwned, () => read().catch(rethrowExpiredScan))
+        .then(
+          (value) => finish(() => callbacks.done(value)),
+          (error) => finish(() => callbacks.failed(error)),
+        )
+        .catch(this.end)
+    }
+    if (watcherLoadOf === undefined) this.#reads.push(start)
+    else this.#watcherLoads.set(watcherLoadOf, start)
+    this.#startReads()
+  }
+
+  /** Like `read`, but waits behind the reads that calls and timers need. */
+  readLast<T>(read: () => Promise<T>, callbacks: ReadCallbacks<T>): void {
+    this.read(read, callbacks, Symbol())
+  }
+
+  /** Like `read`, but returns a promise. The promise never settles if the shard is no longer owned. */
+  fetch<T>(read: () => Promise<T>): Promise<T> {
+    return new Promise((done, failed) => this.read(read, { done, failed }))
+  }
+
+  /** Resolves once the entity is loaded. The promise never settles if the shard is no longer owned. */
+  load(id: string): Promise<Activation> {
+    return new Promise((resolve) => {
+      const activation = this.phase === 'owned' ? this.activation(id) : null
+      activation?.whenLoaded(() => resolve(activation))
+    })
+  }
+
+  /** Removes an entity from memory. The entity must be idle. */
+  evict({ key, machine }: Activation, createdByMs = machine?.createdAt ?? this.fence.summary.lastCommitAt): void {
+    this.activations.delete(key.id)
+    this.storedIds.onEvicted(key.id)
+    this.#unloadedCreatedByMs = Math.max(this.#unloadedCreatedByMs, createdByMs)
+  }
+
+  /** Sets alarms for the entities whose pending work may become due before the next scan of the timer index. */
+  scheduleFromTimerIndex(): void {
+    const read = async () => {
+      for await (const { ms, id } of scanTimerIndex(this.host, this.key)) {
+        if (this.phase !== 'owned') return
+        this.setAlarm(id, ms)
+      }
+    }
+    this.read(read, { done() {}, failed: this.end })
+  }
+
+  /**
+   * Makes the entity process its pending work at the cluster time `atMs` or earlier. Times more than two periods ahead
+   * are ignored, because a later scan of the timer index finds them.
+   */
+  setAlarm(id: string, atMs: number): void {
+    const { clock, limits } = this.host.ports
+    const known = this.#alarms.get(id)
+    if (this.phase !== 'owned' || (known !== undefined && known.atMs <= atMs)) return
+    const delayMs = atMs - this.nowMs()
+    if (delayMs > 2 * limits.timerIndexPeriodMs) return limits.onHit('timerIndexPeriodMs')
+    known?.cancel()
+    const cancel = clock.setTimer(Math.max(1, delayMs), () => {
+      this.#alarms.delete(id)
+      try {
+        const activation = this.activations.get(id)
+        if (activation !== undefined) return activation.processPendingWork()
+        this.#dueEntities.add(id)
+        this.#loadNextDueEntity()
+      } catch (error) {
+        this.end(error)
+      }
+    })
+    this.#alarms.set(id, { atMs, cancel })
+  }
+
+  nowMs(): number {
+    return this.host.router.directory.nowMs()
+  }
+
+  /** Gives up the shard gracefully: stops taking steps, waits for the last batch, and ends the claim. */
+  release(): void {
+    if (this.phase === 'releasing' || this.phase === 'ended') return
+    this.ticker.stop()
+    this.phase = 'releasing'
+    this.commits.afterCommit(() => this.end(null))
+  }
+
+  /**
+   * Ends the claim, and fails all outstanding requests with a retryable error. The next owner either finds a retried
+   * call in the log or runs it.
+   */
+  readonly end = (error: unknown): void => {
+    if (this.phase === 'ended') return
+    const mayHaveRun = error !== null && this.phase !== 'claiming'
+    this.phase = 'ended'
+    this.fence.hasEnded = true
+    this.#cancelClaim()
+    this.#stopLogCleaner()
+    this.storedIds.close()
+    this.presenceSweeper.stop()
+    this.ticker.stop()
+    this.commits.discard()
+    this.driver?.stop()
+    this.trackViewBytes(-this.#viewBytes)
+    for (const { cancel } of this.#alarms.values()) cancel()
+    this.host.onEnded(this, error)
+    const reply = unavailable(error === null ? 'the shard has moved to another host' : messageOf(error))
+    for (const respond of this.#responders) respond?.(mayHaveRun ? { ...reply, mayHaveRun } : reply)
+  }
+
+  /** Whether something that happened at this cluster time may have been handled by an earlier owner. */
+  isBeforeClaim(timeMs: number): boolean {
+    return timeMs <= this.#claimedAtMs
+  }
+
+  /** Returns the entity's activation, creating it if necessary. It may still be loading. */
+  activation(id: string, priority: LoadPriority = 'soon'): Activation {
+    if (priority !== 'last' && this.#watcherLoads.size > 0) this.#promoteLoad(id)
+    let activation = this.activations.get(id)
+    if (activation === undefined) {
+      activation = new Activation(this, id, priority)
+      this.activations.set(id, activation)
+      this.host.memory.grow(1, 0)
+    }
+    return activation
+  }
+
+  /**
+   * The call that creates an entity can usually skip the load. `StoredIds` knows that for any id, once it has scanned
+   * the shard. A call with `createsEntity` need not wait for that: if an earlier attempt of it had run, that attempt
+   * would have created the entity at or after `issuedAt`. So if all entities outside memory are older, this one is new.
+   */
+  #loadPriorityFor(request: HostRequest): LoadPriority {
+    if (request.op === 'poll' || request.op === 'output') return 'last'
+    const call = request.op === 'calls' ? request.calls[0] : undefined
+    // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
+    if (call === undefined || this.isBeforeClaim(call.issuedAt) || this.activations.has(request.id)) return 'soon'
+    const isGenerated = call.createsEntity && call.issuedAt > this.#unloadedCreatedByMs
+    return isGenerated || this.storedIds.isAbsent(request.id) ? 'none' : 'soon'
+  }
+
+  /** An entity that is not in memory checks its failures when the alarm loads it. */
+  #recheckFailures(id: string): void {
+    const activation = this.activations.get(id)
+    if (activation === undefined) this.setAlarm(id, 0)
+    else if (activation.machine !== null) this.failures.onProgress(id, activation.machine.pending)
+  }
+
+  #mayTakeOverFrom(claimedVersion: number): boolean {
+    const { router, ports } = this.host
+    const [, type, index] = this.key
+    router.raiseMinVersion(type, index, claimedVersion)
+    if (router.minVersionOf(type, index) > this.definition.schemaVersion) return false
+    const what = `no host runs version ${claimedVersion} of ${type} any more, so this host takes over shard ${index}`
+    ports.logger.log('warn', `${what}; any entities that version ${claimedVersion} has written wait for such a host`)
+    return true
+  }
+
+  #promoteLoad(id: string | symbol): void {
+    const start = this.#watcherLoads.get(id)
+    if (this.#watcherLoads.delete(id)) this.#reads.push(start!)
+  }
+
+  /**
+   * Starts queued reads. Each shard may always have one in flight, so a leaderless range blocks only its own shards.
+   */
+  #startReads(): void {
+    const { load, ports } = this.host
+    while (this.phase === 'owned' && this.#reads.length + this.#watcherLoads.size > 0) {
+      // A shard's own reads count extra against the limit, which leaves capacity for other shards.
+      if (this.#readsInFlight > 0 && ports.limits.exceeds('logReadsMax', load.reads + 4 * this.#readsInFlight)) return
+      if (this.#reads.length === 0) this.#promoteLoad(this.#watcherLoads.keys().next().value!)
+      this.#readsInFlight++
+      load.reads++
+      this.#reads.shift()!()
+    }
+  }
+
+  /** Loading a due entity is enough, because an entity processes its pending work after every load. */
+  #loadNextDueEntity(): void {
+    for (const id of this.#dueEntities) {
+      if (this.#isLoadingDueEntity) return
+      this.#dueEntities.delete(id)
+      if (this.activations.has(id)) continue
+      this.#isLoadingDueEntity = true
+      this.activation(id).whenLoaded(() => {
+        this.#isLoadingDueEntity = false
+        this.#loadNextDueEntity()
+      })
+    }
+  }
+}
+
+/** Yields a shard's timer index entries up to two periods ahead, earliest first. */
+export async function* scanTimerIndex(
+  { ports, router }: ShardHost,
+  shard: ShardKey,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<{ ms: number; id: string }> {
+  const end = keys.index(shard, 'timers', router.directory.nowMs() + 2 * ports.limits.timerIndexPeriodMs)
+  for await (const { key } of ports.db.scan({ start: keys.index(shard, 'timers'), end, limit, keysOnly: true })) {
+    const [, , ms, id] = key as RowKey
+    yield { ms: ms as number, id: id as string }
+  }
+}

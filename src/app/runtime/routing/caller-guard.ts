@@ -1,0 +1,178 @@
+import type { AppVerb } from '../../../common/access/permissions.js'
+import type { Principal } from '../../../common/access/principal.js'
+import { assertNever } from '../../../common/base/assert.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { type EntityCategory, INTERNAL_CALLER } from '../../model/entity/definition.js'
+import type { AppLimits } from '../../model/entity/limits.js'
+import type { Call } from '../../model/entity/machine.js'
+import { messageOf, type Outcome } from '../../model/entity/outcome.js'
+import { hash } from '../../model/entity/rows.js'
+import { decode, decodeArguments, encode } from '../../model/entity/values.js'
+import { OPERATOR_COMMANDS } from '../../model/schedule/scheduler.js'
+import {
+  type Envelope,
+  failureOf,
+  type HostReply,
+  type HostRequest,
+  isLongPoll,
+  type Respond,
+  userScopedCallId,
+} from '../base/messages.js'
+import { withTraceparent } from '../base/tracing.js'
+import type { Directory } from './directory.js'
+import { TEXT_LENGTH_MAX } from './frame-validation.js'
+
+export type Serve = (request: HostRequest, minVersion: number | 'owned', respond: Respond) => void
+
+interface AdmittedRequest {
+  readonly request: HostRequest
+  readonly isTrusted: boolean
+  readonly isAudited: boolean
+}
+
+/** Authorizes and audits the requests on one inbound connection. The hosts of an app trust each other. */
+export class CallerGuard {
+  readonly #principal: Principal
+  readonly #directory: Directory
+  readonly #limits: AppLimits
+
+  constructor(principal: Principal, directory: Directory, limits: AppLimits) {
+    this.#principal = principal
+    this.#directory = directory
+    this.#limits = limits
+  }
+
+  /** Throws if the envelope must close the connection: the credentials are invalid, or a non-host acts as a host. */
+  check(envelope: Envelope): void {
+    const [name] = envelope
+    if (!this.#principal.isValid()) throw new Error("the caller's credentials are no longer valid")
+    const isHostOnly = ['worker', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)
+    if (isHostOnly) this.#principal.requireApp('host', this.#directory.app)
+  }
+
+  onProtocolError(error: unknown): void {
+    // A missing permission has already been logged by the permission check.
+    if ((error as HoldfastError).code !== 'PERMISSION_DENIED') this.#principal.logRejection(messageOf(error))
+  }
+
+  authorizeAndServe(original: HostRequest, minVersion: number | 'owned', respond: Respond, serve: Serve): void {
+    let admitted: AdmittedRequest
+    try {
+      admitted = this.#admit(original)
+    } catch (error) {
+      return respond(failureOf(error))
+    }
+    const { request, isTrusted, isAudited } = admitted
+    // Ignore `minVersion` from untrusted callers. A forged high version would stop every host from serving the shard.
+    serve(request, isTrusted ? minVersion : 1, (reply) => {
+      if (isAudited) this.#audit(request, reply)
+      respond(isLongPoll(request) ? this.#recheckPermissions(request, reply) : reply)
+    })
+  }
+
+  #admit(request: HostRequest): AdmittedRequest {
+    const verbs = this.#requirePermissions(request)
+    const isTrusted = this.#principal.identity.permissions().allowsApp('host', this.#directory.app, '*')
+    const isChange = request.op === 'calls' || request.op === 'report'
+    const isAudited = verbs.includes('repair') || (isChange && this.#principal.isAudited)
+    if (isTrusted || request.op !== 'calls') return { request, isTrusted, isAudited }
+    const isRun = this.#directory.entityTypes.get(request.type)?.category === 'workflow'
+    const calls = request.calls.map((call) => this.#sanitizeCall(isRun ? withoutGraph(call) : call))
+    // Drop `senderOutboxBytes`, with which a caller could evade backpressure.
+    return { request: { op: 'calls', type: request.type, id: request.id, calls }, isTrusted, isAudited }
+  }
+
+  #requirePermissions(request: HostRequest): readonly AppVerb[] {
+    const { app, entityTypes } = this.#directory
+    const category = entityTypes.get(request.type)?.category
+    if (category === undefined)
+      throw new HoldfastError('UNAVAILABLE', 'the host is starting, or does not host this type')
+    const verbs = verbsOf(request, category)
+    for (const verb of verbs) this.#principal.requireApp(verb, app, request.type)
+    return verbs
+  }
+
+  /**
+   * Makes a call from an untrusted user safe. The id is scoped to the user, who therefore can neither read other users'
+   * outcomes nor suppress their calls as duplicates. `createsEntity` is dropped, because it skips the load.
+   */
+  #sanitizeCall({ id, issuedAt, name, caller, args, traceparent }: Call): Call {
+    const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
+    if (issuedAt > latest)
+      throw new HoldfastError('UNAVAILABLE', `the time of a call is ${issuedAt}, expected at most ${latest}`)
+    const scopedId = userScopedCallId(id, this.#principal.user)
+    if (scopedId.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
+    return withTraceparent({ id: scopedId, issuedAt, name, caller, args }, traceparent)
+  }
+
+  /** Checks permissions again after a long poll, whose reply could reveal changes made after they were revoked. */
+  #recheckPermissions(request: HostRequest, reply: HostReply): HostReply {
+    try {
+      this.#requirePermissions(request)
+      return reply
+    } catch (error) {
+      return failureOf(error)
+    }
+  }
+
+  /** Entity ids are user data, so the audit log gets only their hash. The entity's own log has the details. */
+  #audit(request: HostRequest, reply: HostReply): void {
+    const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id) }
+    const outcome = reply.type !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
+    if (request.op !== 'calls') return this.#principal.logChange(request.op, outcome, target)
+    const answered = reply.type === 'outcomes' ? request.calls.slice(0, reply.outcomes.length) : request.calls
+    for (const [at, { name }] of answered.entries()) {
+      const callOutcome = reply.type === 'outcomes' ? codeOf(decode(reply.outcomes[at]!) as Outcome) : outcome
+      this.#principal.logChange('call', callOutcome, { ...target, command: name })
+    }
+  }
+}
+
+function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVerb[] {
+  switch (request.op) {
+    case 'calls':
+      return request.calls.length === 0 ? ['call'] : request.calls.map((call) => verbOf(call, category))
+    case 'leases':
+      return ['call']
+    case 'query':
+    case 'live':
+    case 'result':
+    case 'output':
+      return ['view']
+    case 'poll':
+      return [typeof request.view === 'string' ? 'view' : 'inspect']
+    case 'state':
+      return ['inspect']
+    case 'resume':
+    case 'rebuild':
+    case 'delete':
+    case 'resend':
+    case 'discard':
+    case 'discardMessages':
+      return ['repair']
+    case 'report':
+      return ['host']
+    default:
+      return assertNever(request)
+  }
+}
+
+function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
+  const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
+  if (isMessage || category === 'limiter' || (category === 'scheduler' && !OPERATOR_COMMANDS.includes(name)))
+    return 'host'
+  return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal'))
+    ? 'call'
+    : 'repair'
+}
+
+/**
+ * Strips the graph from a start call, so the host builds it. A user's own graph could run any task with any arguments.
+ */
+function withoutGraph(call: Call): Call {
+  return call.name === 'start' ? { ...call, args: encode(decodeArguments(call.args).slice(0, 2)) } : call
+}
+
+function codeOf(outcome: Outcome): string {
+  return 'rejected' in outcome ? 'REJECTED' : 'failed' in outcome ? outcome.failed : 'OK'
+}

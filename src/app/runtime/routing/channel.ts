@@ -1,0 +1,109 @@
+import { Packr } from 'msgpackr'
+import { isSafeMsgpack } from '../../../common/base/msgpack.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import type { Envelope } from '../base/messages.js'
+import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
+import { isEnvelopeForHost } from './frame-validation.js'
+
+/** With msgpackr's record extension, field names are encoded only once per frame. */
+const packr = new Packr({ useRecords: true })
+
+interface ChannelEvents {
+  /** Handles a received envelope. Throwing closes the connection. */
+  onEnvelope(envelope: Envelope): void
+  onClose(reason: string): void
+  /** Called when a received frame causes the connection to be closed. By default a warning is logged. */
+  readonly onProtocolError?: ((error: unknown) => void) | undefined
+}
+
+/**
+ * Sends and receives envelopes on a connection. Envelopes sent in the same event loop tick are batched into a frame.
+ */
+export class Channel implements HostConnectionEvents {
+  /**
+   * The number of ping intervals since the last received frame, incremented by the channel's owner. Counting ticks
+   * instead of time avoids blaming the peer when this process was paused.
+   */
+  silentTicks = 0
+  readonly #ports: AppPorts
+  readonly #events: ChannelEvents
+  readonly #connection: HostConnection
+  /** Inbound frames are validated, because anyone may connect. A dialing process trusts the hosts of its app. */
+  readonly #isInbound: boolean
+  #unsent: Envelope[] = []
+  #unsentBytes = 0
+  #lastSentVersion = 0
+  #isClosed = false
+
+  /** `to` is an address to dial, or an accepted connection. */
+  constructor(ports: AppPorts, to: string | HostConnection, events: ChannelEvents) {
+    this.#ports = ports
+    this.#events = events
+    this.#isInbound = typeof to !== 'string'
+    this.#connection = typeof to === 'string' ? ports.network.connect(to, this) : to
+  }
+
+  send(envelope: Envelope, bytes = 0): void {
+    if (this.#isClosed) return
+    if (this.#ports.limits.exceeds('messageBytesTarget', this.#unsentBytes + bytes)) this.#flush()
+    this.#unsent.push(envelope)
+    if (this.#unsent.length === 1) this.#ports.clock.defer(() => this.#flush())
+    this.#unsentBytes += bytes
+  }
+
+  /**
+   * Sends an envelope preceded by the highest store version that this host has seen. Whatever the peer writes afterward
+   * gets a higher version, regardless of clock skew between nodes. So a backup never contains a message that was
+   * delivered but not sent, or settled but not delivered.
+   */
+  sendCausally(envelope: Envelope, bytes: number): void {
+    const { seen } = this.#ports.versions
+    if (seen > this.#lastSentVersion) this.send(['seen', seen])
+    this.#lastSentVersion = seen
+    this.send(envelope, bytes)
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return
+    this.#flush()
+    this.#isClosed = true
+    this.#connection.close()
+    this.#events.onClose(reason)
+  }
+
+  onFrame(frame: Uint8Array): void {
+    this.silentTicks = 0
+    try {
+      const envelopes = this.#isInbound ? decodeUntrustedFrame(frame) : (packr.unpack(frame) as Envelope[])
+      for (const envelope of envelopes) if (!this.#isClosed) this.#events.onEnvelope(envelope)
+    } catch (error) {
+      const { onProtocolError } = this.#events
+      if (onProtocolError !== undefined) onProtocolError(error)
+      else
+        this.#ports.logger.log('warn', `closing a connection after an invalid frame: ${messageOf(error)}`, {
+          error,
+        })
+      this.close(messageOf(error))
+    }
+  }
+
+  onClose(error: Error): void {
+    this.#unsent = []
+    this.close(error.message)
+  }
+
+  #flush(): void {
+    if (this.#unsent.length === 0) return
+    this.#connection.send(packr.pack(this.#unsent))
+    this.#unsent = []
+    this.#unsentBytes = 0
+  }
+}
+
+function decodeUntrustedFrame(frame: Uint8Array): Envelope[] {
+  // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field
+  // name, so a small frame could produce a huge string.
+  const [envelopes, ...more]: unknown[] = isSafeMsgpack(frame, 'frame') ? packr.unpackMultiple(frame) : []
+  if (more.length === 0 && Array.isArray(envelopes) && envelopes.every(isEnvelopeForHost)) return envelopes
+  throw new Error('its frame is malformed')
+}

@@ -1,0 +1,195 @@
+import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import type { HoldfastError } from '../../../common/base/errors.js'
+import type { Version } from '../../../common/base/ids.js'
+import { versionMs } from '../../../common/base/version.js'
+import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.js'
+import type { AppPorts } from '../base/ports.js'
+import { coalesced } from '../base/timing.js'
+import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
+import { type Registry, readRegistry, registryChange } from './registry.js'
+
+const TIME_SAMPLES = 8
+const CLOCK_WARNING_MS = 10_000
+/** While no host writes heartbeats, a caller samples the time this often, so that its estimate does not drift. */
+const TIME_SYNC_MS = 60_000
+
+/** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
+export async function readAppRegistry(db: Holdfast, app: string) {
+  const { hosts, entityTypes } = await readRegistry(db, app)
+  const withHeartbeats = [...hosts].map(async ([name, { version: _, taskIds: __, ...row }]) => {
+    const heartbeat = await db.getEntry<HeartbeatRow>(keys.heartbeat(app, name))
+    if (heartbeat === undefined) return []
+    return [[name, { ...row, ...heartbeat.value, writtenMs: versionMs(heartbeat.version as Version) }] as const]
+  })
+  return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes }
+}
+
+/**
+ * This process's view of an app's registry, and its estimate of the cluster's time. On a host it also writes the
+ * heartbeats. Time comes from the store versions of heartbeats, so nothing depends on this machine's wall clock.
+ */
+export class Directory {
+  readonly app: string
+  /** The name under which this process has published itself. */
+  self: string | null = null
+  /** The hosts that are alive. */
+  hosts: Registry['hosts'] = new Map()
+  /** The hosts that run tasks or consumers. Each stays listed for its liveness timeout after it has left `hosts`. */
+  workers: Registry['hosts'] = new Map()
+  entityTypes: Registry['entityTypes'] = new Map()
+  /** Updates the view of the registry. Resolves after a read that started after this call. */
+  readonly refresh = coalesced(() => this.#refresh())
+  readonly #ports: AppPorts
+  readonly #detector: FailureDetector
+  readonly #onChange: () => void
+  /** Recent samples of cluster time minus monotonic time. Latency makes each too low, so the maximum is used. */
+  readonly #offsetsMs: number[] = []
+  #offsetMs = 0
+  #newestMs = 0
+  /** The monotonic time of the last sample, or of the last attempt to take one. */
+  #sampledMs = Number.POSITIVE_INFINITY
+  #registry: Registry = { hosts: new Map(), entityTypes: new Map(), version: 0 }
+  /** The store version at which this host last registered, or null before its first heartbeat. */
+  #registeredAt: number | null = null
+  #hasWithdrawn = false
+  #polls = 0
+  #publishedMs = Number.POSITIVE_INFINITY
+  #isClockSkewed = false
+
+  constructor(ports: AppPorts, app: string, onChange: () => void) {
+    this.#ports = ports
+    this.app = app
+    this.#detector = new FailureDetector(ports.db, app)
+    this.#onChange = onChange
+  }
+
+  /** Returns the estimated cluster time in whole milliseconds. It lags slightly, and is never ahead. */
+  nowMs(): number {
+    return Math.floor(this.#ports.clock.monotonicMs() + this.#offsetMs)
+  }
+
+  /**
+   * Samples the cluster time with an empty write. A non-host needs this because heartbeats are stale if no host is
+   * running.
+   */
+  async syncTime(): Promise<void> {
+    const { version } = await this.#ports.db.batch([{ check: keys.hosts(this.app, ''), ifAbsent: true }])
+    this.#sampleTime(versionMs(version as Version))
+  }
+
+  /**
+   * Does the periodic reads. Besides refreshing the view, a host checks other hosts for failures, and a caller reads the
+   * time from a heartbeat. Returns whether this process has changed the registry.
+   */
+  async poll(): Promise<boolean> {
+    await this.refresh()
+    if (this.self === null) await this.#readTime()
+    const hasChanged = this.self !== null && (await this.#detector.check(this.self, this.#registry.hosts))
+    if (hasChanged) await this.refresh()
+    return hasChanged
+  }
+
+  /** Writes a heartbeat. It also registers the host if it is new, or if another host has marked it as expired. */
+  async publish(name: string, row: HostRow, heartbeat: HeartbeatRow): Promise<void> {
+    if (this.#hasWithdrawn) return
+    this.self = name
+    // A deployed host that was paused may have been replaced meanwhile.
+    if (this.#registeredAt === null && (await this.#ports.assignment?.isPlanned()) === false) return
+    if (this.#hasWithdrawn) return
+    const key = keys.hosts(this.app, name)
+    const registration: BatchOperation[] =
+      this.#registeredAt === null
+        ? [{ put: key, value: row, codec: 'msgpack' }, registryChange(this.app)]
+        : [{ check: key, ifVersion: this.#registeredAt }]
+    try {
+      const put = { put: keys.heartbeat(this.app, name), value: heartbeat, codec: 'msgpack' } as const
+      const { version } = await this.#ports.db.batch([...registration, put])
+      this.#registeredAt ??= version
+      this.#onPublished(name, versionMs(version as Version))
+    } catch (error) {
+      if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
+      this.#registeredAt = null
+      await this.publish(name, row, heartbeat)
+    }
+  }
+
+  /** Removes this host from the registry. */
+  async withdraw(name: string, timeout: number): Promise<void> {
+    const { db } = this.#ports
+    const rows = [keys.hosts(this.app, name), keys.heartbeat(this.app, name)]
+    this.#hasWithdrawn = true
+    try {
+      await db.batch([...rows.map((key) => ({ delete: key })), registryChange(this.app)], { timeout })
+    } catch (error) {
+      if ((error as HoldfastError).code !== 'DISK_FULL') throw error
+      // A full store accepts only deletes. While the marker is missing, every refresh scans the registry.
+      for (const key of [...rows, keys.registryChanged(this.app)]) await db.delete(key, { timeout })
+    }
+  }
+
+  #onPublished(name: string, ms: number): void {
+    const { clock, logger } = this.#ports
+    const seconds = (of: number) => Math.round(Math.abs(of) / 1_000)
+    this.#sampleTime(ms)
+    this.#detector.onOwnHeartbeat(ms)
+    if (ms - this.#publishedMs > HOST_EXPIRY_MS) {
+      const advice = 'no data is lost; if this is unexpected, check for a blocked process or an unreachable store'
+      const what = `host ${name} sent no heartbeat for ${seconds(ms - this.#publishedMs)} s, so other hosts may have claimed its shards`
+      logger.log('warn', `${what}: ${advice}`)
+      this.#onChange()
+    }
+    this.#publishedMs = ms
+    const aheadMs = clock.wallMs() - this.nowMs()
+    const wasSkewed = this.#isClockSkewed
+    this.#isClockSkewed = Math.abs(aheadMs) > CLOCK_WARNING_MS
+    if (wasSkewed || !this.#isClockSkewed) return
+    const what = `the clock of this machine is ${seconds(aheadMs)} s ${aheadMs > 0 ? 'ahead of' : 'behind'} the cluster's`
+    logger.log('warn', `${what}: synchronize it. Timers and ctx.nowMs do not depend on it`)
+  }
+
+  /** Reads the heartbeat of a different host each time, because any one of them may have stopped. */
+  async #readTime(): Promise<void> {
+    const nowMs = this.#ports.clock.monotonicMs()
+    if (nowMs - this.#sampledMs > TIME_SYNC_MS) {
+      this.#sampledMs = nowMs
+      await this.syncTime().catch(() => {})
+    }
+    const name = [...this.hosts.keys()][this.#polls % this.hosts.size]
+    this.#polls++
+    if (name === undefined) return
+    this.#sampleIfNewer((await this.#ports.db.getEntry(keys.heartbeat(this.app, name)))?.version ?? 0)
+  }
+
+  #sampleIfNewer(version: number): void {
+    const ms = versionMs(version as Version)
+    if (ms > this.#newestMs) this.#sampleTime(ms)
+  }
+
+  #sampleTime(ms: number): void {
+    this.#sampledMs = this.#ports.clock.monotonicMs()
+    this.#newestMs = Math.max(this.#newestMs, ms)
+    this.#offsetsMs.push(ms - this.#ports.clock.monotonicMs())
+    if (this.#offsetsMs.length > TIME_SAMPLES) this.#offsetsMs.shift()
+    this.#offsetMs = Math.max(...this.#offsetsMs)
+  }
+
+  async #refresh(): Promise<void> {
+    const { db } = this.#ports
+    const before = this.#registry
+    const marker = before.version === 0 ? undefined : await db.getEntry(keys.registryChanged(this.app))
+    if (marker?.version !== before.version) this.#registry = await readRegistry(db, this.app)
+    const { hosts, entityTypes, version } = this.#registry
+    this.#sampleIfNewer(version)
+    const workers = [...hosts].filter(([, { silentSinceMs, livenessTimeoutMs }]) => {
+      const isRecent = silentSinceMs === null || silentSinceMs + livenessTimeoutMs >= this.#newestMs - HOST_EXPIRY_MS
+      return livenessTimeoutMs > 0 && isRecent
+    })
+    // A new version counts even if the hosts are the same: one may have come and gone, and left timers in its shards.
+    const hasChanged = version !== before.version || hosts.size !== before.hosts.size
+    this.entityTypes = entityTypes
+    if (!hasChanged && workers.length === this.workers.size) return
+    this.hosts = new Map([...hosts].filter(([, { silentSinceMs }]) => silentSinceMs === null))
+    this.workers = new Map(workers)
+    this.#onChange()
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Validates the untrusted frames that a host receives. Anything that passes can be decoded in linear time, encoded
+ * again, and forwarded to another host.
+ */
+
+import { anyOf, exactly, isCount, listOf, objectOf, tupleOf, type Validator } from '../../../common/base/checks.js'
+import { isSafeMsgpack } from '../../../common/base/msgpack.js'
+import { isId } from '../../model/entity/definition.js'
+import { appLimits } from '../../model/entity/limits.js'
+import { INPUT_BYTES_MAX } from '../../model/entity/live/inputs.js'
+import {
+  type Envelope,
+  type HostRequest,
+  type Job,
+  LIVE_WATCHES_MAX,
+  requestBytes,
+  type WorkerRequest,
+} from '../base/messages.js'
+
+export const TEXT_LENGTH_MAX = 1_024
+/** Senders stop adding calls once a request has reached the target size, so it can exceed the target by one call. */
+const REQUEST_BYTES_MAX = appLimits.messageBytesTarget + appLimits.rowBytesMax + 16 * TEXT_LENGTH_MAX
+
+const orNull = (check: Validator) => anyOf(exactly(null), check)
+const isFlag: Validator = (value) => typeof value === 'boolean'
+const isText: Validator = (value) =>
+  typeof value === 'string' && value.length <= TEXT_LENGTH_MAX && value.isWellFormed()
+const isTraceparent: Validator = (value) =>
+  value === undefined || (typeof value === 'string' && /^[\da-f-]{55}$/.test(value))
+const isBytes = (value: unknown) => value instanceof Uint8Array
+const isValue = (value: unknown): value is Uint8Array =>
+  isBytes(value) && value.length <= appLimits.rowBytesMax && isSafeMsgpack(value, 'value')
+/** Whether the value is an encoded msgpack array: its first byte is 0x90 to 0x9f, 0xdc or 0xdd. */
+const isArguments: Validator = (value) => isValue(value) && (value[0]! >> 4 === 0x9 || value[0]! >> 1 === 0x6e)
+
+/** Builds a check for a union of objects that is discriminated by the field `op`. */
+function byOp(
+  all: Readonly<Record<string, Record<string, Validator>>>,
+  common: Record<string, Validator> = {},
+): Validator {
+  const checks = new Map(
+    Object.entries(all).map(([op, fields]) => [op, objectOf({ op: isText, ...common, ...fields })]),
+  )
+  return (value) => checks.get((value as { op: string } | null | undefined)?.op ?? '')?.(value) === true
+}
+
+const isCall = objectOf({
+  id: isText,
+  issuedAt: isCount,
+  name: isText,
+  caller: orNull(isText),
+  args: isArguments,
+  traceparent: isTraceparent,
+  receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
+  createsEntity: anyOf(exactly(undefined), exactly(true)),
+})
+
+/** Only entities have a slash in their name, and they have no sockets. */
+const isCallerName: Validator = (value) => isId(value) && !(value as string).includes('/')
+const isLiveWatchList = listOf(tupleOf(isId, orNull(isCallerName), orNull(isText), isCount))
+
+const isLease = objectOf({
+  id: isCount,
+  caller: isCallerName,
+  input: orNull(
+    objectOf({ value: (value) => isValue(value) && value.length <= INPUT_BYTES_MAX, changedAt: Number.isFinite }),
+  ),
+})
+
+const hasFieldsOfRequest = byOp(
+  {
+    calls: { calls: listOf(isCall), senderOutboxBytes: anyOf(exactly(undefined), isCount) },
+    query: { view: isText, args: isArguments, isStale: isFlag },
+    poll: {
+      view: orNull(isText),
+      args: isArguments,
+      after: orNull(isCount),
+      baseFeed: orNull(isText),
+      acceptsSplices: anyOf(exactly(undefined), exactly(true)),
+      lastFeed: anyOf(exactly(undefined), isText),
+      isFirst: isFlag,
+    },
+    live: { watches: (value: unknown) => isLiveWatchList(value) && (value as unknown[]).length <= LIVE_WATCHES_MAX },
+    leases: {
+      server: isId,
+      sequence: isCount,
+      renewed: listOf(isLease),
+      lapsed: listOf(isCount),
+      released: listOf(isCount),
+    },
+    state: { revision: orNull(isCount) },
+    report: { args: isValue },
+    result: { offset: anyOf(exactly(undefined), isCount) },
+    output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },
+    resume: {},
+    delete: { revision: isCount },
+    rebuild: { from: orNull(isCount), dryRun: isFlag },
+    resend: { revision: isCount, position: isCount },
+    discardMessages: { receiverType: isId, receiverId: orNull(isId), revision: isCount },
+    discard: { revision: isCount, position: isCount },
+  } satisfies Record<HostRequest['op'], object>,
+  { type: isText, id: isId },
+)
+const isRequest: Validator = (value) =>
+  hasFieldsOfRequest(value) && requestBytes(value as HostRequest) <= REQUEST_BYTES_MAX
+
+const isJob = objectOf({
+  ...{ type: isText, id: isId, name: isText, shard: isCount, task: isText, attempt: isCount, args: isBytes },
+  deferrals: anyOf(exactly(undefined), isCount),
+  isSuspect: isFlag,
+  reportsStart: anyOf(exactly(undefined), exactly(true)),
+  mayJoinSuspects: anyOf(exactly(undefined), exactly(true)),
+  parentScope: anyOf(exactly(undefined), listOf(anyOf(isText, isCount))),
+  round: anyOf(exactly(undefined), isCount),
+  hashesKeys: anyOf(exactly(undefined), exactly(true)),
+  keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),
+  traceparent: isTraceparent,
+  progress: anyOf(exactly(undefined), isBytes),
+  compensates: anyOf(exactly(undefined), objectOf({ node: isCount, execution: isCount })),
+  jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
+} satisfies Record<keyof Job, Validator>)
+
+const isWorkerRequest = byOp({
+  slots: { task: isText, count: isCount },
+  run: { job: isJob },
+  follow: { name: isText },
+  cancel: { name: isText },
+  abort: { name: isText },
+  wake: { name: isText },
+  list: { type: isText, shard: isCount },
+} satisfies Record<WorkerRequest['op'], object>)
+
+const envelopes = {
+  request: [isCount, isRequest, anyOf(isCount, exactly('owned'))],
+  worker: [isCount, isWorkerRequest],
+  seen: [isCount],
+  ping: [],
+  release: [isCount, isText, isCount],
+  hello: [isCount, isText, orNull(isText)],
+} satisfies Record<
+  Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'draining' | 'leaving' | 'registryChanged'>,
+  Validator[]
+>
+
+/** Returns whether a decoded value is a valid envelope of a type that hosts accept. */
+export const isEnvelopeForHost = anyOf(
+  ...Object.entries(envelopes).map(([name, rest]) => tupleOf(exactly(name), ...rest)),
+)

@@ -1,0 +1,93 @@
+import type { Principal } from '../../../common/access/principal.js'
+import { formatArgument } from '../../../common/base/arguments.js'
+import { DONE, type Envelope, HOST_PROTOCOL_VERSION, type Respond, replyBytes } from '../base/messages.js'
+import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
+import { CallerGuard, type Serve } from './caller-guard.js'
+import { Channel } from './channel.js'
+import type { LocalHost, Router } from './router.js'
+
+/** Callers ping on every tick, so a connection that is silent for this many ticks is closed. */
+const SILENT_TICKS_MAX = 150
+
+/** Accepts connections from callers and other hosts, and dispatches their envelopes to the local host. */
+export class InboundConnections {
+  readonly #ports: AppPorts
+  readonly #host: LocalHost
+  readonly #router: Router
+  /** Maps each channel to whether it has completed the `hello` handshake. */
+  readonly #channels = new Map<Channel, boolean>()
+  #isDraining = false
+  #isLeaving = false
+
+  constructor(ports: AppPorts, host: LocalHost, router: Router) {
+    this.#ports = ports
+    this.#host = host
+    this.#router = router
+  }
+
+  accept(connection: HostConnection, principal?: Principal): HostConnectionEvents {
+    const guard = principal && new CallerGuard(principal, this.#router.directory, this.#ports.limits)
+    const channel: Channel = new Channel(this.#ports, connection, {
+      onEnvelope: (envelope) => this.#onEnvelope(channel, envelope, guard),
+      onProtocolError: guard && ((error) => guard.onProtocolError(error)),
+      onClose: () => {
+        this.#channels.delete(channel)
+        this.#host.worker.forget(channel)
+      },
+    })
+    this.#channels.set(channel, false)
+    return channel
+  }
+
+  announce(notice: 'released' | 'draining' | 'leaving' | 'registryChanged'): void {
+    this.#isDraining ||= notice === 'draining'
+    this.#isLeaving ||= notice === 'leaving'
+    for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send([notice])
+  }
+
+  tick(): void {
+    for (const channel of this.#channels.keys()) {
+      channel.silentTicks++
+      if (channel.silentTicks > SILENT_TICKS_MAX) channel.close('silent')
+    }
+  }
+
+  close(): void {
+    for (const channel of this.#channels.keys()) channel.close('stopped')
+  }
+
+  readonly #serve: Serve = (request, minVersion, respond) => {
+    if (minVersion === 'owned') this.#host.serveOwned(request, respond)
+    else this.#router.receive(request, minVersion, respond)
+  }
+
+  #onEnvelope(channel: Channel, envelope: Envelope, guard?: CallerGuard): void {
+    guard?.check(envelope)
+    if (envelope[0] === 'hello') {
+      const [, protocol, to, from] = envelope
+      if (protocol !== HOST_PROTOCOL_VERSION)
+        throw new Error(`the peer's protocol version is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
+      if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
+      this.#channels.set(channel, true)
+      if (from !== null) this.#router.onHostSeen(from)
+      if (this.#isDraining) channel.send(['draining'])
+      channel.send(['pong'])
+    } else if (this.#channels.get(channel) !== true) throw new Error('the connection did not begin with hello')
+    else if (envelope[0] === 'ping') channel.send(['pong'])
+    else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
+    else if (envelope[0] === 'request') {
+      const [, requestId, request, minVersion] = envelope
+      const respond: Respond = (reply) => channel.sendCausally(['reply', requestId, reply], replyBytes(reply))
+      if (guard === undefined) this.#serve(request, minVersion, respond)
+      else guard.authorizeAndServe(request, minVersion, respond, this.#serve)
+    } else if (envelope[0] === 'worker') {
+      const [, requestId, order] = envelope
+      this.#host.worker.serve(channel, order, (reply) =>
+        channel.sendCausally(['reply', requestId, reply], replyBytes(reply)),
+      )
+    } else if (envelope[0] === 'release') {
+      const [, requestId, type, shard] = envelope
+      this.#host.release(type, shard, () => channel.send(['reply', requestId, DONE]))
+    }
+  }
+}

@@ -1,0 +1,146 @@
+/**
+ * Deletes a consumer (decision 0088). One write replaces its registration with a marker, which ends its holds on the
+ * source. Its rows are then purged, and the marker last. The name cannot be registered again before that, so whoever
+ * finds the marker finishes the purge.
+ */
+import type { BatchOperation, Holdfast } from '../../../../client/types.js'
+import { deployKeys } from '../../../../common/base/app-keys.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { commitAt } from '../../../model/consumer/partition.js'
+import { hostLabel } from '../../../model/entity/host-name.js'
+import { type EntityTypeRow, keys, type RowKey, type ShardKey, type ShardRecord } from '../../../model/entity/rows.js'
+import { readAppRegistry } from '../../routing/directory.js'
+import { HOST_EXPIRY_MS } from '../../routing/failure-detector.js'
+import { registryChange } from '../../routing/registry.js'
+import { shardsOf } from '../inspect/lists.js'
+
+const PAGE_ROWS = 500
+const ATTEMPTS_MAX = 10
+
+/** The parts of the rows in deploy/rows.ts that say what a sleeping app would run. That folder lies above this one. */
+interface DeployRows {
+  readonly spec: { readonly release: number | null; readonly isStopped: boolean }
+  readonly plan: { readonly healthyRelease?: number | null }
+  readonly manifest: { readonly manifest?: { readonly types: readonly { readonly type: string }[] } }
+}
+
+/** Returns false if there is no such consumer. `nowMs` is the cluster time. */
+export async function deleteConsumer(db: Holdfast, app: string, name: string, nowMs: number): Promise<boolean> {
+  const key = keys.entityTypes(app, name)
+  const stored = await db.getEntry<EntityTypeRow>(key)
+  if (stored?.value.category !== 'consumer') return purgeDeletedConsumer(db, app, name)
+  await expectNotHosted(db, app, name, nowMs)
+  await expectNotDeployed(db, app, name)
+  const isDone = await tryBatch(db, [
+    { check: key, ifVersion: stored.version },
+    { delete: key },
+    { put: keys.deletedConsumer(app, name), value: stored.value, codec: 'msgpack' },
+    registryChange(app),
+  ])
+  if (isDone === null) return deleteConsumer(db, app, name, nowMs)
+  await purgeDeletedConsumer(db, app, name)
+  return true
+}
+
+/** Finishes the deletion of a consumer. Returns false if none is in progress. */
+export async function purgeDeletedConsumer(db: Holdfast, app: string, name: string): Promise<boolean> {
+  const key = keys.deletedConsumer(app, name)
+  const marker = await db.getEntry<EntityTypeRow>(key)
+  if (marker === undefined) return false
+  const isCurrent = { check: key, ifVersion: marker.version }
+  const { shards, source } = marker.value
+  for (const shard of shardsOf({ app, type: name, shards })) {
+    for (let attempt = 1; !(await tryPurge(db, shard, isCurrent)); attempt++) {
+      // Someone else has finished, and the rows may belong to a new consumer by now.
+      if ((await db.getEntry(key))?.version !== marker.version) return true
+      if (attempt === ATTEMPTS_MAX) throw stillWritten(app, name)
+    }
+    await tryBatch(db, [isCurrent, { delete: keys.origin(shard, source!, shards) }])
+  }
+  await tryBatch(db, [isCurrent, { delete: key }])
+  return true
+}
+
+/** This only prevents a mistake. A host that it overlooks is fenced by the purge, and then leaves the consumer idle. */
+async function expectNotHosted(db: Holdfast, app: string, name: string, nowMs: number): Promise<void> {
+  const { hosts } = await readAppRegistry(db, app)
+  const running = [...hosts].filter(([, { entityTypes, silentSinceMs, writtenMs }]) => {
+    const isAlive = silentSinceMs === null && nowMs - writtenMs <= HOST_EXPIRY_MS
+    return isAlive && entityTypes.some(({ type }) => type === name)
+  })
+  if (running.length === 0) return
+  const problem = `the consumer ${name} is still run by ${running.map(([host]) => hostLabel(host)).join(', ')}`
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; remove it from the code and deploy, or stop those hosts`)
+}
+
+/** A sleeping app has no host. Its next one would create the consumer anew, and repeat all of its effects. */
+async function expectNotDeployed(db: Holdfast, app: string, name: string): Promise<void> {
+  if ((await db.getEntry(deployKeys.deployed(app))) === undefined) return
+  const spec = await db.get<DeployRows['spec']>(deployKeys.spec(app))
+  const plan = await db.get<DeployRows['plan']>(deployKeys.plan(app))
+  // An app sleeps only once its active release has proved healthy.
+  const release = plan?.healthyRelease ?? spec?.release ?? null
+  if (release === null || spec?.isStopped) return
+  const row = await db.get<DeployRows['manifest']>(deployKeys.manifest(app, release))
+  if (!row?.manifest?.types.some(({ type }) => type === name)) return
+  const problem = `release ${release} of ${app} still exports the consumer ${name}, and would create it anew`
+  const advice = `remove it from the code and deploy, or first run \`holdfast app stop ${app}\``
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+}
+
+/**
+ * Claims a partition's shard, and deletes its rows. Returns false if it was interrupted by another claim.
+ *
+ * The shard record stays. It keeps earlier owners fenced, and makes a new consumer of the same name continue the
+ * revisions, so that receivers do not take its messages for duplicates.
+ */
+async function tryPurge(db: Holdfast, shard: ShardKey, isCurrent: BatchOperation): Promise<boolean> {
+  const recordKey = keys.shardRecord(shard)
+  const found = await db.getEntry<ShardRecord>(recordKey)
+  if (found === undefined) return true
+  const { sequence, schemaVersion, lastCommitAt = 0, erasedAt = 0, purgedRevision = 0 } = found.value
+  const record = {
+    claimId: 'deleted',
+    sequence,
+    schemaVersion,
+    erasedAt: Math.max(erasedAt, lastCommitAt),
+    purgedRevision,
+  }
+  const commit = (ifVersion: number, operations: readonly BatchOperation[]) => {
+    record.sequence++
+    return tryBatch(db, [
+      { check: recordKey, ifVersion },
+      { put: recordKey, value: record, codec: 'msgpack' },
+      ...operations,
+    ])
+  }
+  const span = { start: [...recordKey, null], end: keys.shardRecord([shard[0], shard[1], shard[2] + 1]) }
+  let version = await commit(found.version, [isCurrent])
+  while (version !== null) {
+    const page: RowKey[] = []
+    for await (const { key } of db.scan({ ...span, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
+    if (page.length === 0) return true
+    record.purgedRevision = Math.max(record.purgedRevision, ...page.map((key) => commitAt(key)?.revision ?? 0))
+    span.start = page.at(-1) as typeof span.start
+    version = await commit(
+      version,
+      page.map((key) => ({ delete: key })),
+    )
+  }
+  return false
+}
+
+/** Returns the version of the write, or null if a condition has failed. */
+async function tryBatch(db: Holdfast, operations: readonly BatchOperation[]): Promise<number | null> {
+  try {
+    return (await db.batch(operations)).version
+  } catch (error) {
+    if (error instanceof HoldfastError && error.code === 'CONDITION_FAILED') return null
+    throw error
+  }
+}
+
+function stillWritten(app: string, name: string): HoldfastError {
+  const problem = `the consumer ${name} is deleted, but another process keeps its rows from being removed`
+  return new HoldfastError('UNAVAILABLE', `${problem}; repeat with: holdfast consumer delete ${name} --app ${app}`)
+}

@@ -1,0 +1,277 @@
+import type { Change, Holdfast } from '../../../../client/types.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
+import {
+  type CommitId,
+  type ConsumerOffset,
+  commitAt,
+  compareCommits,
+  isConsumed,
+  partitionOf,
+  type ShardPosition,
+} from '../../../model/consumer/partition.js'
+import {
+  type Commit,
+  compareIds,
+  keys,
+  type RowKey,
+  type ShardKey,
+  type ShardRecord,
+  shardOfRow,
+} from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import type { AppPorts } from '../../base/ports.js'
+import { shardsOf } from '../inspect/lists.js'
+import { ChangeTracker, type ShardChanges } from './change-tracker.js'
+
+export const START_POSITION: ShardPosition = { after: 0, changes: 0 }
+const PAGE_ROWS = 1_000
+/** Errors after which a watch cursor is unusable, so that the reader must catch up by scanning. */
+const CURSOR_EXPIRED_CODES: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
+
+export interface StoredCommit extends CommitId {
+  readonly bytes: Uint8Array
+}
+
+/**
+ * One unit of progress: possibly a commit, and how the offset changes once this item and all earlier ones are consumed.
+ * A batch can therefore end at any item.
+ */
+export interface SourceItem {
+  readonly commit?: StoredCommit
+  readonly position?: readonly [shard: number, ShardPosition]
+  readonly watchCursor?: string | null
+  /** The number of commits before `position` that were deleted before they could be read. */
+  readonly missed?: number
+}
+
+interface Span {
+  readonly start: RowKey
+  readonly end: RowKey
+}
+
+/** Where a scan or a store batch ends. See `ShardPosition.partial`. */
+type Bound = Omit<NonNullable<ShardPosition['partial']>, keyof CommitId>
+
+/**
+ * Reads the commits of a partition's source shards, starting at an offset. Normally it follows them with `db.watch`.
+ *
+ * Without a usable watch cursor it catches up by scanning. It first takes a new cursor, and then scans each shard up to
+ * the version that the shard record has afterwards. Scan and watch therefore overlap without a gap, and the shard
+ * positions filter out the duplicates. If that cursor has expired too by the end of the scan, the next scan reads only
+ * the entities that have changed meanwhile.
+ */
+export class SourceReader {
+  readonly #ports: AppPorts
+  readonly #consumer: string
+  readonly #shards: readonly ShardKey[]
+  readonly #positions: Record<number, ShardPosition>
+  readonly #watchCursor: string | null
+
+  constructor(
+    ports: AppPorts,
+    consumer: string,
+    shards: readonly ShardKey[],
+    { watchCursor, positions }: ConsumerOffset,
+  ) {
+    this.#ports = ports
+    this.#consumer = consumer
+    this.#shards = shards
+    this.#positions = { ...positions }
+    this.#watchCursor = watchCursor
+  }
+
+  async *read(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
+    let tracked = null as ChangeTracker | null
+    for (let from = this.#watchCursor; ; from = null) {
+      if (from === null) {
+        // Clear the stored cursor first. A watch cannot resume from a mid-scan position, and after a restart another
+        // replica might still accept the old cursor.
+        yield [{ watchCursor: null }]
+        const start: string = tracked?.cursor ?? (await newWatchCursor(this.#ports.db, this.#shards))
+        tracked = yield* this.#catchUpAll(start, tracked, signal)
+        from = start
+        yield [{ watchCursor: from }]
+      }
+      try {
+        for await (const { changes, cursor } of this.#watch(from, signal)) {
+          yield [...this.#itemsOf(changes), { watchCursor: cursor }]
+          if (changes.length > 0 && tracked !== null && this.#hasPassed(tracked)) tracked = null
+        }
+      } catch (error) {
+        if (!(error instanceof HoldfastError && CURSOR_EXPIRED_CODES.includes(error.code))) throw error
+        if (error.code !== 'COMPACTED') tracked = null
+      }
+    }
+  }
+
+  #watch(from: string, signal: AbortSignal) {
+    return this.#ports.db.watch<Uint8Array>({ ...spanOf(this.#shards), from, signal, raw: true })
+  }
+
+  #hasPassed({ shards }: ChangeTracker): boolean {
+    return [...shards].every(([shard, { end }]) => this.#positionOf(shard).after >= end.after)
+  }
+
+  /**
+   * Scans all shards, so that a watch from the cursor `from` misses nothing. With `tracked` from a previous scan, it
+   * reads only the entities listed there. Returns the tracker of this scan, or null if that never got beyond `from`.
+   */
+  async *#catchUpAll(
+    from: string,
+    tracked: ChangeTracker | null,
+    signal: AbortSignal,
+  ): AsyncGenerator<SourceItem[], ChangeTracker | null> {
+    const tracker = new ChangeTracker(from, (stop) => this.#watch(from, stop), signal)
+    try {
+      const oldestFirst = this.#shards.toSorted((a, b) => this.#positionOf(a[2]).after - this.#positionOf(b[2]).after)
+      for (const shard of oldestFirst) {
+        const changed = tracked?.shards.get(shard[2])
+        if (tracked === null || changed !== undefined) yield* this.#catchUp(shard, changed)
+      }
+    } finally {
+      tracker.stop()
+    }
+    return tracker.cursor === from ? null : tracker
+  }
+
+  *#itemsOf(changes: readonly Change<Uint8Array>[]): Generator<SourceItem> {
+    const rows = changes.flatMap((change) => {
+      const key = change.key as RowKey
+      // The shard record is written in every batch of commits. The empty id sorts it after them.
+      const name = key.length === 1 ? { id: '', revision: 0 } : commitAt(key)
+      return change.deleted || name === null ? [] : [{ ...change, name, shard: shardOfRow(key)[2] }]
+    })
+    rows.sort((a, b) => a.version - b.version || compareCommits(a.name, b.name))
+    for (const { shard, name, version, value } of rows) {
+      if (isConsumed(this.#positionOf(shard), name, version)) continue
+      if (name.id === '')
+        yield this.#advanceTo(shard, { after: version, changes: decode<ShardRecord>(value).changes ?? 0 })
+      else yield this.#commitItem(shard, { ...name, bytes: value }, version - 1, { upTo: version })
+    }
+  }
+
+  async *#catchUp(shard: ShardKey, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
+    const end = changed?.end ?? (await currentPosition(this.#ports.db, shard))
+    const { partial } = this.#positionOf(shard[2])
+    if (partial !== undefined && partial.upTo > end.after) return
+    if (partial !== undefined) yield* this.#scan(shard, partial, changed)
+    const { after, changes } = this.#positionOf(shard[2])
+    if (end.after < after) return
+    if (end.changes === changes) yield [this.#advanceTo(shard[2], end)]
+    else yield* this.#scan(shard, { upTo: end.after, changesUpTo: end.changes }, changed)
+  }
+
+  /**
+   * Scans a shard's unconsumed commits up to a bound. The shard record counts all commits with events, so those that
+   * the scan does not find have been deleted.
+   */
+  async *#scan(shard: ShardKey, bound: Bound, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
+    const start = this.#positionOf(shard[2])
+    for (const span of spansToScan(shard, start, changed)) yield* this.#scanSpan(shard, span, start, bound)
+    const found = this.#positionOf(shard[2]).changes
+    const changes = bound.changesUpTo ?? found
+    // A new consumer starts with what is retained. It has not missed the commits that expired before it was registered.
+    const hasMissed = changes > found && (start.after > 0 || (await this.#wasOverrun(shard)))
+    yield [{ ...this.#advanceTo(shard[2], { after: bound.upTo, changes }), missed: hasMissed ? changes - found : 0 }]
+  }
+
+  /** Each page is a separate scan, so a slow handler does not hold back MVCC garbage collection. */
+  async *#scanSpan(shard: ShardKey, span: Span, start: ShardPosition, bound: Bound): AsyncGenerator<SourceItem[]> {
+    const { db, limits } = this.#ports
+    for (let { end } = span, hasMore = true; hasMore; ) {
+      const items: SourceItem[] = []
+      let [rows, bytes] = [0, 0]
+      hasMore = false
+      const page = { ...span, end, limit: PAGE_ROWS, reverse: true, raw: true }
+      for await (const { key, value, version } of db.scan<Uint8Array>(page)) {
+        const name = commitAt(key as RowKey)
+        if (name !== null && version <= bound.upTo && !isConsumed(start, name, version))
+          items.push(this.#commitItem(shard[2], { ...name, bytes: value }, start.after, bound))
+        end = key as RowKey
+        bytes += value.length
+        rows++
+        hasMore = rows === PAGE_ROWS || limits.exceeds('messageBytesTarget', bytes)
+        if (hasMore) break
+      }
+      yield items
+    }
+  }
+
+  async #wasOverrun(shard: ShardKey): Promise<boolean> {
+    const record = await this.#ports.db.get<ShardRecord>(keys.shardRecord(shard))
+    return record?.overrunConsumers?.includes(this.#consumer) === true
+  }
+
+  #commitItem(shard: number, commit: StoredCommit, after: number, bound: Bound): SourceItem {
+    const hasEvents = decode<Commit>(commit.bytes).events !== undefined
+    const changes = this.#positionOf(shard).changes + (hasEvents ? 1 : 0)
+    const partial = { ...bound, id: commit.id, revision: commit.revision }
+    const item = this.#advanceTo(shard, { after, partial, changes })
+    return hasEvents ? { ...item, commit } : item
+  }
+
+  #advanceTo(shard: number, cursor: ShardPosition): SourceItem {
+    this.#positions[shard] = cursor
+    return { position: [shard, cursor] }
+  }
+
+  #positionOf(shard: number): ShardPosition {
+    return this.#positions[shard] ?? START_POSITION
+  }
+}
+
+/** Returns the spans that contain a shard's unconsumed commits, in the order of `compareCommits`. */
+function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: ShardChanges): Span[] {
+  if (changed !== undefined) {
+    return [...changed.firstRevisions]
+      .sort(([a], [b]) => compareIds(b, a))
+      .map(([id, first]) => ({ start: keys.entity({ shard, id }), end: keys.commit({ shard, id }, first - 1) }))
+  }
+  const end = partial ? keys.commit({ shard, id: partial.id }, partial.revision) : [...keys.shardRecord(shard), []]
+  return [{ start: keys.entity({ shard, id: '' }), end }]
+}
+
+export function sourceShards(
+  { source, shards: partitions }: ConsumerDefinition,
+  [app, , partition]: ShardKey,
+): ShardKey[] {
+  const { type, shards } = source
+  return shardsOf({ app, type, shards }).filter((shard) => partitionOf(shard[2], { shards, partitions }) === partition)
+}
+
+export async function readOrigin(db: Holdfast, key: RowKey): Promise<ConsumerOffset> {
+  return (await db.get<ConsumerOffset>(key)) ?? { watchCursor: null, positions: {} }
+}
+
+/**
+ * Stores the starting offsets of a `from: 'now'` consumer. This happens before `createApp` resolves, because the
+ * partitions may start much later.
+ */
+export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
+  for (const partition of shardsOf({ app, ...definition })) {
+    const shards = sourceShards(definition, partition)
+    const watchCursor = await newWatchCursor(db, shards)
+    const positions = await Promise.all(shards.map(async (shard) => [shard[2], await currentPosition(db, shard)]))
+    const origin: ConsumerOffset = { watchCursor, positions: Object.fromEntries(positions) }
+    const key = keys.origin(partition, definition.source.type, definition.shards)
+    await db.put(key, origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
+      if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    })
+  }
+}
+
+export async function currentPosition(db: Holdfast, shard: ShardKey): Promise<ShardPosition> {
+  const record = await db.getEntry<ShardRecord>(keys.shardRecord(shard))
+  return { after: record?.version ?? 0, changes: record?.value.changes ?? 0 }
+}
+
+async function newWatchCursor(db: Holdfast, shards: readonly ShardKey[]): Promise<string> {
+  for await (const { cursor } of db.watch({ ...spanOf(shards), timeout: 10_000 })) return cursor
+  throw new HoldfastError('INTERNAL', 'the watch ended without returning a cursor')
+}
+
+function spanOf(shards: readonly ShardKey[]): Span {
+  const [app, type, first] = shards[0]!
+  return { start: keys.shardRecord([app, type, first]), end: keys.shardRecord([app, type, first + shards.length]) }
+}

@@ -1,0 +1,86 @@
+import type { Holdfast } from '../../../../client/types.js'
+import type { Version } from '../../../../common/base/ids.js'
+import { versionMs } from '../../../../common/base/version.js'
+import {
+  type DeadLetterRow,
+  type PartitionState,
+  partitionDefinition,
+  partitionId,
+  type ShardPosition,
+} from '../../../model/consumer/partition.js'
+import type { ConsumerStatus } from '../../../model/consumer/types.js'
+import { appLimits } from '../../../model/entity/limits.js'
+import { EntityMachine } from '../../../model/entity/machine.js'
+import { type EntityTypeRow, keys, type RowKey, type ShardKey } from '../../../model/entity/rows.js'
+import { readTail } from '../../base/log.js'
+import { readOrigin } from '../consumers/source.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+
+const LAGGING_MS = 30_000
+/** After a pause in the source, this many new commits can be on their way to a consumer that keeps up. */
+const IN_FLIGHT_COMMITS = 10
+
+/** Reads a consumer's lag and dead letters directly from the store, so no host is needed. */
+export async function readConsumer(db: Holdfast, consumer: StoredEntityType & EntityTypeRow): Promise<ConsumerStatus> {
+  return (await readConsumerProgress(db, consumer)).status
+}
+
+/** Like `readConsumer`, but can also tell lag that needs attention from commits that are about to be consumed. */
+export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityType & EntityTypeRow) {
+  const { app, source = '', shards: partitions, retentionHoldMs = null } = consumer
+  const { shards } = (await db.get<EntityTypeRow>(keys.entityTypes(app, source)))!
+  const states = await Promise.all(
+    shardsOf(consumer).map((partition) => readPartition(db, partition, source, partitions)),
+  )
+  const records = await readShardRecords(db, { app, type: source, shards })
+  const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
+  const positions: Record<number, ShardPosition> = Object.assign({}, ...states.map((state) => state.positions))
+  const unconsumed = records.map((record, shard) => (record?.changes ?? 0) - (positions[shard]?.changes ?? 0))
+  const lag = sum(unconsumed)
+  const deadLetters = states.flatMap((state) => state.deadLetters)
+  const missed = sum(states.map((state) => state.missed))
+  const status: ConsumerStatus = {
+    source,
+    partitions,
+    lag: Math.max(0, lag) + missed,
+    deadLetters,
+    missed,
+    retentionHoldMs,
+  }
+  // The oldest unconsumed commit of a shard was made between the consumer's position and the shard's last commit.
+  const behindSinceMs = unconsumed.map((commits, shard) => {
+    if (commits <= 0) return Number.POSITIVE_INFINITY
+    return commits > IN_FLIGHT_COMMITS
+      ? versionMs((positions[shard]?.after ?? 0) as Version)
+      : (records[shard]!.lastCommitAt ?? 0)
+  })
+  return { status, isLaggingAt: (nowMs: number) => lag > 0 && behindSinceMs.some((ms) => nowMs - ms > LAGGING_MS) }
+}
+
+/** Reads the committed state of a partition. One that has not started yet gets the offset at which it will start. */
+export async function readPartitionState(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
+  const key = { shard, id: partitionId(shard[2], partitions) }
+  const { tail } = await readTail(db, key)
+  const state = new EntityMachine(partitionDefinition(shard[1], partitions), key, tail, appLimits)
+    .state as PartitionState
+  return { ...state, offset: state.offset ?? (await readOrigin(db, keys.origin(shard, source, partitions))) }
+}
+
+async function readPartition(db: Holdfast, shard: ShardKey, source: string, partitions: number) {
+  const { offset, deadLetters, missed } = await readPartitionState(db, shard, source, partitions)
+  const failures = []
+  for (const { id, commits } of deadLetters) {
+    for await (const { key: row, value } of db.scan<DeadLetterRow>({
+      prefix: keys.index(shard, 'failedCommits', id),
+      limit: 1,
+    })) {
+      failures.push({
+        id,
+        revision: (row as RowKey)[3] as number,
+        commits,
+        error: value.error ?? 'waiting to be retried',
+      })
+    }
+  }
+  return { positions: offset.positions, deadLetters: failures, missed }
+}

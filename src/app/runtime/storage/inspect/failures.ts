@@ -1,0 +1,47 @@
+/** Reads what the owners of shards have stored about entities that cannot make progress. See `FailureIndex`. */
+import type { Holdfast } from '../../../../client/types.js'
+import { EXPIRY_TIMER } from '../../../model/entity/machine.js'
+import {
+  type EntityFailure,
+  type EntityKey,
+  type FailureKind,
+  keys,
+  type RowKey,
+  shardNumber,
+} from '../../../model/entity/rows.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+
+export async function readFailures(db: Holdfast, { shard, id }: EntityKey): Promise<readonly EntityFailure[]> {
+  return (await db.get<EntityFailure[]>(keys.index(shard, 'failures', id))) ?? []
+}
+
+/** Yields the entities with a failure of one kind, shard by shard. `after` resumes after that id. */
+export async function* listFailures(
+  db: Holdfast,
+  type: StoredEntityType,
+  kind: FailureKind,
+  after?: string,
+): AsyncGenerator<{ id: string; failure: EntityFailure }> {
+  const records = await readShardRecords(db, type)
+  const first = after === undefined ? 0 : shardNumber(after, type.shards)
+  for (const shard of shardsOf(type).slice(first)) {
+    if (!records[shard[2]]?.failures?.[kind]) continue
+    const prefix = keys.index(shard, 'failures')
+    const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
+    for await (const { key, value } of db.scan<EntityFailure[]>({ start, end: [...prefix, 0] })) {
+      const failure = value.find((each) => each.kind === kind)
+      if (failure !== undefined) yield { id: (key as RowKey)[2] as string, failure }
+    }
+  }
+}
+
+export function describeEntityFailure({ kind, subject, error }: EntityFailure): string {
+  if (kind === 'timer') return `the ${timerLabel(subject)} keeps failing: ${error}`
+  if (kind === 'tick') return `the tick keeps failing: ${error}`
+  if (kind === 'presence') return `a presence handler keeps failing for ${subject}, in ${error}`
+  return kind === 'outbox' ? `messages to ${subject} are waiting: ${error}` : error
+}
+
+export function timerLabel(name: string): string {
+  return name === EXPIRY_TIMER ? 'expiry timer' : `timer ${name}`
+}

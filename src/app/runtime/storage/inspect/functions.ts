@@ -1,0 +1,132 @@
+/** Reads the journal and the steps of a durable function directly from the store. */
+
+import type { Holdfast } from '../../../../client/types.js'
+import type { EntityKey } from '../../../model/entity/rows.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import {
+  isTakenBack,
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type PlainStep,
+  type StoredTurn,
+  validTurns,
+  type Withdrawal,
+} from '../../../model/workflow/functions/journal.js'
+import { roundInputOf } from '../../../model/workflow/functions/reports.js'
+import { requireFunction } from '../../../model/workflow/functions/restart.js'
+import { planRestart, type RestartPlan } from '../../../model/workflow/functions/restart-plan.js'
+import { isLargeValue, scopeOf } from '../../../model/workflow/large-values.js'
+import { nodesOf, type RunState } from '../../../model/workflow/run.js'
+import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../../model/workflow/types.js'
+import { missingRow, readStoredEntries, withSpilledValues } from '../journal-reader.js'
+import { ValueStorage } from '../values/storage.js'
+
+/** A graph shows this many delivered steps, or fewer if their values are large. */
+const SHOWN_MAX = { steps: 1_000, bytes: 2 * 1024 * 1024 }
+
+/** The journal holds large values themselves, because a replay needs them. */
+export async function journalOfRun(db: Holdfast, key: EntityKey, run: RunState): Promise<Journal> {
+  const { journal, load } = await openJournal(db, key, run)
+  const turns: JournalTurn[] = []
+  for (const turn of journal.turns) {
+    const { outcome } = turn
+    turns.push(
+      isLargeValue(outcome?.value) ? { ...turn, outcome: { ...outcome, value: await load(outcome.value) } } : turn,
+    )
+  }
+  return { ...journal, turns }
+}
+
+/** Reads a journal whose outcomes may hold references to large values. `load` replaces one with its content. */
+export async function openJournal(db: Holdfast, key: EntityKey, run: RunState) {
+  const { round, entries } = run.function!
+  const id = journalIdOf(key, run)
+  const valid = validTurns(await readStoredEntries(db, id, { from: 0, to: entries })).map(([, turn]) => turn)
+  const turns = ((await withSpilledValues(db, id, valid)) as StoredTurn[]).map(publicTurnOf)
+  const storage = new ValueStorage(db, key.shard[0])
+  const load = async (value: unknown) =>
+    isLargeValue(value) ? decode(await storage.load(value, scopeOf(entityName(key), run))) : value
+  const input = await load(roundInputOf(run))
+  const journal: Journal = { workflow: key.shard[1], id: key.id, version: run.version, round, input, turns }
+  return { journal, load }
+}
+
+/** @throws RejectedError if the run is that of a graph, or has no such step. */
+export async function readRestartPlan(
+  db: Holdfast,
+  key: EntityKey,
+  run: RunState,
+  step: string | undefined,
+): Promise<RestartPlan> {
+  const { entries } = requireFunction(key.id, run)
+  return planRestart(run, await readStoredEntries(db, journalIdOf(key, run), { from: 0, to: entries }), step)
+}
+
+/** Adds the steps that have left a run's state to the graph of that state. */
+export async function withDeliveredSteps(
+  db: Holdfast,
+  key: EntityKey,
+  run: RunState,
+  graph: RunGraph,
+): Promise<RunGraph> {
+  const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number!, graph.nodes[index]!]))
+  for (const { outcome, shown } of await readLastTurns(db, key, run)) {
+    if (outcome === undefined) continue
+    const held = run.nodes[outcome.node]
+    const isInJournal = held === undefined || held.outcomeEntry !== undefined
+    if (!isInJournal && held.delivery !== 'delivered') continue
+    const node = isInJournal ? shownStepOf(outcome.step, shown!) : steps.get(outcome.node)!
+    steps.set(outcome.node, outcome.value === undefined ? node : { ...node, value: outcome.value })
+  }
+  const nodes = [...steps].sort(([a], [b]) => a - b).map(([, node]) => node)
+  const names = new Set(nodes.map(({ name }) => name))
+  return {
+    ...graph,
+    nodes: nodes.map((node) => ({ ...node, inputs: node.inputs.filter(({ from }) => names.has(from)) })),
+  }
+}
+
+export function shownStepOf(name: string, shown: GraphNode | PlainStep): GraphNode {
+  if ('name' in shown) return shown
+  const [startedAt, updatedAt, askedAfter] = shown
+  const inputs = askedAfter === null ? [] : [{ from: askedAfter, isOptional: false }]
+  return { name, type: 'step', status: 'completed', updatedAt, inputs, execution: 0, failures: 0, startedAt }
+}
+
+/** Returns the last turns, oldest first. Of those that are withdrawn, it returns the ones whose outcomes still hold. */
+async function readLastTurns(db: Holdfast, key: EntityKey, run: RunState): Promise<StoredTurn[]> {
+  const journal = journalIdOf(key, run)
+  const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, run.function!.entries) }
+  const turns: StoredTurn[] = []
+  const withdrawals: Withdrawal[] = []
+  const isShown = ({ outcome }: StoredTurn, index: number) =>
+    run.nodes[outcome?.node ?? -1]?.outcomeEntry === index || !withdrawals.some((each) => isTakenBack(index, each))
+  let index = run.function!.entries
+  let bytes = 0
+  for await (const { value } of db.scan<JournalEntry[]>({ ...span, reverse: true, limit: SHOWN_MAX.steps })) {
+    for (const entry of value.reverse()) {
+      index--
+      if (isWithdrawal(entry)) withdrawals.push(entry)
+      if (isWithdrawal(entry) || !isShown(entry, index)) continue
+      if (turns.length >= SHOWN_MAX.steps || bytes > SHOWN_MAX.bytes) break
+      turns.push(entry)
+      bytes += entry.outcome?.bytes ?? 0
+    }
+    if (turns.length >= SHOWN_MAX.steps || bytes > SHOWN_MAX.bytes) break
+  }
+  if (index > 0 && index === run.function!.entries) throw missingRow(journal, `entry ${index - 1}`)
+  return (await withSpilledValues(db, journal, turns.reverse())) as StoredTurn[]
+}
+
+export function journalIdOf(key: EntityKey, run: RunState): JournalId {
+  return { run: key, startedAt: run.startedAt, round: run.function!.round }
+}
+
+function publicTurnOf({ shown: _shown, hasOutput: _hasOutput, outcome, ...turn }: StoredTurn): JournalTurn {
+  if (outcome === undefined) return turn
+  const { node: _node, ...delivered } = outcome
+  return { ...turn, outcome: delivered }
+}

@@ -1,0 +1,88 @@
+/** Reads the limits that are in use directly from the store, so no host is needed. */
+import type { Holdfast } from '../../../../client/types.js'
+import { appLimits } from '../../../model/entity/limits.js'
+import { EntityMachine } from '../../../model/entity/machine.js'
+import { type EntityKey, keys, shardNumber } from '../../../model/entity/rows.js'
+import { limiterDefinition } from '../../../model/limit/limiter.js'
+import {
+  LIMITER,
+  type LimitSettings,
+  type Position,
+  parseLimiterId,
+  parsePermitName,
+} from '../../../model/limit/protocol.js'
+import type { Waiter } from '../../../model/limit/queue.js'
+import type { LimiterState } from '../../../model/limit/state.js'
+import { readEntity } from '../../base/log.js'
+import { entityIds } from './lists.js'
+
+/** A definition that can load any stored limiter. */
+export const genericLimiter = limiterDefinition(new Map(), appLimits)
+
+/** A run that holds a permit or waits for one. `since` is a cluster time. */
+interface LimitUser {
+  readonly run: string
+  readonly since: number
+}
+
+/** One key of a limit that has holders, waiters or recent starts. */
+export interface LimitStatus extends LimitSettings {
+  readonly name: string
+  readonly key?: string
+  readonly holders: readonly LimitUser[]
+  /** The number of waiters. `next` lists the first few, in the order in which they will be served. */
+  readonly waiting: number
+  readonly next: readonly (LimitUser & { readonly priority: number })[]
+}
+
+const WAITERS_LISTED = 20
+
+/** Yields the status of each key in use, of all limits or of the one with this name. */
+export async function* readLimits(db: Holdfast, app: string, name?: string): AsyncGenerator<LimitStatus> {
+  for await (const id of entityIds(db, { app, ...LIMITER }, 'all')) {
+    if (name !== undefined && parseLimiterId(id).name !== name) continue
+    const key: EntityKey = { shard: [app, LIMITER.type, shardNumber(id, LIMITER.shards)], id }
+    const machine = await readLimiter(db, key)
+    if (machine.exists) yield await statusOf(db, key, machine.state as LimiterState)
+  }
+}
+
+export async function readLimiter(db: Holdfast, key: EntityKey): Promise<EntityMachine> {
+  return new EntityMachine(genericLimiter, key, (await readEntity(db, key)).tail, appLimits)
+}
+
+async function statusOf(
+  db: Holdfast,
+  key: EntityKey,
+  { settings, holders, queue }: LimiterState,
+): Promise<LimitStatus> {
+  const first = queue.front.slice(0, WAITERS_LISTED)
+  let waiting = queue.front.length
+  for await (const waiter of queue.overflowFrom === null ? [] : overflowOf(db, key, { from: queue.overflowFrom })) {
+    waiting++
+    if (first.length < WAITERS_LISTED) first.push(waiter)
+  }
+  return {
+    ...parseLimiterId(key.id),
+    ...settings,
+    holders: [...holders].map(([name, { since }]) => ({ run: runOf(name), since })),
+    waiting,
+    next: first.map(({ name, since, position }) => ({ run: runOf(name), since, priority: position[0] })),
+  }
+}
+
+/** Yields the waiters of a limiter that are stored in rows, in the order of their positions. */
+export async function* overflowOf(
+  db: Holdfast,
+  { shard, id }: EntityKey,
+  { from, count = Number.POSITIVE_INFINITY }: { from: Position; count?: number },
+): AsyncGenerator<Waiter> {
+  const start = keys.index(shard, 'waiters', id, ...from)
+  const end = keys.index(shard, 'waiters', id, Number.MAX_SAFE_INTEGER)
+  for await (const { value } of db.scan<Waiter>({ start, end, limit: count })) yield value
+}
+
+function runOf(permitName: string): string {
+  const { workflow, id } = parsePermitName(permitName)
+  return `${workflow}/${id}`
+}

@@ -1,0 +1,123 @@
+import type { Holdfast } from '../../../../client/types.js'
+import { hostLabel } from '../../../model/entity/host-name.js'
+import {
+  type EntityTypeRow,
+  type HostRow,
+  keys,
+  type RowKey,
+  type ShardIndex,
+  type ShardKey,
+  type ShardRecord,
+  shardNumber,
+} from '../../../model/entity/rows.js'
+import { LIMITER } from '../../../model/limit/protocol.js'
+import { SCHEDULER } from '../../../model/schedule/scheduler.js'
+import { readAppRegistry } from '../../routing/directory.js'
+import { HOST_EXPIRY_MS } from '../../routing/failure-detector.js'
+import { readRegistry } from '../../routing/registry.js'
+
+/** Counting the rows of an index stops here, which bounds its cost. */
+export const COUNTED_ROWS_MAX = 1_000
+
+export interface StoredEntityType {
+  readonly app: string
+  readonly type: string
+  readonly shards: number
+}
+
+/** Lists the registered entity types, workflows and consumers of the given apps. */
+export async function readEntityTypes(
+  db: Holdfast,
+  apps: readonly string[],
+): Promise<(StoredEntityType & EntityTypeRow)[]> {
+  const ofApp = async (app: string) =>
+    [...(await readRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
+  return (await Promise.all(apps.map(ofApp))).flat()
+}
+
+/** Lists the hosts of the given apps. `seenMs` is the age of a host's last heartbeat at `nowMs`. */
+export async function readHosts(db: Holdfast, apps: readonly string[], nowMs: number) {
+  const ofApp = async (app: string) => {
+    const { hosts, entityTypes } = await readAppRegistry(db, app)
+    return [...hosts].map(([host, { writtenMs, silentSinceMs, activations, ...row }]) => {
+      const seenMs = Math.max(0, nowMs - writtenMs)
+      return {
+        app,
+        host: hostLabel(host),
+        up: silentSinceMs === null && seenMs <= HOST_EXPIRY_MS,
+        seenMs,
+        entities: activations,
+        serves: hostedTypeLabels(row, entityTypes),
+        ...row,
+      }
+    })
+  }
+  return (await Promise.all(apps.map(ofApp))).flat()
+}
+
+export function shardsOf({ app, type, shards }: StoredEntityType): ShardKey[] {
+  return Array.from({ length: shards }, (_, number) => [app, type, number])
+}
+
+export function readShardRecords(db: Holdfast, type: StoredEntityType): Promise<(ShardRecord | undefined)[]> {
+  return db.getMany<ShardRecord>(shardsOf(type).map(keys.shardRecord))
+}
+
+/** Reads the first keys of one of a shard's indexes. */
+export async function readIndexKeys(
+  db: Holdfast,
+  shard: ShardKey,
+  index: ShardIndex,
+  limit = COUNTED_ROWS_MAX,
+): Promise<RowKey[]> {
+  const found: RowKey[] = []
+  for await (const { key } of db.scan({ prefix: keys.index(shard, index), limit, keysOnly: true }))
+    found.push(key as RowKey)
+  return found
+}
+
+/**
+ * Lists what a host serves, as a user has defined it. Only entity types have a version of the user's; that of a built-in
+ * type belongs to its stored format.
+ */
+function hostedTypeLabels(
+  { entityTypes }: Pick<HostRow, 'entityTypes'>,
+  registered: ReadonlyMap<string, EntityTypeRow>,
+) {
+  // Every host of a workflow has the limiter, whether or not the app uses limits.
+  const listed = entityTypes.filter(({ type }) => type !== LIMITER.type)
+  return listed.map(({ type, schemaVersion }) => {
+    const isVersioned = registered.get(type)?.category === 'entity' && schemaVersion > 1
+    return isVersioned ? `${type}@${schemaVersion}` : typeLabel(type)
+  })
+}
+
+export function typeLabel(type: string): string {
+  if (type === LIMITER.type) return 'limits'
+  return type === SCHEDULER.type ? 'schedules' : type
+}
+
+/** Lists the names of all apps that have ever had a host. */
+export async function readApps(db: Holdfast): Promise<string[]> {
+  const names: string[] = []
+  for await (const { key } of db.scan({ prefix: keys.apps(), keysOnly: true })) names.push((key as RowKey)[1] as string)
+  return names
+}
+
+/**
+ * Yields the ids of all entities of a type, or of the suspended ones, shard by shard. `after` resumes after that id.
+ */
+export async function* entityIds(
+  db: Holdfast,
+  type: StoredEntityType,
+  index: 'all' | 'suspended',
+  after?: string,
+): AsyncGenerator<string> {
+  const first = after === undefined ? 0 : shardNumber(after, type.shards)
+  for (const shard of shardsOf(type).slice(first)) {
+    const prefix = keys.index(shard, index)
+    const start = after !== undefined && shard[2] === first ? [...prefix, after, null] : prefix
+    for await (const { key } of db.scan({ start, end: [...prefix, 0], keysOnly: true }))
+      yield (key as RowKey)[2] as string
+  }
+}

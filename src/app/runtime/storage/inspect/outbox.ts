@@ -1,0 +1,51 @@
+/** Reads undelivered messages directly from the store, so no host is needed. */
+import type { Holdfast } from '../../../../client/types.js'
+import type { WaitingMessage } from '../../../model/app-types.js'
+import { PendingWork } from '../../../model/entity/pending-work.js'
+import { type EntityKey, keys, type RowKey, shardNumber } from '../../../model/entity/rows.js'
+import { readEntity } from '../../base/log.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+
+const PAGE_ROWS = 256
+
+/** Returns the outbox of an entity, which may have been deleted, oldest message first. */
+export async function readWaitingMessages(db: Holdfast, key: EntityKey): Promise<WaitingMessage[]> {
+  const { tail } = await readEntity(db, key)
+  const pending = PendingWork.after(tail)
+  return [...pending.messages.values()].map(({ id, type, to, name, args, issuedAt }) => {
+    return { id, from: key.id, type, to, name, args, sentAt: issuedAt }
+  })
+}
+
+/** Yields the waiting messages of the entity `id`, or of all entities of a type, sender by sender. */
+export async function* listWaitingMessages(
+  db: Holdfast,
+  stored: StoredEntityType,
+  id?: string,
+): AsyncGenerator<WaitingMessage> {
+  const { app, type, shards } = stored
+  const senders = id === undefined ? possibleSenders(db, stored) : [id]
+  for await (const each of senders)
+    yield* await readWaitingMessages(db, { shard: [app, type, shardNumber(each, shards)], id: each })
+}
+
+/** An entity with a waiting message has an entry in the timer index that is no later than the message. */
+async function* possibleSenders(db: Holdfast, stored: StoredEntityType): AsyncGenerator<string> {
+  const records = await readShardRecords(db, stored)
+  for (const shard of shardsOf(stored)) {
+    const lastCommitAt = records[shard[2]]?.lastCommitAt
+    if (lastCommitAt === undefined) continue
+    const end = keys.index(shard, 'timers', lastCommitAt + 1)
+    // An entry can move to a later page meanwhile.
+    const seen = new Set<string>()
+    for (let start: RowKey | null = keys.index(shard, 'timers'); start !== null; ) {
+      const page: RowKey[] = []
+      for await (const { key } of db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })) page.push(key as RowKey)
+      for (const id of page.map((key) => key[3] as string)) {
+        if (!seen.has(id)) yield id
+        seen.add(id)
+      }
+      start = page.length < PAGE_ROWS ? null : [...page.at(-1)!, null]
+    }
+  }
+}

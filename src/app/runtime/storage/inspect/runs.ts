@@ -1,0 +1,266 @@
+/** Reads, counts and searches runs directly in the store. Their reducers are built in, so no host is needed. */
+
+import type { Holdfast } from '../../../../client/types.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { appLimits } from '../../../model/entity/limits.js'
+import { EntityMachine } from '../../../model/entity/machine.js'
+import {
+  type Commit,
+  compareIds,
+  type EntityKey,
+  entityName,
+  keys,
+  type RowKey,
+  type ShardKey,
+  type Snapshot,
+  shardNumber,
+} from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import { rejection, runNotFound } from '../../../model/workflow/commands.js'
+import { isFinished, type RunEntityState, type RunState } from '../../../model/workflow/run.js'
+import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/run-types.js'
+import { graphOf, historyOf } from '../../../model/workflow/run-views.js'
+import { describeCause } from '../../../model/workflow/stuck.js'
+import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../../model/workflow/types.js'
+import { genericWorkflow } from '../../../model/workflow/workflow.js'
+import { readTail, rowsOldestFirst } from '../../base/log.js'
+import { isMissingRow } from '../journal-reader.js'
+import { journalOfRun, withDeliveredSteps } from './functions.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+
+export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
+
+/** In the order of their indexes, which are adjacent. */
+export const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
+const PAGE_ROWS = { first: 16, last: 512 }
+const SCAN_CONCURRENCY = 64
+const ROUND_ATTEMPTS_MAX = 10
+
+type Position = Pick<RunSummary, 'id' | 'updatedAt'>
+
+/** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
+export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
+  try {
+    return await readInCurrentRound(db, key, async (run) => {
+      const graph = graphOf(key.shard[1], key.id, run)
+      return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
+    })
+  } catch (error) {
+    if (!isMissingRow(error)) throw error
+    // Retention erases a long journal before its run, and an operator must see a run whose journal is damaged.
+    return readOpenGraph(db, key)
+  }
+}
+
+/** Like `readGraph`, but leaves out the steps that a function has finished with, and so never reads a journal. */
+export async function readOpenGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
+  return graphOf(key.shard[1], key.id, await readRun(db, key))
+}
+
+/** Reads the journal of a function's current round. Throws RejectedError `NOT_FOUND` or `INVALID_STATE`. */
+export function readJournal(db: Holdfast, key: EntityKey): Promise<Journal> {
+  return readWithRun(db, key, (run) => {
+    if (run.function !== undefined) return journalOfRun(db, key, run)
+    throw rejection('INVALID_STATE', `${key.id} is a run of a graph, which has no journal; read its graph or history`)
+  })
+}
+
+/**
+ * Reads a run's state, and calls `read` for the rows that it refers to. Throws RejectedError `NOT_FOUND` if there is no
+ * such run, or if retention has begun to erase it.
+ */
+export async function readWithRun<T>(db: Holdfast, key: EntityKey, read: (run: RunState) => Promise<T>): Promise<T> {
+  try {
+    return await readInCurrentRound(db, key, read)
+  } catch (error) {
+    if (!isMissingRow(error)) throw error
+    // Retention erases a long journal up to a minute before its run.
+    const { status } = await readRun(db, key)
+    throw isFinished(status) ? runNotFound(key.id) : error
+  }
+}
+
+/** The rows of an old round are erased, so this starts over if some are missing and the run has left its round meanwhile. */
+async function readInCurrentRound<T>(db: Holdfast, key: EntityKey, read: (run: RunState) => Promise<T>): Promise<T> {
+  let run = await readRun(db, key)
+  for (let attempt = 1; attempt <= ROUND_ATTEMPTS_MAX; attempt++) {
+    try {
+      return await read(run)
+    } catch (error) {
+      if (!isMissingRow(error) && !isMissingValue(error)) throw error
+      const current = await readRun(db, key)
+      if (current.startedAt === run.startedAt && current.function?.round === run.function?.round) throw error
+      run = current
+    }
+  }
+  throw new HoldfastError('UNAVAILABLE', `${entityName(key)} starts new rounds faster than they can be read; try again`)
+}
+
+function isMissingValue(error: unknown): boolean {
+  return error instanceof HoldfastError && error.code === 'NOT_FOUND'
+}
+
+export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
+  const { tail } = await readTail(db, key)
+  const { run } = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, appLimits).state as RunEntityState
+  if (run === undefined) throw runNotFound(key.id)
+  return run
+}
+
+/** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */
+export async function readHistory(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
+  const entries: HistoryEvent[] = []
+  // If retention has already truncated the log, start from its snapshot.
+  let folded = { n: 0, state: {} as RunEntityState }
+  for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
+    if (rowType === 'snapshot' && revision > folded.n + 1)
+      folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
+    if (rowType === 'commit' && revision === folded.n + 1) {
+      folded.n = revision
+      entries.push(...historyOf(folded.state, revision, decode<Commit>(bytes)))
+    }
+  }
+  if (folded.n === 0) throw runNotFound(key.id)
+  return entries
+}
+
+/** Returns why a run is stuck, or an empty string if it is not. */
+export async function readStuckReason(
+  db: Holdfast,
+  { app, type, shards }: StoredEntityType,
+  { id, status }: RunSummary,
+): Promise<string> {
+  if (status !== 'stuck') return ''
+  const { stuckOn } = await readOpenGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
+  if (stuckOn === undefined) return ''
+  return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
+}
+
+export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promise<RunCounts> {
+  const sums = new Map<string, number>()
+  for (const record of await readShardRecords(db, workflow)) {
+    for (const [name, count] of Object.entries(record?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
+  }
+  const byStatus = Object.fromEntries(RUN_STATUSES.map((status) => [status, sums.get(status) ?? 0])) as Record<
+    RunStatus,
+    number
+  >
+  return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
+}
+
+/**
+ * Lists runs, newest first, by merging the status indexes of all shards. Shard records are read before index rows,
+ * because entries move from the record to a row and could otherwise be missed.
+ */
+export async function* searchRuns(
+  db: Holdfast,
+  workflow: StoredEntityType,
+  statuses: readonly RunStatus[],
+  {
+    since = 0,
+    until = Number.MAX_SAFE_INTEGER,
+    after,
+    limit = Number.POSITIVE_INFINITY,
+  }: Omit<RunFilter, 'workflow' | 'status'>,
+): AsyncGenerator<RunSummary> {
+  const sinceMs = Math.ceil(Number(since))
+  let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
+  if (after !== undefined && compareRuns(after, last) < 0) last = after
+  if (last.updatedAt < sinceMs) return
+  const records = await readShardRecords(db, workflow)
+  const buffered = records
+    .flatMap((record) => record?.bufferedEntries ?? [])
+    .flatMap((entry) => (entry[0] === 'status' ? [decodeIndexEntry(entry)] : []))
+    .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
+  const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
+    const present = statuses.filter((status) => records[shard[2]]?.counts?.[status])
+    return present.map((status) => scanIndex(db, shard, { status, sinceMs, before: last }))
+  })
+  unread.push(buffered.sort((a, b) => compareRuns(b, a)).values())
+  /** The next run of each source, oldest first. */
+  const candidates: { run: RunSummary; source: (typeof unread)[number] }[] = []
+  const advance = async (source: (typeof unread)[number]) => {
+    const { value: run, done } = await source.next()
+    if (!done)
+      candidates.splice(candidates.findLastIndex((candidate) => compareRuns(candidate.run, run) < 0) + 1, 0, {
+        run,
+        source,
+      })
+  }
+  for (let remaining = limit; remaining > 0; ) {
+    while (unread.length > 0) await Promise.all(unread.splice(-SCAN_CONCURRENCY).map(advance))
+    const candidate = candidates.pop()
+    if (candidate === undefined) return
+    unread.push(candidate.source)
+    if (compareRuns(candidate.run, last) >= 0) continue
+    last = candidate.run
+    remaining--
+    yield candidate.run
+  }
+}
+
+/**
+ * Returns the ids of the running and stuck runs that match a filter, newest first. Unlike `searchRuns`, it cannot miss
+ * a run that changes between these two statuses, because it reads both indexes of a shard with one scan, at one version.
+ */
+export async function selectOpenRuns(
+  db: Holdfast,
+  workflow: StoredEntityType,
+  { status, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
+): Promise<string[]> {
+  const statuses = OPEN_STATUSES.filter((each) => each === (status ?? each))
+  const [sinceMs, untilMs] = [Math.ceil(Number(since)), Math.ceil(Number(until))]
+  if (statuses.length === 0 || untilMs <= sinceMs) return []
+  const selected = new Map<string, RunSummary>()
+  const consider = (run: RunSummary) => {
+    const isInPeriod = run.updatedAt >= sinceMs && run.updatedAt < untilMs && !(after && compareRuns(run, after) >= 0)
+    if (isInPeriod && statuses.includes(run.status)) selected.set(run.id, run)
+  }
+  const records = await readShardRecords(db, workflow)
+  const shards = shardsOf(workflow).values()
+  const scanRemainingShards = async () => {
+    for (const shard of shards) {
+      const { counts = {}, bufferedEntries = [] } = records[shard[2]] ?? {}
+      if (!statuses.some((each) => counts[each])) continue
+      for (const entry of bufferedEntries) if (entry[0] === 'status') consider(decodeIndexEntry(entry))
+      const start = keys.index(shard, 'status', statuses[0]!, sinceMs)
+      const end = keys.index(shard, 'status', statuses.at(-1)!, untilMs)
+      for await (const { key } of db.scan({ start, end, keysOnly: true })) consider(decodeIndexEntry(key as RowKey))
+    }
+  }
+  await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, scanRemainingShards))
+  const newestFirst = [...selected.values()].sort((a, b) => compareRuns(b, a))
+  return newestFirst.slice(0, limit).map(({ id }) => id)
+}
+
+/**
+ * Scans one status index of a shard. Each page is a separate scan, so a slow reader does not hold back MVCC garbage
+ * collection.
+ */
+async function* scanIndex(
+  db: Holdfast,
+  shard: ShardKey,
+  { status, sinceMs, before }: { status: RunStatus; sinceMs: number; before: Position },
+): AsyncGenerator<RunSummary> {
+  const start = keys.index(shard, 'status', status, sinceMs)
+  for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
+    const end = keys.index(shard, 'status', status, last.updatedAt, last.id)
+    const page: RunSummary[] = []
+    for await (const { key } of db.scan({ start, end, limit, reverse: true, keysOnly: true })) {
+      page.push(decodeIndexEntry(key as RowKey))
+    }
+    yield* page
+    if (page.length < limit) return
+    last = page.at(-1)!
+  }
+}
+
+/** Decodes a status index entry, or the key of its row. */
+export function decodeIndexEntry(elements: readonly unknown[]): RunSummary {
+  const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
+  return { id, status, updatedAt }
+}
+
+export function compareRuns(a: Position, b: Position): number {
+  return a.updatedAt - b.updatedAt || compareIds(a.id, b.id)
+}

@@ -1,0 +1,96 @@
+/** Reads the journals of durable functions. Their rows never change, so this does not require owning the shard. */
+import type { Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { entityName, type RowKey } from '../../model/entity/rows.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  journalKeys,
+  type StoredOutcome,
+  type StoredTurn,
+} from '../../model/workflow/functions/journal.js'
+
+/** The number of spilled values that are read concurrently. */
+const VALUE_READS_MAX = 32
+
+interface EntrySpan {
+  readonly from: number
+  readonly to: number
+}
+
+/**
+ * Reads the entries with indexes in [`from`, `to`), with their spilled values. Both must be lengths that the journal has
+ * had.
+ *
+ * @throws HoldfastError `DATA_LOSS` if a row is missing.
+ */
+export async function readEntries(db: Holdfast, journal: JournalId, span: EntrySpan): Promise<JournalEntry[]> {
+  return withSpilledValues(db, journal, await readStoredEntries(db, journal, span))
+}
+
+/** Like `readEntries`, but leaves out the spilled values. */
+export async function readStoredEntries(
+  db: Holdfast,
+  journal: JournalId,
+  { from, to }: EntrySpan,
+): Promise<JournalEntry[]> {
+  const entries: JournalEntry[] = []
+  if (from === to) return entries
+  const span = { start: journalKeys.entries(journal, from), end: journalKeys.entries(journal, to) }
+  for await (const { key, value } of db.scan<JournalEntry[]>(span)) {
+    if ((key as RowKey).at(-1) !== from + entries.length) break
+    entries.push(...value)
+  }
+  if (entries.length !== to - from) throw missingRow(journal, `entry ${from + entries.length}`)
+  return entries
+}
+
+export async function withSpilledValues(
+  db: Holdfast,
+  journal: JournalId,
+  entries: readonly JournalEntry[],
+): Promise<JournalEntry[]> {
+  const result = [...entries]
+  const remaining = entries.entries()
+  const readRemaining = async () => {
+    for (const [index, entry] of remaining) {
+      if (isWithdrawal(entry) || !entry.outcome?.isSpilled) continue
+      const { outcome, shown } = await readFirstDelivery(db, journal, entry)
+      result[index] = { ...entry, outcome: await withValue(db, journal, outcome!), ...(shown && { shown }) }
+    }
+  }
+  await Promise.all(Array.from({ length: VALUE_READS_MAX }, readRemaining))
+  return result
+}
+
+/** Reads the value of an outcome that is spilled. */
+export async function withValue(db: Holdfast, journal: JournalId, outcome: StoredOutcome): Promise<StoredOutcome> {
+  const { isSpilled, ...rest } = (await readFirstDelivery(db, journal, { outcome })).outcome!
+  if (!isSpilled) return rest
+  const row = await db.get<[unknown]>(journalKeys.value(journal, outcome.node))
+  if (row === undefined) throw missingRow(journal, `the result of ${outcome.step}`)
+  return { ...rest, value: row[0] }
+}
+
+type Delivery = Pick<StoredTurn, 'outcome' | 'shown'>
+
+/** An outcome that is delivered again after a restart only refers to the withdrawn turn that has it. */
+async function readFirstDelivery(db: Holdfast, journal: JournalId, delivery: Delivery): Promise<Delivery> {
+  const index = delivery.outcome?.entry
+  if (index === undefined) return delivery
+  const span = { start: journalKeys.entries(journal, 0), end: journalKeys.entries(journal, index + 1) }
+  for await (const { key, value } of db.scan<StoredTurn[]>({ ...span, reverse: true, limit: 1 })) {
+    const turn = value[index - ((key as RowKey).at(-1) as number)]
+    if (turn !== undefined) return readFirstDelivery(db, journal, turn)
+  }
+  throw missingRow(journal, `entry ${index}`)
+}
+
+export function isMissingRow(error: unknown): boolean {
+  return error instanceof HoldfastError && error.code === 'DATA_LOSS'
+}
+
+export function missingRow({ run }: JournalId, what: string): HoldfastError {
+  return new HoldfastError('DATA_LOSS', `the journal of ${entityName(run)} lacks ${what}`)
+}

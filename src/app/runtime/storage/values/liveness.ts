@@ -1,0 +1,64 @@
+/** Decides whether a large value is still needed, from the stored state of the runs that its key names. */
+import type { Holdfast } from '../../../../client/types.js'
+import type { Version } from '../../../../common/base/ids.js'
+import { versionMs } from '../../../../common/base/version.js'
+import { appLimits } from '../../../model/entity/limits.js'
+import { EntityMachine } from '../../../model/entity/machine.js'
+import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/entity/rows.js'
+import { INPUT_SCOPE, isLargeValue, type ValueKey } from '../../../model/workflow/large-values.js'
+import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { genericWorkflow } from '../../../model/workflow/workflow.js'
+import { readTail } from '../../base/log.js'
+import type { ValueStorage } from './storage.js'
+
+/** An input is stored before its run exists. The start follows within the timeout of a call, which is at most ten minutes. */
+const START_WITHIN_MS = 15 * 60_000
+/** The number of elements with which a key names its root, and each descendant. */
+const ROOT_ELEMENTS = 4
+const CHILD_ELEMENTS = 3
+
+export interface LivenessDeps {
+  readonly db: Holdfast
+  readonly app: string
+  readonly entityTypes: ReadonlyMap<string, EntityTypeRow>
+}
+
+/**
+ * The innermost run in a value's key that still exists decides, because it has made the value, or may have received it
+ * from an erased child. It needs the value until it has left the round after the one named in the key.
+ */
+export async function isNeeded(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
+  for (let at = key.length - 1 - CHILD_ELEMENTS; at >= ROOT_ELEMENTS; at -= CHILD_ELEMENTS) {
+    const child = await readRunIfPresent(deps, key[at] as string, key[at + 1] as string)
+    if (child !== undefined) return !hasDropped(child, key[at + 2] as number)
+  }
+  const [workflow, id, startedAt, roundOrHash] = key
+  const root = await readRunIfPresent(deps, workflow as string, id as string)
+  if (startedAt === INPUT_SCOPE) return isLargeValue(root?.input) && root.input.$largeValue.key[3] === roundOrHash
+  if (root === undefined || root.startedAt !== startedAt) return false
+  return !hasDropped(root, roundOrHash as number)
+}
+
+/** Yields each value in a workflow's bucket, and whether no run needs it or will. The keys are those within the bucket. */
+export async function* examineValues(deps: LivenessDeps, storage: ValueStorage, workflow: string, nowMs: number) {
+  let last = { scope: '', isNeeded: true }
+  for await (const entry of storage.bucketOf(workflow).scan({ keysOnly: true })) {
+    const key = [workflow, ...(entry.key as ValueKey)]
+    const scope = JSON.stringify(key.slice(0, -1))
+    if (scope !== last.scope) last = { scope, isNeeded: await isNeeded(deps, key) }
+    const mayBeStarting = key[2] === INPUT_SCOPE && nowMs - versionMs(entry.version as Version) < START_WITHIN_MS
+    yield { key: entry.key, version: entry.version, isGarbage: !last.isNeeded && !mayBeStarting }
+  }
+}
+
+function hasDropped(run: RunState, round: number): boolean {
+  return round < (run.function?.round ?? 0) - 1
+}
+
+export async function readRunIfPresent({ db, app, entityTypes }: LivenessDeps, workflow: string, id: string) {
+  const shards = entityTypes.get(workflow)?.shards
+  if (shards === undefined) return undefined
+  const key: EntityKey = { shard: [app, workflow, shardNumber(id, shards)], id }
+  const { tail } = await readTail(db, key)
+  return (new EntityMachine(genericWorkflow(workflow), key, tail, appLimits).state as RunEntityState).run
+}

@@ -1,0 +1,161 @@
+import { Buffer } from 'node:buffer'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import { sizeOf } from '../../../model/workflow/commands.js'
+import {
+  encodeRunValue,
+  INLINE_BYTES_MAX,
+  isLargeValue,
+  LARGE_VALUE_BYTES_MAX,
+  type LargeValue,
+  scopeOf,
+  type ValueKey,
+} from '../../../model/workflow/large-values.js'
+import type { SizedValue } from '../../../model/workflow/run.js'
+import { NonRetryableError } from '../../../model/workflow/task.js'
+import type { Job } from '../../base/messages.js'
+import type { AppPorts } from '../../base/ports.js'
+import { retryTransient } from '../../base/timing.js'
+import { ByteBudget } from './byte-budget.js'
+import { encodedArray, type PendingValue, pendingValue, ValueStorage } from './storage.js'
+import { ValueCache } from './value-cache.js'
+
+const MiB = 1024 * 1024
+/** The encoded size of the large arguments of all tasks that run on a host at once. */
+const ARGUMENTS_BYTES_MAX = 256 * MiB
+const FUNCTION_LOADS_BYTES_MAX = 64 * MiB
+const CACHE_BYTES_MAX = 256 * MiB
+/** A worker tries to store a result for as long as it would try to report it. */
+const STORE_MS_MAX = 600_000
+/**
+ * This byte, which MessagePack does not use, precedes the arguments of a job if they hold references. A worker of an
+ * earlier release then fails the attempt, instead of giving its handler a reference.
+ */
+const HAS_REFERENCES = 0xc1
+/** A smaller value certainly stays within `INLINE_BYTES_MAX`, however deeply a row nests it. */
+const NESTING_BYTES = 16
+
+export function valueScopeOf({ type, id, jobId, round = 0, parentScope }: Job): ValueKey {
+  return scopeOf(`${type}/${id}`, { startedAt: jobId.startedAt, parentScope, function: { round } })
+}
+
+export function encodeJobArguments(args: readonly unknown[]): Uint8Array {
+  const encoded = encode(args)
+  return referencesIn(args).length === 0 ? encoded : Buffer.concat([Uint8Array.of(HAS_REFERENCES), encoded])
+}
+
+export function hasReferences(args: Uint8Array): boolean {
+  return args[0] === HAS_REFERENCES
+}
+
+/**
+ * Returns what a run holds for a value of user code: the value, or a reference that is valid once `pending` is stored.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
+ */
+export function toRunValue(
+  what: string,
+  value: unknown,
+  scope: () => ValueKey,
+  { inlineBytesMax = INLINE_BYTES_MAX, bytesMax = LARGE_VALUE_BYTES_MAX } = {},
+): SizedValue & { readonly pending?: PendingValue } {
+  const bytes = typeof value === 'object' || typeof value === 'string' ? encodeRunValue(what, value, bytesMax) : null
+  // Data that only looks like a reference is stored too, so that loading returns it unchanged.
+  if (bytes === null || (bytes.length + NESTING_BYTES <= inlineBytesMax && !isLargeValue(value)))
+    return { value, bytes: sizeOf(what, value) }
+  const pending = pendingValue(scope(), value, bytes)
+  return { value: pending.reference, bytes: sizeOf(what, pending.reference), pending }
+}
+
+/** A host's access to the large values of runs, which bounds the memory that they take. */
+export class RunValues {
+  readonly storage: ValueStorage
+  readonly #ports: AppPorts
+  readonly #argumentsBudget = new ByteBudget(ARGUMENTS_BYTES_MAX)
+  /** Functions have their own budget, because tasks hold theirs for as long as they run. */
+  readonly #functionsBudget = new ByteBudget(FUNCTION_LOADS_BYTES_MAX)
+  readonly #cache: ValueCache
+
+  constructor(ports: AppPorts, app: string) {
+    this.#ports = ports
+    this.storage = new ValueStorage(ports.db, app)
+    this.#cache = new ValueCache(ports.clock, CACHE_BYTES_MAX)
+  }
+
+  /** Stores a result, and retries through outages for as long as it is wanted. */
+  store(pending: PendingValue, isWanted: () => boolean): Promise<void> {
+    const { clock } = this.#ports
+    const untilMs = clock.monotonicMs() + STORE_MS_MAX
+    const shouldRetry = () => isWanted() && clock.monotonicMs() < untilMs
+    return retryTransient(this.#ports, shouldRetry, () => this.storage.store(pending))
+  }
+
+  /**
+   * Waits for room in memory, and replaces the references in a job's arguments. Call `release` once the handler has ended.
+   *
+   * @throws NonRetryableError if a value is gone. The reason of `signal`, or a store error, once that has aborted.
+   */
+  async loadArguments(encoded: Uint8Array, scope: ValueKey, signal: AbortSignal) {
+    const args = decode<unknown[]>(encoded.subarray(1))
+    const bytes = referencesIn(args).reduce((sum, { $largeValue }) => sum + $largeValue.bytes, 0)
+    const release = await this.#argumentsBudget.reserve(bytes, signal)
+    try {
+      const loaded: Uint8Array[] = []
+      for (const argument of args) loaded.push(await this.#loadArgument(argument, scope, signal))
+      signal.throwIfAborted()
+      return { args: encodedArray(loaded), release }
+    } catch (error) {
+      release()
+      throw error instanceof HoldfastError && error.code === 'NOT_FOUND' ? new NonRetryableError(error.message) : error
+    }
+  }
+
+  /** Loads a value for a durable function. It counts toward the host's memory budget only while it is loading. */
+  async loadDecoded(reference: LargeValue, scope: ValueKey, isWanted: () => boolean): Promise<unknown> {
+    return decode(await retryTransient(this.#ports, isWanted, () => this.#loadWithinBudget(reference, scope)))
+  }
+
+  async #loadWithinBudget(reference: LargeValue, scope: ValueKey): Promise<Uint8Array> {
+    const release = await this.#functionsBudget.reserve(reference.$largeValue.bytes)
+    return this.storage.load(reference, scope).finally(release)
+  }
+
+  #load(reference: LargeValue, scope: ValueKey, signal: AbortSignal): Promise<Uint8Array> {
+    return retryTransient(
+      this.#ports,
+      () => !signal.aborted,
+      () => this.storage.load(reference, scope),
+    )
+  }
+
+  /** Calls `action` with an encoded value, which is shared with other requests. A failed load is not retried. */
+  useShared<T>(reference: LargeValue, scope: ValueKey, action: (bytes: Uint8Array) => T | Promise<T>): Promise<T> {
+    const { item, ...whole } = reference.$largeValue
+    const { bytes } = whole
+    const name = JSON.stringify([scope[0], scope[1], whole, item === undefined])
+    if (item === undefined)
+      return this.#cache.use({ name, bytes, load: () => this.storage.load(reference, scope) }, action)
+    return this.#cache.use({ name, bytes, load: () => this.storage.loadItems(reference, scope) }, (items) => {
+      if (items[item] === undefined) throw new HoldfastError('NOT_FOUND', `the large value has no item ${item}`)
+      return action(items[item])
+    })
+  }
+
+  async #loadArgument(argument: unknown, scope: ValueKey, signal: AbortSignal): Promise<Uint8Array> {
+    if (isLargeValue(argument)) return this.#load(argument, scope, signal)
+    if (!isLargeOutcome(argument)) return encodeRunValue('an argument', argument)
+    // The value comes last, so it can take the place of the one byte that encodes null.
+    const start = encode({ status: argument.status, value: null }).subarray(0, -1)
+    return Buffer.concat([start, await this.#load(argument.value, scope, signal)])
+  }
+}
+
+function referencesIn(args: readonly unknown[]): LargeValue[] {
+  return args.map((argument) => (isLargeOutcome(argument) ? argument.value : argument)).filter(isLargeValue)
+}
+
+/** Whether this is the `StepOutcome` that a compensation gets, for a step with a large result. */
+function isLargeOutcome(argument: unknown): argument is { status: 'completed'; value: LargeValue } {
+  const { status, value } = (argument ?? {}) as { status?: unknown; value?: unknown }
+  return status === 'completed' && isLargeValue(value) && Object.keys(argument as object).length === 2
+}

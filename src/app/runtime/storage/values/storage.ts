@@ -1,0 +1,125 @@
+/** Reads and writes the large values of runs. It handles them in encoded form, so that only user code pays for decoding. */
+import { Buffer } from 'node:buffer'
+import { createHash } from 'node:crypto'
+import type { Bucket } from '../../../../client/buckets/types.js'
+import type { Holdfast } from '../../../../client/types.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { keys } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import { CHILDREN_MAX } from '../../../model/workflow/graph.js'
+import {
+  COLLECTED_BYTES_MAX,
+  encodeRunValue,
+  isLargeValue,
+  isUnderSameRoot,
+  type LargeValue,
+  type ResultPage,
+  type ValueKey,
+} from '../../../model/workflow/large-values.js'
+
+const HASH_LENGTH = 32
+const LOAD_CONCURRENCY = 8
+/** Parts are large, so their requests get more time than others. */
+const CALL = { timeout: 30_000 }
+const MSGPACK_ARRAY_32 = 0xdd
+
+/** A value that is encoded and has its reference, but may not be stored yet. */
+export interface PendingValue {
+  readonly reference: LargeValue
+  readonly bytes: Uint8Array
+}
+
+export function hashOf(bytes: Uint8Array): string {
+  return createHash('sha256').update(bytes).digest('base64url').slice(0, HASH_LENGTH)
+}
+
+/** `bytes` is the encoded `value`. */
+export function pendingValue(scope: ValueKey, value: unknown, bytes: Uint8Array, hash = hashOf(bytes)): PendingValue {
+  const description = { key: [...scope, hash], bytes: bytes.length }
+  return {
+    reference: { $largeValue: Array.isArray(value) ? { ...description, length: value.length } : description },
+    bytes,
+  }
+}
+
+/** Joins encoded values into an encoded array. */
+export function encodedArray(items: readonly Uint8Array[]): Uint8Array {
+  const header = Buffer.of(MSGPACK_ARRAY_32, 0, 0, 0, 0)
+  header.writeUInt32BE(items.length, 1)
+  return Buffer.concat([header, ...items])
+}
+
+/** The large values of one app. Each workflow has a bucket for those of its root runs and their descendants. */
+export class ValueStorage {
+  readonly #db: Holdfast
+  readonly #app: string
+
+  constructor(db: Holdfast, app: string) {
+    this.#db = db
+    this.#app = app
+  }
+
+  /** The keys in it lack the first element of a `ValueKey`, which is `workflow`. */
+  bucketOf(workflow: string): Bucket {
+    return this.#db.bucket(keys.largeValues(this.#app, workflow))
+  }
+
+  async store({ reference, bytes }: PendingValue): Promise<void> {
+    const [workflow, ...key] = reference.$largeValue.key
+    await this.bucketOf(workflow as string).put(key, bytes, { ...CALL, codec: 'bytes' })
+  }
+
+  async exists([workflow, ...key]: ValueKey): Promise<boolean> {
+    return (await this.bucketOf(workflow as string).stat(key)) !== undefined
+  }
+
+  /**
+   * Returns the whole encoded value, even if the reference names an item. `scope` is that of the run that needs it.
+   *
+   * @throws HoldfastError `NOT_FOUND` if it is gone, or belongs to another run.
+   */
+  async load(reference: LargeValue, scope: ValueKey): Promise<Uint8Array> {
+    const { key, bytes, isPaged } = reference.$largeValue
+    if (isPaged) return encodedArray(await this.#loadResults(reference, scope))
+    return this.#read(key, scope, bytes)
+  }
+
+  /** Like `load`, but returns each item of an array separately. */
+  async loadItems(reference: LargeValue, scope: ValueKey): Promise<Uint8Array[]> {
+    if (reference.$largeValue.isPaged) return this.#loadResults(reference, scope)
+    const list = decode(await this.load(reference, scope))
+    return Array.isArray(list) ? list.map((item) => encodeRunValue('an item', item)) : []
+  }
+
+  async #loadResults({ $largeValue: { key, length = 0 } }: LargeValue, scope: ValueKey): Promise<Uint8Array[]> {
+    const items = new Array<Uint8Array>(Math.min(length, CHILDREN_MAX)).fill(encodeRunValue('a result', undefined))
+    const references: [item: number, reference: LargeValue][] = []
+    for (let pageKey: ValueKey | null = key; pageKey !== null; ) {
+      const page: ResultPage = decode(await this.#read(pageKey, scope, COLLECTED_BYTES_MAX))
+      for (const [item, value] of page.results) {
+        if (isLargeValue(value)) references.push([item, value])
+        else items[item] = encodeRunValue('a result', value)
+      }
+      pageKey = page.previous
+    }
+    const remaining = references.values()
+    const loadRemaining = async () => {
+      for (const [item, reference] of remaining) items[item] = await this.load(reference, scope)
+    }
+    await Promise.all(Array.from({ length: LOAD_CONCURRENCY }, loadRemaining))
+    return items
+  }
+
+  async #read(key: ValueKey, scope: ValueKey, bytesMax: number): Promise<Uint8Array> {
+    const [workflow, ...rest] = key
+    const root = `${scope[0]}/${scope[1]}`
+    if (!isUnderSameRoot(key, scope))
+      throw new HoldfastError(
+        'NOT_FOUND',
+        `${root} was given a reference to a large value of another run; pass the value itself`,
+      )
+    const bytes = await this.bucketOf(workflow as string).get<Uint8Array>(rest, CALL)
+    if (bytes !== undefined && bytes.length <= bytesMax) return bytes
+    throw new HoldfastError('NOT_FOUND', `a large value is gone; such values are kept only as long as the run ${root}`)
+  }
+}

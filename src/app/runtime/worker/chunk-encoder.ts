@@ -1,0 +1,29 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import { appLimits } from '../../model/entity/limits.js'
+import { encodeChecked } from '../../model/entity/values.js'
+
+const CHUNK_BYTES_MAX = 64 * 1024
+const ATTEMPT_BYTES_MAX = 16 * 1024 * 1024
+const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
+
+/** Checks and encodes the chunks of one attempt, in a host or in a subprocess. */
+export class ChunkEncoder {
+  /** The size of all chunks so far. */
+  bytes = 0
+
+  /** @throws HoldfastError `INVALID_ARGUMENT` if the chunk cannot be stored, or `TOO_LARGE`. */
+  encode(chunk: unknown): Uint8Array {
+    // Readers decode chunks as members of an array, whose header is the first byte here.
+    const bytes = encodeChecked('the chunk', [chunk], UNBOUNDED).subarray(1)
+    if (bytes.length > CHUNK_BYTES_MAX) {
+      const problem = `the chunk takes ${bytes.length} bytes; expected at most ${CHUNK_BYTES_MAX}`
+      throw new HoldfastError('TOO_LARGE', `${problem}: split it`)
+    }
+    if (this.bytes + bytes.length > ATTEMPT_BYTES_MAX) {
+      const problem = `the output of this attempt would exceed ${ATTEMPT_BYTES_MAX} bytes`
+      throw new HoldfastError('TOO_LARGE', `${problem}; write less, or divide the work into several steps`)
+    }
+    this.bytes += bytes.length
+    return bytes
+  }
+}

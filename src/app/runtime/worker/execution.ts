@@ -1,0 +1,533 @@
+import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
+import type { Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger.js'
+import type { Logger, LogLevel } from '../../../common/base/ports.js'
+import type { App } from '../../model/app-types.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import { decodeArguments } from '../../model/entity/values.js'
+import { describeFailure } from '../../model/workflow/failure.js'
+import type { JobOutcome, JobReport, LateResult } from '../../model/workflow/jobs.js'
+import type { Progress, SizedValue } from '../../model/workflow/run.js'
+import {
+  DEFERRALS_MAX,
+  NonRetryableError,
+  RetryAfter,
+  retryDelayMs,
+  SkipBranch,
+  type TaskDefinition,
+} from '../../model/workflow/task.js'
+import type { TaskContext } from '../../model/workflow/task-types.js'
+import { callHandler, logUnhandledRejection } from '../base/call-handler.js'
+import { type TaskIsolation, UnstorableResultError } from '../base/isolation.js'
+import { logFieldsOf } from '../base/log-fields.js'
+import type { Job, Respond } from '../base/messages.js'
+import type { AppPorts, HandlerScope } from '../base/ports.js'
+import { stepKeyOf } from '../base/step-key.js'
+import type { Span } from '../base/tracing.js'
+import { hasReferences, type RunValues, toRunValue, valueScopeOf } from '../storage/values/run-values.js'
+import type { PendingValue } from '../storage/values/storage.js'
+import { callTask } from './call-task.js'
+import { Heartbeats } from './heartbeats.js'
+import { type OutputChannel, OutputSender } from './output-sender.js'
+
+/** A handler that is still running this long after its attempt has failed makes its run stuck. */
+const OVERDUE_AFTER_MS = 5_000
+/** A handler that ends within this time needs no notice of its start, because its outcome implies one. */
+const START_NOTICE_DELAY_MS = 5
+/** A handler that ignores its abort signal keeps its slot for this long. */
+const SLOT_RELEASED_AFTER_MS = 60_000
+
+/** Why an attempt is failing, although its handler has not ended yet. */
+interface Fault {
+  readonly kind: 'timeout' | 'unhandled rejection'
+  readonly error: unknown
+}
+
+/** What a transaction step returns. The result is in the store, so it counts whatever else has happened to the attempt. */
+export class CommittedResult {
+  readonly result: SizedValue
+
+  constructor(result: SizedValue) {
+    this.result = result
+  }
+}
+
+/** A job on a worker: the attempt of a task, or the execution of a durable function. */
+export interface WorkerJob {
+  readonly job: Job
+  /** Distinguishes this job from all others on its worker. */
+  readonly serial: number
+  /** The shard owners to notify when the worker no longer has this job. */
+  readonly waitingOwners: Map<object, Respond>
+  /** Whether the job has given up its slot. */
+  readonly isStopped: boolean
+  readonly progress: Progress | undefined
+  run(): Promise<void>
+  wake?(): void
+  interrupt(): void
+  cancel(): void
+  abort(reason: string): void
+  stop(): void
+}
+
+export interface ExecutionHost {
+  readonly ports: AppPorts
+  readonly app: string
+  /** What tasks get as `ctx.app`. */
+  readonly client: App
+  readonly name: string
+  readonly values: RunValues
+  readonly outputChannel: OutputChannel
+  /** The jobs are inline steps of a durable function, and `Job.task` is the name of the step. */
+  readonly runsInlineSteps?: true
+  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void
+  /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
+  onStopped(execution: WorkerJob): void
+}
+
+/**
+ * Runs one job on a worker: calls the task's handler, signals it at its timeout, and reports the outcome.
+ *
+ * The outcome is reported only once the handler has ended, even after a timeout. A retry or a compensation would
+ * otherwise run beside a handler that can still have its effect (decision 0080).
+ */
+export class JobExecution implements WorkerJob {
+  readonly job: Job
+  readonly serial: number
+  readonly waitingOwners = new Map<object, Respond>()
+  isStopped = false
+  readonly #host: ExecutionHost
+  readonly #task: TaskDefinition
+  readonly #scope: HandlerScope
+  /** In the phase 'aborted', the handler is running, but the run no longer waits for it. */
+  #phase: 'waiting' | 'running' | 'aborted' | 'ended' = 'waiting'
+  #fault: Fault | null = null
+  #controller: AbortController | null = null
+  /** Null until the handler is called. The start of a subprocess does not count toward the timeouts. */
+  #startedMs: number | null = null
+  #killSubprocess: (() => void) | undefined
+  #heartbeats: Heartbeats | null = null
+  #output: OutputSender | null = null
+  #span: Span | undefined
+  #isCancelled = false
+  #isSignalUsed = false
+
+  /** The large result that must be stored before the outcome is reported. */
+  #unstoredResult: PendingValue | undefined
+
+  #cancelTimer = () => {}
+  #releaseArguments = () => {}
+
+  constructor(host: ExecutionHost, task: TaskDefinition, job: Job, serial: number) {
+    this.serial = serial
+    this.job = job
+    this.#host = host
+    this.#task = task
+    this.#scope = {
+      description: `task ${job.task} of ${job.type}/${job.id}`,
+      logFields: logFieldsOf(job),
+      timeoutMs: task.timeoutMs,
+      job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts + (job.deferrals ?? 0) },
+      onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
+    }
+  }
+
+  /** Created lazily, because constructing an AbortController takes longer than many tasks do. */
+  get controller(): AbortController {
+    this.#controller ??= new AbortController()
+    return this.#controller
+  }
+
+  /** The handler's `ctx.signal`. */
+  get signal(): AbortSignal {
+    this.#isSignalUsed = true
+    return this.controller.signal
+  }
+
+  get progress(): Progress | undefined {
+    return this.#heartbeats?.progress
+  }
+
+  heartbeat(value: unknown): void {
+    if (this.#phase !== 'running' || this.#fault !== null) return
+    // A checkpoint's timer leads to a commit of the host, which must not inherit the scope of the task's transaction.
+    outsideTransaction(() => this.#startHeartbeats().beat(value, this.#host.client.nowMs()))
+  }
+
+  write(chunk: unknown): void {
+    if (this.#phase !== 'running') return
+    const { ports, outputChannel, name } = this.#host
+    const identity = { jobId: this.job.jobId, host: name, serial: this.serial }
+    this.#output ??= new OutputSender(ports, outputChannel, this.job, identity)
+    outsideTransaction(() => this.#output!.write(chunk))
+  }
+
+  async run(): Promise<void> {
+    if (this.#phase !== 'waiting') return
+    this.#phase = 'running'
+    let { args } = this.job
+    try {
+      // The wait for large arguments does not count toward the timeouts.
+      if (hasReferences(args)) args = await this.#loadArguments()
+    } catch (error) {
+      return this.#end({ error })
+    }
+    const isolation = this.#isolation()
+    if (isolation === undefined) this.#startTimers()
+    const span = this.#startSpan()
+    let value: unknown
+    try {
+      const context = new Context(this.#host, this)
+      // Resolve inside the span, because a lazy thenable such as a query builder starts its work in `then`.
+      const call = () => Promise.resolve(this.#callHandler(context, args, isolation))
+      value = await callHandler(this.#host.ports, this.#scope, span ? () => span.run(call) : call)
+    } catch (error) {
+      return this.#end({ error })
+    }
+    this.#end({ value })
+  }
+
+  /** Aborts the job for a shutdown, and reports that, so that it does not count as lost in a crash. */
+  interrupt(): void {
+    if (this.#phase !== 'waiting' && this.#phase !== 'running') return
+    const durationMs = this.#phase === 'running' ? this.#elapsedMs() : 0
+    this.abort('the host is shutting down')
+    this.#host.report(this, { type: 'interrupted' }, durationMs)
+  }
+
+  /** Signals the handler, but reports only once it has ended, because compensations wait for that. */
+  cancel(): void {
+    const reason = new HoldfastError('CANCELLED', 'the run has failed or was cancelled')
+    this.#isCancelled = true
+    if (this.#phase === 'running')
+      this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
+    if (this.#phase !== 'waiting') return
+    this.abort(reason.message)
+    this.#host.report(this, { type: 'aborted' }, 0)
+  }
+
+  abort(reason: string): void {
+    this.#output?.discard()
+    if (this.#phase === 'waiting') {
+      this.#phase = 'ended'
+      this.stop()
+    } else if (this.#phase === 'running') {
+      this.#phase = 'aborted'
+      this.#endSpan('aborted')
+      this.#signal(new HoldfastError('CANCELLED', reason))
+    }
+  }
+
+  /** Releases the job's slot and cancels its timer. */
+  stop(): void {
+    this.#cancelTimer()
+    this.#heartbeats?.stop()
+    if (this.isStopped) return
+    this.isStopped = true
+    this.#releaseArguments()
+    this.#host.onStopped(this)
+  }
+
+  async #loadArguments(): Promise<Uint8Array> {
+    const { args, release } = await this.#host.values.loadArguments(
+      this.job.args,
+      valueScopeOf(this.job),
+      this.controller.signal,
+    )
+    this.#releaseArguments = release
+    return args
+  }
+
+  #isolation(): TaskIsolation | undefined {
+    const { isolation } = this.#host.ports
+    return this.#task.isolation !== null || (this.job.isSuspect && isolation?.isolatesSuspects) ? isolation : undefined
+  }
+
+  #callHandler(context: TaskContext, args: Uint8Array, isolation: TaskIsolation | undefined): unknown {
+    const { handler } = this.#task
+    if (isolation === undefined) {
+      const result = callTask(handler, context, args)
+      return this.#task.isolation === null ? result : Promise.race([result, this.#simulatedKill()])
+    }
+    const onStart = (kill: () => void) => {
+      this.#killSubprocess = kill
+      this.#startTimers()
+    }
+    return isolation
+      .run({ task: this.#task, context, args, traceparent: this.#span?.traceparent, onStart })
+      .finally(() => {
+        // The subprocess may serve another attempt from now on.
+        this.#killSubprocess = undefined
+      })
+  }
+
+  /** A simulation runs an isolated task in process. Its attempt must still end at its timeout, as if it were killed. */
+  #simulatedKill(): Promise<never> {
+    return new Promise((_, reject) => {
+      this.#killSubprocess = () => reject(this.#fault!.error)
+    })
+  }
+
+  #startTimers(): void {
+    const { clock } = this.#host.ports
+    const { timeoutMs } = this.#task
+    this.#startedMs = clock.monotonicMs()
+    this.#cancelTimer = clock.setTimer(timeoutMs, () => this.#timeOut())
+    if (this.#task.heartbeatTimeoutMs !== null) this.#startHeartbeats()
+    if (this.job.reportsStart) clock.setTimer(START_NOTICE_DELAY_MS, () => this.#reportStart())
+  }
+
+  #reportStart(): void {
+    if (this.#phase === 'running') this.#host.report(this, { type: 'started' }, this.#elapsedMs())
+  }
+
+  #startSpan(): Span | undefined {
+    const { type, id, task, attempt, traceparent } = this.job
+    const { ports, runsInlineSteps } = this.#host
+    if (ports.tracer === undefined) return undefined
+    // Tracing backends group spans by name, so the repetitions of a step share theirs.
+    const name = runsInlineSteps ? `step ${task.replace(/#\d+$/, '')}` : `task ${task}`
+    this.#span = ports.tracer.startSpan(name, {
+      kind: 'CONSUMER',
+      parent: traceparent,
+      attributes: {
+        'holdfast.type': type,
+        'holdfast.id': id,
+        'holdfast.attempt': attempt,
+        ...(runsInlineSteps && { 'holdfast.step': task }),
+      },
+    })
+    return this.#span
+  }
+
+  #endSpan(outcome: JobOutcome['type'], error?: string): void {
+    this.#span?.end({ 'holdfast.outcome': outcome }, error)
+    this.#span = undefined
+  }
+
+  #startHeartbeats(): Heartbeats {
+    const { heartbeatTimeoutMs } = this.#task
+    this.#heartbeats ??= new Heartbeats(this.#host.ports.clock, heartbeatTimeoutMs, {
+      onMissed: () => this.#timeOut(`the task did not call ctx.progress for ${heartbeatTimeoutMs} ms`),
+      onCheckpointDue: () => this.#host.report(this, { type: 'progressed' }, this.#elapsedMs()),
+    })
+    return this.#heartbeats
+  }
+
+  #end(ending: { readonly value: unknown } | { readonly error: unknown }): void {
+    if (this.#phase === 'running') {
+      const outcome = 'error' in ending ? this.#outcomeOfThrow(ending.error) : this.#outcomeOfReturn(ending.value)
+      this.#endSpan(outcome.type, outcome.type === 'failed' ? outcome.error : undefined)
+      if (this.#unstoredResult !== undefined) return void this.#storeAndReport(this.#unstoredResult, outcome)
+      this.#reportAfterOutput(outcome, this.#elapsedMs())
+    } else if ('value' in ending) {
+      const late = lateResultOf(ending.value, 'the task was aborted')
+      this.#host.report(this, { type: 'late', ...late }, this.#elapsedMs())
+    }
+    this.#phase = 'ended'
+    this.stop()
+  }
+
+  /** Readers get all chunks before the result, and a result counts only if the run has them all. */
+  #reportAfterOutput(outcome: JobOutcome, durationMs: number): void {
+    if (this.#output === null || this.#output.isEmpty) this.#host.report(this, outcome, durationMs)
+    else this.#output.flush((output) => this.#host.report(this, { ...outcome, output }, durationMs))
+  }
+
+  /** The job keeps its slot meanwhile, which bounds the number of results in memory. */
+  async #storeAndReport(result: PendingValue, outcome: JobOutcome): Promise<void> {
+    const durationMs = this.#elapsedMs()
+    this.#phase = 'ended'
+    this.#unstoredResult = undefined
+    this.#cancelTimer()
+    this.#heartbeats?.stop()
+    const reported = await this.#host.values.store(result, () => !this.isStopped).then(() => outcome, unstorable)
+    this.#reportAfterOutput(reported, durationMs)
+    this.stop()
+  }
+
+  #outcomeOfResult(value: unknown): JobOutcome {
+    try {
+      const { pending, ...result } = toRunValue('the result', value, () => valueScopeOf(this.job), this.#task)
+      this.#unstoredResult = pending
+      return { type: 'completed', ...result }
+    } catch (error) {
+      return unstorable(error)
+    }
+  }
+
+  /** A handler that reacts to its signal throws some kind of abort error, which says less than the reason. */
+  #outcomeOfThrow(error: unknown): JobOutcome {
+    const fault = this.#fault
+    if (fault === null || (fault.kind === 'timeout' && !this.#isSignalUsed)) return this.#outcomeOfError(error)
+    return this.#outcomeOfFault(fault)
+  }
+
+  #outcomeOfReturn(value: unknown): JobOutcome {
+    if (value instanceof CommittedResult) return { type: 'completed', ...value.result }
+    const fault = this.#fault
+    if (fault?.kind === 'unhandled rejection')
+      return { ...this.#outcomeOfFault(fault), late: lateResultOf(value, 'an unhandled rejection') }
+    // A handler that never looked at its signal has run to its end, so its result is complete, however late it is.
+    if (!this.#isSignalUsed || (fault === null && !this.#isCancelled)) {
+      const { timeoutMs } = this.#task
+      if (fault !== null || this.#elapsedMs() > timeoutMs)
+        this.#warn(`returned after ${this.#elapsedMs()} ms, when it had timed out; its result counts`)
+      return this.#outcomeOfResult(value)
+    }
+    if (this.#isCancelled) return { type: 'aborted', late: lateResultOf(value, 'the task was aborted') }
+    // The result may be partial, so it cannot be used. But it may also be complete, so a retry could repeat the effect.
+    const repair = 'if the run is stuck, complete the step with the result in the history, or retry it'
+    const advice = `${repair}; to be retried automatically, throw ctx.signal.reason`
+    const message = `${messageOf(fault!.error)}, and then returned a result that may be partial; ${advice}`
+    const failure = describeFailure(new HoldfastError('DEADLINE_EXCEEDED', message))
+    return { type: 'failed', error: message, failure, maxAttempts: 1, late: lateResultOf(value, 'the timeout') }
+  }
+
+  /** The handler went on after the fault, so it may have had an effect whatever the error says. */
+  #outcomeOfFault({ error }: Fault): JobOutcome {
+    const outcome = this.#outcomeOfError(error)
+    return outcome.type === 'failed' ? { ...outcome, isDefinite: false } : outcome
+  }
+
+  #onUnhandledRejection(error: unknown): void {
+    logUnhandledRejection(this.#host.ports.logger, this.#scope.description, error)
+    this.#onFault({ kind: 'unhandled rejection', error })
+  }
+
+  #timeOut(message = `the task timed out after ${this.#task.timeoutMs} ms`): void {
+    this.#onFault({ kind: 'timeout', error: new HoldfastError('DEADLINE_EXCEEDED', message) })
+    this.#killSubprocess?.()
+  }
+
+  #onFault(fault: Fault): void {
+    if (this.#phase !== 'running' || this.#fault !== null) return
+    this.#fault = fault
+    this.#signal(fault.error)
+  }
+
+  #signal(reason: unknown): void {
+    this.#heartbeats?.stop()
+    this.#cancelTimer()
+    this.#cancelTimer = this.#host.ports.clock.setTimer(OVERDUE_AFTER_MS, () => this.#onOverdue())
+    this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
+  }
+
+  #onOverdue(): void {
+    this.#cancelTimer = this.#host.ports.clock.setTimer(SLOT_RELEASED_AFTER_MS - OVERDUE_AFTER_MS, () => this.stop())
+    if (this.#phase !== 'running') return
+    this.#warn(`ignores ctx.signal after its ${this.#fault!.kind}; the run is stuck until the handler ends`)
+    this.#host.report(this, { type: 'progressed', isOverdue: true }, this.#elapsedMs())
+  }
+
+  #warn(problem: string): void {
+    this.#log('warn', `${this.#scope.description} ${problem}`)
+  }
+
+  /** Logs in the task's scope, so that a deployed app labels the line with its run. */
+  #log(level: LogLevel, message: string, fields: Record<string, unknown> = {}): void {
+    const { userCode, logger } = this.#host.ports
+    userCode.runHandler(this.#scope, () => logger.log(level, message, fields))
+  }
+
+  #outcomeOfError(error: unknown): JobOutcome {
+    if (error instanceof SkipBranch) return { type: 'skipped', error: messageOf(error.message) }
+    const { type, id, task, attempt, deferrals = 0 } = this.job
+    const isDefinite = error instanceof NonRetryableError
+    if (this.#isCancelled && !isDefinite) return { type: 'aborted' }
+    const isDeferral = error instanceof RetryAfter && deferrals < DEFERRALS_MAX
+    // Attempt numbers include deferrals, so each deferral raises the limit by one.
+    const attemptsAllowed = this.#task.maxAttempts + deferrals + (isDeferral ? 1 : 0)
+    const maxAttempts = isDefinite || error instanceof UnstorableResultError ? 1 : attemptsAllowed
+    const message = `${task} of ${type}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}: ${messageOf(error)}`
+    this.#log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
+    const delayMs =
+      error instanceof RetryAfter
+        ? error.delayMs
+        : retryDelayMs(this.#task.backoff, attempt - deferrals, this.#host.ports.random.next())
+    return {
+      type: 'failed',
+      error: messageOf(error),
+      failure: describeFailure(error),
+      maxAttempts,
+      delayMs,
+      ...(isDeferral && { isDeferral }),
+      ...(isDefinite && { isDefinite }),
+    }
+  }
+
+  #elapsedMs(): number {
+    return this.#startedMs === null ? 0 : Math.floor(this.#host.ports.clock.monotonicMs() - this.#startedMs)
+  }
+}
+
+export function jobReportOf(host: string, execution: WorkerJob, outcome: JobOutcome, durationMs: number): JobReport {
+  const { job, serial } = execution
+  const progress = outcome.type === 'completed' || outcome.type === 'late' ? undefined : execution.progress
+  return { jobId: job.jobId, host, serial, durationMs, outcome, ...(progress && { progress }) }
+}
+
+/**
+ * A result that cannot be stored is not retried: another attempt would repeat the task's effects and fail the same way.
+ */
+function unstorable(error: unknown): JobOutcome {
+  return { type: 'failed', error: unstorableMessage(error), maxAttempts: 1 }
+}
+
+export function unstorableMessage(error: unknown): string {
+  const code = error instanceof HoldfastError ? `${error.code}: ` : ''
+  return code + messageOf(error)
+}
+
+/** A result that is large or cannot be stored is left out. What matters most is that the handler has succeeded. */
+function lateResultOf(value: unknown, cause: string): LateResult {
+  const error = `the result came after ${cause}`
+  try {
+    const { pending } = toRunValue('the result', value, () => [])
+    return { value: pending === undefined ? value : undefined, error }
+  } catch {
+    return { value: undefined, error }
+  }
+}
+
+class Context implements TaskContext {
+  readonly workflow: string
+  readonly runId: string
+  readonly idempotencyKey: string
+  readonly attempt: number
+  readonly compensates: string | undefined
+  readonly lastProgress: unknown
+  readonly db: Holdfast
+  readonly app: App
+  readonly #logger: Logger
+  readonly #execution: JobExecution
+
+  constructor({ app, client, ports }: ExecutionHost, execution: JobExecution) {
+    const { type, id, jobId, attempt, compensates, progress } = execution.job
+    this.workflow = type
+    this.runId = id
+    this.idempotencyKey = stepKeyOf(app, execution.job, jobId)
+    this.compensates = compensates && stepKeyOf(app, execution.job, { ...jobId, ...compensates })
+    this.lastProgress = progress && decodeArguments(progress)[0]
+    this.attempt = attempt
+    this.db = ports.db
+    this.app = client
+    this.#logger = ports.logger
+    this.#execution = execution
+  }
+
+  readonly progress = (value?: unknown): void => this.#execution.heartbeat(value)
+  readonly write = (chunk: unknown): void => this.#execution.write(chunk)
+
+  get log(): LeveledLogger {
+    const { type: workflow, id: runId, task, attempt } = this.#execution.job
+    return toLeveledLogger({
+      log: (level, message, fields) => this.#logger.log(level, message, { ...fields, workflow, runId, task, attempt }),
+    })
+  }
+
+  get signal(): AbortSignal {
+    return this.#execution.signal
+  }
+}

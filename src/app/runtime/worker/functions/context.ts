@@ -1,0 +1,201 @@
+/** The `ctx` of a durable function. It validates each call, and describes the step in the terms of a graph. */
+
+import {
+  expectArgument,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../../common/base/arguments.js'
+import { type Duration, durationMs } from '../../../../common/base/duration.js'
+import type { LeveledLogger } from '../../../../common/base/logger.js'
+import { reserveForMsOf } from '../../../../common/protocol/release.js'
+import { expectName, type Handler } from '../../../model/entity/definition.js'
+import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/builder.js'
+import type { CompensationOptions } from '../../../model/workflow/builder-types.js'
+import type { DurableContext, StepOptions, TransactionStepOptions } from '../../../model/workflow/functions/types.js'
+import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graph.js'
+import {
+  optionsAndFunction,
+  TASK_OPTION_TYPES,
+  type TaskDefinition,
+  taskDefinitionOf,
+} from '../../../model/workflow/task.js'
+
+const NAME_LENGTH_MAX = 200
+const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
+const { heartbeatTimeout, ...SHARED_OPTION_TYPES } = STEP_OPTION_TYPES
+const TRANSACTION_OPTION_TYPES = { ...SHARED_OPTION_TYPES, reserveFor: 'a duration or undefined' } as const
+/** These are the default and the limit of `db.transaction`. */
+const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
+/** Without a type check, these parts of a step's context would be undefined, and `idempotencyKey` silently so. */
+const STEP_ONLY_PROPERTIES = Object.fromEntries(
+  ['db', 'app', 'idempotencyKey', 'signal', 'write'].map((name) => [name, { get: () => refuseStepProperty(name) }]),
+)
+
+/** A step that the function has just asked for. */
+export interface AskedStep {
+  readonly name: string
+  readonly spec: NodeSpec
+  readonly promise: Promise<unknown>
+}
+
+/** What a context needs of its `Execution`. */
+export interface ContextTarget {
+  readonly runId: string
+  readonly nowMs: number
+  readonly log: LeveledLogger
+  /**
+   * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution has a fault, and
+   * the result is undefined.
+   */
+  guard<T>(what: string, action: () => T): T | undefined
+  /** Adds a step to the current turn. `body` is that of an inline step. */
+  addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep
+  /** Returns the position of a step in the current turn, or -1. */
+  indexInTurn(name: string): number
+  patched(name: string): boolean
+  shouldContinueAsNew(): boolean
+  continueAsNew(input: unknown): unknown
+}
+
+export function createContext(target: ContextTarget): DurableContext {
+  const add = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => target.addStep(spec, inputs)
+  const builder = stepBuilder(add, 'ctx')
+  /** A step that has caused a fault never settles, so that the function can neither catch the fault nor go on. */
+  const step = (what: string, ask: () => unknown) => stepOf(target, target.guard(what, ask) as AskedStep | undefined)
+  const context = {
+    runId: target.runId,
+    get nowMs() {
+      return target.nowMs
+    },
+    get log() {
+      return target.log
+    },
+    get shouldContinueAsNew() {
+      return target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false
+    },
+    step: (name: string, ...rest: unknown[]) =>
+      step(`step(${quoted(name)})`, () => addInlineStep(target, bodyOf(name, rest))),
+    transaction: (name: string, ...rest: unknown[]) =>
+      step(`transaction(${quoted(name)})`, () => addInlineStep(target, transactionBodyOf(name, rest))),
+    run: (task: { name?: string } | undefined, ...args: unknown[]) =>
+      step(`run(${task?.name ?? ''})`, () => builder.run(task, ...args)),
+    call(entity: unknown, id: string, ...extra: unknown[]) {
+      const commands = target.guard('call', () => builder.call(entity, id, ...extra))
+      if (commands === undefined) return new Proxy({}, { get: () => () => stepOf(target, undefined) })
+      const methods = Object.entries(commands).map(([name, command]) => [
+        name,
+        (...args: unknown[]) => step(`call(…).${name}`, () => command(...args)),
+      ])
+      const query = () => step('call(…).query', refuseQuery)
+      return { query, ...Object.fromEntries(methods) }
+    },
+    child: (workflow: unknown, input: unknown, ...extra: unknown[]) =>
+      step('child', () => builder.child(workflow, input, ...extra)),
+    map: (workflow: unknown, items: unknown, options?: object) =>
+      step('map', () => {
+        if (Array.isArray(items) && items.length <= CHILDREN_MAX) return builder.map(workflow, items, options)
+        throw invalidArgument('the items', items, `an array of at most ${CHILDREN_MAX} items (nest maps for more)`)
+      }),
+    sleep: (name: string, duration: Duration) =>
+      step(`sleep(${quoted(name)})`, () => {
+        expectStepName(name)
+        return add({ type: 'timer', target: name, ms: durationMs('the duration, which follows the name', duration) })
+      }),
+    waitForSignal: (name: string, options: { timeout?: Duration } = {}) =>
+      step(`waitForSignal(${quoted(name)})`, () => {
+        expectName('the name of the signal', name)
+        expectOptions(options, { timeout: 'a duration or undefined' })
+        return builder.waitForSignal(name, options)
+      }),
+    patched: (name: string) =>
+      target.guard(`patched(${quoted(name)})`, () => {
+        expectStepName(name)
+        return target.patched(name)
+      }) ?? false,
+    continueAsNew: (input: unknown, ...extra: unknown[]) =>
+      target.guard('continueAsNew', () => {
+        expectNoExtraArguments('it', extra, ONE_VALUE)
+        return target.continueAsNew(input)
+      }),
+  }
+  return Object.defineProperties(context, STEP_ONLY_PROPERTIES) as unknown as DurableContext
+}
+
+function refuseQuery(): never {
+  throw invalid('read a view in a step, as in ctx.step(name, ({ app }) => app.entity(Type, id).query(view))')
+}
+
+function refuseStepProperty(name: string): never {
+  throw invalid(`a durable function has no ctx.${name}, but its steps do: write ctx.step(name, ({ ${name} }) => …)`)
+}
+
+function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<unknown> {
+  const promise = asked?.promise ?? new Promise(() => {})
+  const compensate = (define: Handler, options: CompensationOptions = {}) => {
+    if (asked !== undefined)
+      target.guard(`compensate of ${asked.name}`, () => addCompensation(target, asked, define, options))
+    return promise
+  }
+  return Object.assign(promise, { compensate })
+}
+
+function addCompensation(target: ContextTarget, step: AskedStep, define: Handler, options: CompensationOptions): void {
+  expectArgument('the first argument', define, 'a function')
+  const { type } = step.spec
+  if (type === 'timer' || type === 'signal') throw invalid(`a ${type} has no effect to undo`)
+  const compensates = target.indexInTurn(step.name)
+  if (compensates < 0)
+    throw invalid('the step has already started, and a cancellation could miss it; call compensate before any await')
+  let isDefining = true
+  let count = 0
+  const add: AddNode = (spec, ...inputs) => {
+    if (!isDefining) throw invalid('undo was used after its callback had returned')
+    if (spec.type === 'task' && spec.onUnknown !== undefined)
+      throw invalid("onUnknown does not apply to a task; check its last argument, the step's outcome")
+    count++
+    target.addStep(spec, inputs)
+  }
+  const returned = define(compensationBuilder(add, { step: step.spec, compensates, options }, 'undo'))
+  isDefining = false
+  if (count === 0 || returned instanceof Promise)
+    throw invalid('the callback must declare the compensation at once, as in (undo) => undo.run(refund)')
+}
+
+function addInlineStep(target: ContextTarget, body: TaskDefinition): AskedStep {
+  const { id, limits, isTransaction } = body
+  const spec = { type: 'step', target: id, ...(limits && { limits }), ...(isTransaction && { isTransaction }) } as const
+  return target.addStep(spec, [], body)
+}
+
+function optionsAndBody<Options>(rest: readonly unknown[]): [Options, Handler] {
+  return optionsAndFunction('it', rest, "the body comes last, and can use the function's variables")
+}
+
+function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
+  const [options, body] = optionsAndBody<TransactionStepOptions>(rest)
+  expectOptions(options, TRANSACTION_OPTION_TYPES)
+  const { timeout = TRANSACTION_TIMEOUT_MS.default, reserveFor, ...shared } = options
+  const definition = bodyOf(name, [{ ...shared, timeout }, body])
+  if (definition.timeoutMs > TRANSACTION_TIMEOUT_MS.max) throw invalidArgument('timeout', timeout, "at most '10m'")
+  return { ...definition, isTransaction: true, reserveForMs: reserveForMsOf(reserveFor) }
+}
+
+function bodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
+  const [options, body] = optionsAndBody<StepOptions>(rest)
+  expectStepName(name)
+  expectOptions(options, STEP_OPTION_TYPES)
+  expectArgument('the body', body, 'a function')
+  return taskDefinitionOf(name, options, body)
+}
+
+function expectStepName(name: unknown): void {
+  const isValid = typeof name === 'string' && name !== '' && name.length <= NAME_LENGTH_MAX && name.isWellFormed()
+  if (isValid && !name.includes('#')) return
+  throw invalidArgument('the name', name, `1 to ${NAME_LENGTH_MAX} characters other than "#"`)
+}
+
+function quoted(name: unknown): string {
+  return typeof name === 'string' ? `'${name.slice(0, NAME_LENGTH_MAX)}'` : '…'
+}

@@ -1,0 +1,70 @@
+import type { JournalStep, JournalTurn } from '../../../model/workflow/types.js'
+
+const STEPS_SHOWN = 4
+const NOUNS: Partial<Record<JournalStep['type'], string>> = { step: 'inline step', child: 'child run' }
+const ENDINGS = { returned: 'a return', failed: 'a failure', continued: 'continueAsNew' }
+const ADVICE =
+  'If the code has changed, roll it back or guard the change with ctx.patched; otherwise move clocks, random values and I/O into steps'
+
+/**
+ * Compares a replayed turn with the recorded one, and describes the difference if there is one. The turns must ask for
+ * the same set of steps. Running unknown steps and ignoring missing ones would make a renamed charge happen twice.
+ */
+export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const missing = stepsNotIn(replayed, recorded)
+  const added = stepsNotIn(recorded, replayed)
+  if (missing.length + added.length === 0 && recorded.ending === replayed.ending) return null
+  const isSameEnding = recorded.ending === replayed.ending
+  const hasOtherArguments = (step: JournalStep) => missing.some((other) => describe(other) === describe(step))
+  const before = listOf(missing.map(describe), isSameEnding ? undefined : recorded.ending)
+  const now = listOf(
+    added.map((step) => describe(step) + (hasOtherArguments(step) ? ' with other arguments' : '')),
+    isSameEnding ? undefined : replayed.ending,
+  )
+  const isPartial = missing.length < recorded.steps.length
+  return divergence(
+    recorded,
+    `the journal has ${before}, but the code asks for ${now}${isPartial ? ' (equal steps are left out)' : ''}`,
+  )
+}
+
+/** Builds the message for a replay that went wrong in the given turn. */
+export function divergence({ outcome, steps }: JournalTurn, difference: string): string {
+  const place = outcome ? `after ${outcome.step}` : 'at its start'
+  // A restart takes back the turn that asked for the named step, so one of this turn's own steps repeats the least.
+  const from = outcome ? ` from ${steps[0]?.name ?? outcome.step}` : ''
+  return `the function has diverged ${place}: ${difference}. ${ADVICE}, and restart the run${from}`
+}
+
+/** Describes the fault of a replay without the advice for a run that is stuck on it. */
+export function differenceIn({ error }: { readonly error: unknown }): string {
+  return (error as Error).message.split(`. ${ADVICE}`)[0]!
+}
+
+/** Takes the message of a divergence apart again, for the console. Returns null if it is not a comparison of steps. */
+export function parseDivergence(message: string): { where: string; recorded: string; replayed: string } | null {
+  const pattern = /^the function has diverged (.+?): the journal has (.+), but the code asks for (.+)\. If the code/s
+  const [, where, recorded, replayed] = pattern.exec(message) ?? []
+  return where === undefined ? null : { where, recorded: recorded!, replayed: replayed! }
+}
+
+/** Returns the steps of `turn` that `other` lacks. */
+function stepsNotIn(other: JournalTurn, turn: JournalTurn): JournalStep[] {
+  const known = new Set(other.steps.map(identityOf))
+  return turn.steps.filter((step) => !known.has(identityOf(step)))
+}
+
+function identityOf(step: JournalStep): string {
+  return `${describe(step)} ${step.hash}`
+}
+
+function describe({ type, name, compensates, isTransaction }: JournalStep): string {
+  const noun = isTransaction ? 'transaction' : (NOUNS[type] ?? type)
+  return `the ${noun} ${name}${compensates === undefined ? '' : ` to undo ${compensates}`}`
+}
+
+function listOf(steps: readonly string[], ending: JournalTurn['ending']): string {
+  const more = steps.length > STEPS_SHOWN ? [`${steps.length - STEPS_SHOWN} more`] : []
+  const parts = [...steps.slice(0, STEPS_SHOWN), ...more, ...(ending ? [ENDINGS[ending]] : [])]
+  return parts.length === 0 ? 'nothing' : parts.join(', ')
+}

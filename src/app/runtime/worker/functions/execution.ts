@@ -1,0 +1,390 @@
+import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
+import type { Logger } from '../../../../common/base/ports.js'
+import type { Handler } from '../../../model/entity/definition.js'
+import { messageOf } from '../../../model/entity/outcome.js'
+import { copyIntoRun } from '../../../model/workflow/builder.js'
+import { sizeOf } from '../../../model/workflow/commands.js'
+import { describeFailure, messageWithMembers } from '../../../model/workflow/failure.js'
+import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/functions/journal.js'
+import type { TurnActions } from '../../../model/workflow/functions/protocol.js'
+import { FUNCTION_NAME } from '../../../model/workflow/functions/reducers.js'
+import { journalTurnOf } from '../../../model/workflow/functions/reports.js'
+import { StepFailedError } from '../../../model/workflow/functions/step-failed-error.js'
+import { invalid, isAction, type NodeSpec, nodeNames } from '../../../model/workflow/graph.js'
+import {
+  COLLECTED_BYTES_MAX,
+  cloneRunValue,
+  encodeRunValue,
+  type ValueKey,
+} from '../../../model/workflow/large-values.js'
+import { MESSAGE_BYTES_MAX } from '../../../model/workflow/outbox-room.js'
+import { type Ending, errorKindOf } from '../../../model/workflow/run.js'
+import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/task.js'
+import type { JournalOutcome, JournalTurn, StepError } from '../../../model/workflow/types.js'
+import { type AskedStep, type ContextTarget, createContext } from './context.js'
+import { divergence, divergenceOf } from './divergence.js'
+import { afterMicrotasks } from './microtasks.js'
+import { OutgoingValues } from './outgoing-values.js'
+import { StepPromise } from './step-promise.js'
+import { hashOf } from './value-hash.js'
+
+/** What a node takes in the run's state, apart from its name and spec. */
+const NODE_BYTES = 200
+/** The results of all inline steps that can run at once fit into a run if none is larger than this. */
+const COMPENSATED_BYTES_MAX = 2 * 1024
+/** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
+const CONTINUE_MARK = '#continueAsNew'
+const BRANCH_ADVICE =
+  'await every branch, as in await Promise.all(items.map(async …)) instead of items.forEach(async …)'
+const OUTSIDE_ADVICE =
+  'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
+
+/** A function and the input of one round. */
+export interface FunctionCall {
+  readonly handler: Handler
+  readonly workflow: string
+  readonly runId: string
+  readonly input: unknown
+  /** Whether an uncaught `StepFailedError` fails the run. */
+  readonly failsOnUncaught: boolean
+  readonly logger: Logger
+  /** Where the function's large arguments and results are stored. A mere replay does not need it. */
+  readonly valueScope?: ValueKey
+  /** Replaces a `LargeValue` in an outcome with its content. Without it, a journal must hold the values themselves. */
+  readonly loadOutcome?: (outcome: JournalOutcome) => Promise<JournalOutcome>
+}
+
+/** Why an execution cannot continue. The turn in which a fault occurs is never committed. */
+export interface Fault {
+  readonly type: 'misuse' | 'diverged' | 'threw'
+  readonly error: unknown
+  /** The step whose failure the function has not caught. */
+  readonly uncaughtStep?: string
+}
+
+interface OpenStep {
+  readonly body: TaskDefinition | undefined
+  readonly signal: string | undefined
+  readonly isAction: boolean
+  readonly promise: StepPromise
+}
+
+/** An error of the function's author that is found by the runtime, so its own stack trace would say nothing. */
+export function faultError(name: 'DivergenceError' | 'DurableFunctionError', message: string): Error {
+  return Object.assign(new Error(message), { name, stack: undefined })
+}
+
+/**
+ * One call of a durable function. It does no I/O and reads no clock.
+ *
+ * Each turn delivers exactly one outcome and ends when the microtask queue is empty. The function's promises therefore
+ * settle in the same order live and in replay, which makes `Promise.all`, `race` and shared variables deterministic.
+ *
+ * To suspend the function, drop the execution. Rejecting its promises would run `catch` and `finally` blocks.
+ */
+export class Execution implements ContextTarget {
+  readonly runId: string
+  nowMs = 0
+  hasStarted = false
+  /** The total size of the outcomes that the function has received. */
+  bytes = 0
+  ending: Ending | null = null
+  fault: Fault | null = null
+  /** Called for a fault that occurs between two turns. */
+  onFault: (fault: Fault) => void = () => {}
+  readonly outgoing: OutgoingValues
+  readonly loadOutcome: FunctionCall['loadOutcome']
+  readonly #call: FunctionCall
+  /** The steps whose outcomes the function has not received, by name. */
+  readonly #open = new Map<string, OpenStep>()
+  readonly #awaitedSignals = new Set<string>()
+  /** For each name, the last wait that has received a signal. */
+  readonly #servedWaits = new Map<string, StepPromise>()
+  readonly #calledCallbacks = new WeakSet<object>()
+  readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
+  readonly #patches = new Map<string, boolean>()
+  /** The errors that steps were rejected with. Only these, and not ones that the function has made, name a step. */
+  readonly #stepErrors = new WeakSet<object>()
+  #stepCount = 0
+  #turn: TurnActions | null = null
+  /** The journal's version of the current turn, or null if the turn is live. */
+  #recorded: JournalTurn | null = null
+  /** The value that `ctx.continueAsNew` has returned. */
+  #continuation: Ending | null = null
+
+  constructor(call: FunctionCall) {
+    this.#call = call
+    this.runId = call.runId
+    this.outgoing = new OutgoingValues(call.valueScope ?? [])
+    this.loadOutcome = call.loadOutcome
+  }
+
+  get log(): LeveledLogger {
+    const { logger, workflow, runId } = this.#call
+    return toLeveledLogger({
+      log: (level, message, fields) => {
+        if (this.#recorded === null) logger.log(level, message, { ...fields, workflow, runId })
+      },
+    })
+  }
+
+  isOpen(step: string): boolean {
+    return this.#open.has(step)
+  }
+
+  bodyOf(step: string): TaskDefinition | undefined {
+    return this.#open.get(step)?.body
+  }
+
+  /** Takes a live turn. Without an outcome, it calls the function. The result is meaningless if `fault` is then set. */
+  takeTurn(nowMs: number, outcome?: JournalOutcome): Promise<TurnActions> {
+    return this.#runTurn(Math.max(nowMs, this.nowMs), outcome, null)
+  }
+
+  /** Repeats a committed turn. Sets `fault` unless the function asks for the same steps. */
+  async replayTurn(recorded: JournalTurn): Promise<void> {
+    const turn = await this.#runTurn(recorded.at, recorded.outcome, recorded)
+    if (this.fault?.type === 'misuse') return
+    const difference =
+      this.fault === null
+        ? divergenceOf(recorded, journalTurnOf(recorded.at, turn))
+        : divergence(recorded, `the code now throws ${messageOf(this.fault.error)}`)
+    if (difference !== null) this.fault = { type: 'diverged', error: faultError('DivergenceError', difference) }
+  }
+
+  guard<T>(what: string, action: () => T): T | undefined {
+    if (this.#turn === null)
+      this.#misuse(`the function used ctx.${what} after awaiting something that is not a step; ${OUTSIDE_ADVICE}`)
+    if (this.fault !== null) return undefined
+    try {
+      return action()
+    } catch (error) {
+      this.#misuse(`ctx.${what}: ${messageOf(error)}`)
+      return undefined
+    }
+  }
+
+  addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
+    const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
+    if (partial.type === 'command') expectCommandFits(values.slice(1))
+    const name = this.#uniqueName(nodeNames([{ inputs: [], ...partial }])[0]!)
+    const compensated = partial.compensates === undefined ? undefined : this.#turn!.steps[partial.compensates]!.name
+    if (compensated !== undefined) this.#keepResultSmall(compensated)
+    // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
+    const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
+    const spec = { inputs: held.map((value) => ({ value })), ...partial }
+    const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
+    if (spec.compensates === undefined) this.#countStep()
+    if (spec.type === 'signal') this.#awaitSignal(spec.target)
+    this.#turn!.steps.push({ name, spec, bytes, ...(values.length > 0 && { hash: hashOf(values) }) })
+    const signal = spec.type === 'signal' ? spec.target : undefined
+    const promise = new StepPromise(this.#calledCallbacks)
+    if (spec.compensates === undefined) this.#open.set(name, { body, signal, isAction: isAction(spec), promise })
+    return { name, spec, promise }
+  }
+
+  indexInTurn(name: string): number {
+    return this.#turn!.steps.findLastIndex((step) => step.name === name)
+  }
+
+  patched(name: string): boolean {
+    if (!this.#patches.has(name)) this.#patches.set(name, this.#mark(name, true))
+    return this.#patches.get(name)!
+  }
+
+  shouldContinueAsNew(): boolean {
+    const isLong = 2 * this.#stepCount >= ROUND_STEPS_MAX || 2 * this.bytes >= ROUND_BYTES_MAX
+    if (!this.#patches.has(CONTINUE_MARK) && this.#mark(CONTINUE_MARK, isLong)) this.#patches.set(CONTINUE_MARK, true)
+    return this.#patches.has(CONTINUE_MARK)
+  }
+
+  continueAsNew(input: unknown): unknown {
+    for (const name of this.#servedWaits.keys()) this.#expectSignalSeen(name)
+    this.#continuation = this.#endingWith('continued', 'the input', input)
+    return this.#continuation
+  }
+
+  #runTurn(at: number, outcome: JournalOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {
+    const turn: TurnActions = { steps: [], patches: [] }
+    this.outgoing.beginTurn()
+    this.#turn = turn
+    this.#recorded = recorded
+    this.nowMs = at
+    if (outcome === undefined) this.#start()
+    else this.#deliver(outcome)
+    return new Promise((resolve) => {
+      afterMicrotasks(() => {
+        if (this.#continuation !== null && this.ending !== this.#continuation)
+          this.#misuse(
+            'the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)',
+          )
+        this.#expectProgress()
+        this.#checkEnding(turn)
+        this.#turn = null
+        this.#recorded = null
+        resolve(turn)
+      })
+    })
+  }
+
+  #start(): void {
+    const { handler, input } = this.#call
+    this.hasStarted = true
+    const call = async () => handler(createContext(this), cloneRunValue(input))
+    call().then(
+      (value) => this.#onReturn(value),
+      (error) => this.#onThrow(error),
+    )
+  }
+
+  /** The function gets a copy, so a class instance or a changed result behaves the same live as in replay. */
+  #deliver({ step, value, bytes, error }: JournalOutcome): void {
+    const open = this.#open.get(step)
+    this.#open.delete(step)
+    this.outgoing.closeStep(step)
+    this.bytes += bytes
+    if (open?.signal !== undefined) this.#awaitedSignals.delete(open.signal)
+    // A wait that has timed out has no bytes.
+    if (open?.signal !== undefined && bytes > 0) this.#servedWaits.set(open.signal, open.promise)
+    if (error === undefined) return open?.promise.settle('fulfilled', cloneRunValue(value))
+    const rejection = new StepFailedError(error)
+    this.#stepErrors.add(rejection)
+    open?.promise.settle('rejected', rejection)
+  }
+
+  #onReturn(value: unknown): void {
+    if (this.#turn === null) return this.#endOutsideTurn('returned')
+    try {
+      const isContinuation = this.#continuation !== null && value === this.#continuation
+      this.#end(isContinuation ? this.#continuation! : this.#endingWith('returned', 'the result', value))
+    } catch (error) {
+      this.#misuse(messageOf(error))
+    }
+  }
+
+  /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
+  #onThrow(error: unknown): void {
+    if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
+    // `Promise.any` wraps the failures of its steps.
+    const causes: unknown[] = error instanceof AggregateError ? error.errors : [error]
+    const isOfSteps = causes.length > 0 && causes.every((cause) => this.#stepErrors.has(cause as object))
+    const stepError = isOfSteps ? (causes.at(-1) as StepFailedError) : null
+    if (error instanceof NonRetryableError || (stepError !== null && this.#call.failsOnUncaught))
+      this.#end({ type: 'failed', error: stepErrorOf(stepError, error), value: undefined, bytes: 0 })
+    else this.fault ??= { type: 'threw', error, ...(stepError && { uncaughtStep: stepError.step }) }
+  }
+
+  #end(ending: Ending): void {
+    this.ending = ending
+    this.#turn!.ending = ending
+  }
+
+  #endOutsideTurn(how: string): void {
+    this.#misuse(`after awaiting something that is not a step, the function ${how}; ${OUTSIDE_ADVICE}`)
+  }
+
+  #endingWith(type: 'returned' | 'continued', what: string, value: unknown): Ending {
+    const [copy] = this.#copy(what, [value]) as unknown[]
+    return { type, ...this.outgoing.addEnding(type, what, copy) }
+  }
+
+  #expectProgress(): void {
+    if (this.ending === null && this.#open.size === 0)
+      this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
+  }
+
+  #checkEnding({ steps, ending }: TurnActions): void {
+    if (ending === undefined || ending.type === 'failed' || this.#recorded !== null) return
+    this.#checkBranches(new Set(steps.map(({ name }) => name)))
+    for (const [name, wait] of this.#servedWaits) {
+      if (wait.isIgnored) this.log.warn(`the function has returned, but ${ignoredSignal(name)}`)
+    }
+  }
+
+  /**
+   * A branch that waits for a step never continues once the function has returned. If it has asked for work in this very
+   * turn and awaits it, the function has forgotten the branch. An older step may belong to the loser of a race, and a
+   * timer or a callback to a timeout, so those are only logged.
+   */
+  #checkBranches(newSteps: ReadonlySet<string>): void {
+    const waiting = [...this.#open].filter(
+      ([name, { signal, promise }]) =>
+        signal === undefined && (newSteps.has(name) ? promise.isObserved : promise.isAwaited),
+    )
+    if (waiting.length === 0) return
+    const forgotten = waiting.find(([name, open]) => newSteps.has(name) && open.isAction && open.promise.isAwaited)
+    const [step] = forgotten ?? waiting[0]!
+    const problem = `the function has returned while a branch of it awaits the step ${step}`
+    if (forgotten !== undefined) return this.#misuse(`${problem}, and would never continue; ${BRANCH_ADVICE}`)
+    this.log.warn(`${problem}, and will not continue; unless it has lost a race, ${BRANCH_ADVICE}`)
+  }
+
+  #misuse(message: string): void {
+    if (this.fault !== null) return
+    this.fault = { type: 'misuse', error: faultError('DurableFunctionError', message) }
+    if (this.#turn === null) this.onFault(this.fault)
+  }
+
+  /** Returns `liveAnswer` in a live turn, and what the journal says in a replayed one. Marks the turn if that is true. */
+  #mark(name: string, liveAnswer: boolean): boolean {
+    const isMarked = this.#recorded === null ? liveAnswer : this.#recorded.patches?.includes(name) === true
+    if (isMarked) this.#turn!.patches.push(name)
+    return isMarked
+  }
+
+  #copy(what: string, value: unknown): unknown {
+    return copyIntoRun(what, value, `${this.#call.workflow}/${this.runId}`)
+  }
+
+  #uniqueName(name: string): string {
+    const use = (this.#nameUses.get(name) ?? 0) + 1
+    this.#nameUses.set(name, use)
+    return use === 1 ? name : `${name}#${use}`
+  }
+
+  /** The run keeps the result for a compensation, and so could run out of room after the step has had its effect. */
+  #keepResultSmall(step: string): void {
+    const open = this.#open.get(step)!
+    if (open.body === undefined || open.body.isTransaction) return
+    this.#open.set(step, { ...open, body: { ...open.body, inlineBytesMax: COMPENSATED_BYTES_MAX } })
+  }
+
+  #countStep(): void {
+    this.#stepCount++
+    if (this.#recorded !== null || (this.#stepCount <= ROUND_STEPS_MAX && this.bytes <= ROUND_BYTES_MAX)) return
+    const problem = `the function has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
+    throw invalid(`${problem}; return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`)
+  }
+
+  /** A wait that has lost a race would otherwise take the next signal, and nobody would see it. */
+  #awaitSignal(name: string): void {
+    if (this.#awaitedSignals.has(name))
+      throw invalid('an earlier wait for this signal is still open; give it a timeout, or await its promise again')
+    this.#expectSignalSeen(name)
+    this.#awaitedSignals.add(name)
+  }
+
+  /** The function would otherwise go on to wait for a signal that has already come. */
+  #expectSignalSeen(name: string): void {
+    if (!this.#servedWaits.get(name)?.isIgnored) return
+    throw invalid(`${ignoredSignal(name)}; give that wait a timeout instead, or keep its promise and await it again`)
+  }
+}
+
+function ignoredSignal(name: string): string {
+  return `the signal ${name} went to an earlier wait that had lost a race, so the function has not seen it`
+}
+
+/** Unlike a task or child, an entity cannot load a large value, because its commands are synchronous. */
+function expectCommandFits(args: readonly unknown[]): void {
+  const bytes = encodeRunValue('the arguments', args, COLLECTED_BYTES_MAX).length
+  if (bytes <= MESSAGE_BYTES_MAX) return
+  const problem = `the arguments take ${bytes} bytes, but an entity command takes at most ${MESSAGE_BYTES_MAX}`
+  throw invalid(`${problem}; let a step put the data into a bucket (db.bucket) and pass its key, or pass a part of it`)
+}
+
+function stepErrorOf(stepError: StepFailedError | null, error: unknown): StepError {
+  const failure = describeFailure(stepError ?? error)
+  const kind = errorKindOf({ ...failure, name: stepError?.errorName ?? failure.name })
+  return { step: stepError?.step ?? FUNCTION_NAME, ...kind, message: messageWithMembers(failure) }
+}

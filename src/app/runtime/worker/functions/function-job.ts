@@ -1,0 +1,328 @@
+import { messageOf, RejectedError } from '../../../model/entity/outcome.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import { describeFailure } from '../../../model/workflow/failure.js'
+import type {
+  FaultReport,
+  FunctionReply,
+  FunctionReport,
+  FunctionStart,
+  FunctionWork,
+  TurnReport,
+} from '../../../model/workflow/functions/protocol.js'
+import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/task.js'
+import { logFieldsOf } from '../../base/log-fields.js'
+import type { HostReply, Job, Respond } from '../../base/messages.js'
+import { isMissingRow } from '../../storage/journal-reader.js'
+import { valueScopeOf } from '../../storage/values/run-values.js'
+import type { PendingValue } from '../../storage/values/storage.js'
+import type { WorkerJob } from '../execution.js'
+import { type Fault, faultError } from './execution.js'
+import type { ExecutionCache } from './execution-cache.js'
+import { type InlineResult, InlineSteps, type InlineStepsHost, RESULTS_BYTES_TARGET } from './inline-steps.js'
+import { JournaledExecution } from './journaled-execution.js'
+import { microtasksDrained } from './microtasks.js'
+
+/** After this time, a job starts no more steps if other jobs wait for its slot. A busy loop would keep it forever. */
+const SLOT_SHARE_MS = 10_000
+/**
+ * Each attempt that blocks the event loop kills a host, and a deterministic function will block again. The second
+ * attempt is for a host that was merely starved of CPU time.
+ */
+const BLOCKED_ATTEMPTS_MAX = 2
+const NO_REPAIR =
+  'the function has already acted on this failure, so a retry of the step would not help; restart the run from that step, catch the error, or cancel the run'
+
+/** What a function's job needs of its `Worker`. */
+export interface FunctionHost extends InlineStepsHost {
+  readonly executions: ExecutionCache<JournaledExecution>
+  readonly isDraining: boolean
+  hasWaitingJobs(task: string): boolean
+  /** Tells the run's owner that this worker no longer has the job. */
+  drop(job: WorkerJob): void
+}
+
+/**
+ * Runs a durable function on a worker until it has nothing to do there (decision 0083).
+ *
+ * The job repeats one cycle: it takes a turn for each outcome at hand, reports the turns, and starts the inline steps
+ * that the reply lists. No step therefore starts before the turn that asked for it is committed. The result of an inline
+ * step is delivered at once and reported together with its turn, so a sequence of steps costs one commit each.
+ */
+export class FunctionJob implements WorkerJob {
+  readonly job: Job
+  readonly serial: number
+  readonly waitingOwners = new Map<object, Respond>()
+  readonly progress = undefined
+  isStopped = false
+  readonly #host: FunctionHost
+  readonly #task: TaskDefinition
+  readonly #start: FunctionStart
+  readonly #steps: InlineSteps
+  readonly #cacheKey: string
+  #function!: JournaledExecution
+  #work: FunctionWork
+  #sequence = 0
+  #startedMs = 0
+  /** The job starts no more steps, and ends once its running steps have. */
+  #isLeaving = false
+  #isCancelled = false
+  /** The run has refused a turn that the execution has taken. */
+  #isStale = false
+  #hasAbandonedSteps = false
+  #isWoken = false
+  #onWake = () => {}
+
+  constructor(host: FunctionHost, task: TaskDefinition, job: Job, serial: number) {
+    this.job = job
+    this.serial = serial
+    this.#host = host
+    this.#task = task
+    this.#start = decode(job.args)
+    this.#work = { ready: this.#start.ready, attempts: [], isStopping: false }
+    this.#steps = new InlineSteps(host, job, () => this.#onWake())
+    this.#cacheKey = `${job.type}/${job.id}/${job.jobId.startedAt}.${this.#start.round}`
+  }
+
+  async run(): Promise<void> {
+    if (this.isStopped) return
+    this.#startedMs = this.#host.ports.clock.monotonicMs()
+    await this.#failOnError(() => this.#load())
+    while (!this.isStopped) {
+      this.#updateSteps()
+      if (this.#mustWait()) await new Promise<void>((resolve) => (this.#onWake = resolve))
+      // Step bodies share the microtask queue with the function, so they must be idle before a turn begins.
+      if (this.#steps.isRunning) await microtasksDrained()
+      if (!this.isStopped) await this.#cycle()
+    }
+  }
+
+  /** The run has new work for this job. */
+  wake(): void {
+    this.#isWoken = true
+    this.#onWake()
+  }
+
+  cancel(): void {
+    if (this.#isCancelled) return
+    this.#isCancelled = true
+    this.#isLeaving = true
+    this.#steps.cancel()
+  }
+
+  interrupt(): void {
+    if (this.isStopped) return
+    this.abort('the host is shutting down')
+    this.#host.report(this, { type: 'interrupted' }, 0)
+  }
+
+  abort(reason: string): void {
+    this.#steps.abort(reason)
+    this.stop()
+  }
+
+  stop(): void {
+    if (this.isStopped) return
+    this.isStopped = true
+    this.#function?.attach(null)
+    this.#host.onStopped(this)
+    this.#onWake()
+  }
+
+  get #fault(): Fault | null {
+    return this.#function.execution.fault
+  }
+
+  /** Brings a cached or new execution up to the end of the journal. */
+  async #load(): Promise<void> {
+    const { entries } = this.#start
+    const cached = entries === 0 ? undefined : await this.#host.executions.take(this.#cacheKey)
+    const isUsable = cached !== undefined && cached.entries <= entries && cached.execution.fault === null
+    if (!isUsable) return this.#resume(this.#newExecution())
+    // In development, a new execution only checks the journal. The cached one goes on, because only it has the variables
+    // that step bodies have assigned, and a later replay can then expose those.
+    if (this.#host.ports.checksReplay) {
+      await this.#resume(this.#newExecution())
+      if (this.#fault !== null || this.isStopped) return
+      this.#function.attach(null)
+    }
+    await this.#resume(cached)
+  }
+
+  async #resume(execution: JournaledExecution): Promise<void> {
+    const { entries } = this.#start
+    this.#function = execution
+    this.#function.attach({
+      watchdogJob: { name: this.job.name, host: this.#host.name, maxAttempts: BLOCKED_ATTEMPTS_MAX },
+      isWanted: () => !this.isStopped,
+      onFault: () => this.wake(),
+      load: (reference) => this.#host.values.loadDecoded(reference, valueScopeOf(this.job), () => !this.isStopped),
+      store: (values) => this.#store(values),
+    })
+    if (this.#isCancelled || this.isStopped) return
+    try {
+      await this.#function.catchUp(entries)
+    } catch (error) {
+      if (!isMissingRow(error)) throw error
+      // The job may have overtaken the commit of the last entries. The reply to a report waits for that commit.
+      await this.#exchange({ entries, results: [], turns: [], state: 'busy' })
+      if (!this.isStopped) await this.#function.catchUp(entries)
+    }
+  }
+
+  #newExecution(): JournaledExecution {
+    const { ports, app } = this.#host
+    const { type, id, shard, jobId } = this.job
+    const { input, round, failsOnUncaught } = this.#start
+    const call = {
+      handler: this.#task.handler,
+      workflow: type,
+      runId: id,
+      input,
+      failsOnUncaught,
+      logger: ports.logger,
+      valueScope: valueScopeOf(this.job),
+    }
+    const journal = { run: { shard: [app, type, shard] as const, id }, startedAt: jobId.startedAt, round }
+    return new JournaledExecution(ports, call, journal, logFieldsOf(this.job))
+  }
+
+  async #store(values: readonly PendingValue[]): Promise<void> {
+    // The job may have overtaken the commit that starts its run, and a sweep would delete the values of a missing run.
+    if (this.#sequence === 0)
+      await this.#exchange({ entries: this.#start.entries, results: [], turns: [], state: 'busy' })
+    await Promise.all(values.map((value) => this.#host.values.store(value, () => !this.isStopped)))
+  }
+
+  #updateSteps(): void {
+    const { attempts, isStopping } = this.#work
+    const { execution } = this.#function
+    if (isStopping) this.cancel()
+    this.#steps.keepOnly(attempts)
+    // A job that has not reported yet must do some work, or else a run could be passed around without progress.
+    this.#isLeaving ||= this.#fault !== null || (this.#sequence > 0 && this.#shouldYield())
+    if (!this.#isLeaving) this.#steps.start(attempts, (step) => execution.bodyOf(step)!)
+  }
+
+  #shouldYield(): boolean {
+    if (this.#host.isDraining) return true
+    const elapsedMs = this.#host.ports.clock.monotonicMs() - this.#startedMs
+    return elapsedMs > SLOT_SHARE_MS && this.#host.hasWaitingJobs(this.job.task)
+  }
+
+  #mustWait(): boolean {
+    if (!this.#steps.isRunning || this.#steps.hasResults || this.#isWoken || this.#fault?.type === 'misuse')
+      return false
+    return this.#fault !== null || this.#isCancelled || this.#isStale || this.#work.ready.length === 0
+  }
+
+  async #cycle(): Promise<void> {
+    this.#isWoken = false
+    const entries = this.#sequence === 0 ? this.#start.entries : this.#function.entries
+    const results = this.#steps.takeResults()
+    const turns = (await this.#failOnError(() => this.#takeTurns(results))) ?? []
+    // A step that uses the function's `ctx` waits forever for the result.
+    if (this.#fault?.type === 'misuse' && this.#steps.isRunning) {
+      this.#hasAbandonedSteps = true
+      this.#steps.abort('the function has failed')
+    }
+    const state = this.#stateAfter(turns)
+    const fault =
+      state === 'leaving' && this.#fault !== null && !this.#isCancelled ? await this.#faultReport() : undefined
+    const report = { entries, results: results.map((result) => result.report), turns, state, ...(fault && { fault }) }
+    const exchanged = this.#exchange(report)
+    if (state !== 'busy') this.#host.executions.expect(this.#cacheKey, exchanged)
+    await exchanged
+  }
+
+  async #takeTurns(results: readonly InlineResult[]): Promise<TurnReport[]> {
+    if (this.#isCancelled || this.#isStale || this.#fault !== null) return []
+    // A turn may be as large as a result, and both must fit into one message.
+    if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
+    const early = results.flatMap(({ success }) => success ?? [])
+    const deliveries = [...(this.#function.execution.hasStarted ? [] : [undefined]), ...this.#work.ready, ...early]
+    return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())
+  }
+
+  #stateAfter(turns: readonly TurnReport[]): FunctionReport['state'] {
+    if (this.#steps.isRunning || this.#steps.hasResults) return 'busy'
+    // The repair of a fault is worked out from the journal, so the turns before it are committed first.
+    if (this.#fault !== null) return turns.length > 0 ? 'busy' : 'leaving'
+    return this.#isLeaving ? 'leaving' : 'idle'
+  }
+
+  async #faultReport(): Promise<FaultReport> {
+    const { type, error, uncaughtStep } = this.#fault!
+    const { random, checksReplay, metrics, clock } = this.#host.ports
+    const { attempt, task, type: workflow, id } = this.job
+    const repair =
+      uncaughtStep === undefined ? null : await this.#failOnError(() => this.#function.findRepair(uncaughtStep))
+    const cause = type === 'threw' ? describeThrown(error) : (error as Error).message
+    // Another attempt may run on other code, which is no help against an uncaught failure, or in development.
+    const maxAttempts = uncaughtStep !== undefined || checksReplay ? 1 : this.#task.maxAttempts
+    if (uncaughtStep === undefined) {
+      const message = `the function of ${workflow}/${id} failed, attempt ${attempt}${attempt < maxAttempts ? '' : ', giving up'}`
+      this.#function.logError(`${message}: ${cause}`, type === 'threw' ? { error } : {})
+      metrics?.onTaskAttempt(task, 'failed', clock.monotonicMs() - this.#startedMs)
+    }
+    return {
+      type: 'failed',
+      error: uncaughtStep === undefined ? cause : `${uncaughtStep} has failed, and ${NO_REPAIR}: ${cause}`,
+      failure: describeFailure(error),
+      maxAttempts,
+      delayMs: retryDelayMs(this.#task.backoff, attempt, random.next()),
+      isDefinite: true,
+      ...(repair && { uncaught: repair }),
+      ...(this.#hasAbandonedSteps && { abandonsSteps: true }),
+    }
+  }
+
+  /** Sends a report, and acts on its reply. */
+  async #exchange(content: Pick<FunctionReport, 'entries' | 'results' | 'turns' | 'state' | 'fault'>): Promise<void> {
+    if (this.isStopped) return this.#steps.resend(content.results)
+    this.#sequence++
+    const { job, serial } = this
+    const args = encode({
+      jobId: job.jobId,
+      host: this.#host.name,
+      serial,
+      claimId: this.#start.claimId,
+      sequence: this.#sequence,
+      ...content,
+    } satisfies FunctionReport)
+    const response = await new Promise<HostReply>((resolve) => this.#host.sendReport(job, args, resolve))
+    const [encoded] = response.type === 'outcomes' ? response.outcomes : []
+    const reply = encoded && decode<FunctionReply>(encoded)
+    const isInStep = reply?.entries === content.entries + content.turns.length
+    if (reply === undefined || reply.work === null) return this.#end(isInStep && reply.isSuspended === true)
+    this.#work = reply.work
+    if (isInStep) return
+    this.#isStale = true
+    this.#isLeaving = true
+    // What the execution has done after the refused turn does not count, not even a fault.
+    this.#function.execution.fault =
+      reply.refusal === undefined ? null : { type: 'threw', error: faultError('DurableFunctionError', reply.refusal) }
+  }
+
+  #end(isSuspended: boolean): void {
+    const isCurrent = isSuspended && !this.#isStale && !this.#isCancelled && this.#fault === null
+    this.abort('the job of the function has ended')
+    if (isCurrent) this.#host.executions.put(this.#cacheKey, this.#function)
+    this.#host.drop(this)
+  }
+
+  /** Turns a failure to read the journal into a failed attempt of the function. */
+  async #failOnError<T>(action: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await action()
+    } catch (error) {
+      this.#function.execution.fault ??= { type: 'threw', error }
+      return undefined
+    }
+  }
+}
+
+/** Adds a hint for `RejectedError`, which fails an entity's command but leaves a run stuck. */
+function describeThrown(error: unknown): string {
+  const advice = error instanceof RejectedError ? '; to fail the run, throw NonRetryableError instead' : ''
+  return messageOf(error) + advice
+}

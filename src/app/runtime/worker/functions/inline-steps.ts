@@ -1,0 +1,168 @@
+import { decode, encode } from '../../../model/entity/values.js'
+import type { StoredOutcome } from '../../../model/workflow/functions/journal.js'
+import type { InlineAttempt } from '../../../model/workflow/functions/protocol.js'
+import { isNotice, type JobOutcome } from '../../../model/workflow/jobs.js'
+import type { TaskDefinition } from '../../../model/workflow/task.js'
+import type { Job, Respond } from '../../base/messages.js'
+import { type ExecutionHost, JobExecution, jobReportOf, type WorkerJob } from '../execution.js'
+import { transactionTask } from './transaction-step.js'
+
+/** How many inline steps of one run execute at once. */
+const RUNNING_MAX = 100
+/** A report takes results up to this size, or a single larger one. */
+export const RESULTS_BYTES_TARGET = 128 * 1024
+const NO_ARGUMENTS = encode([]).slice()
+
+/** The end of an attempt, which the run has not recorded yet. */
+export interface InlineResult {
+  /** An encoded `JobReport`. Encoding it at once keeps later changes to the value out of it. */
+  readonly report: Uint8Array
+  /** Set if the attempt has succeeded. */
+  readonly success: (StoredOutcome & { readonly isEarly: true }) | null
+  readonly key: string
+}
+
+export interface InlineStepsHost extends ExecutionHost {
+  /** The handlers that are still running although they were given up. The worker stops their timers when it closes. */
+  readonly orphans: Set<WorkerJob>
+  nextSerial(): number
+  /** Sends an encoded report to the current owner of a job's run, retrying until it is committed. */
+  sendReport(job: Job, args: Uint8Array, respond: Respond): void
+}
+
+/**
+ * Runs the inline steps of one job of a durable function. Each attempt is a `JobExecution`, like that of a task. Its
+ * outcome goes into the function's next report, whereas its notices and late results are sent like those of a task.
+ */
+export class InlineSteps implements ExecutionHost {
+  readonly ports: ExecutionHost['ports']
+  readonly app: string
+  readonly client: ExecutionHost['client']
+  readonly name: string
+  readonly outputChannel: ExecutionHost['outputChannel']
+  readonly values: ExecutionHost['values']
+  readonly runsInlineSteps = true
+  readonly #worker: InlineStepsHost
+  readonly #job: Job
+  readonly #onResult: () => void
+  readonly #running = new Map<string, JobExecution>()
+  /** The results that have not been sent, oldest first. */
+  readonly #results: InlineResult[] = []
+
+  constructor(worker: InlineStepsHost, job: Job, onResult: () => void) {
+    this.ports = worker.ports
+    this.app = worker.app
+    this.client = worker.client
+    this.name = worker.name
+    this.outputChannel = worker.outputChannel
+    this.values = worker.values
+    this.#worker = worker
+    this.#job = job
+    this.#onResult = onResult
+  }
+
+  get isRunning(): boolean {
+    return this.#running.size > 0
+  }
+
+  get hasResults(): boolean {
+    return this.#results.length > 0
+  }
+
+  /** Aborts the attempts that the run no longer waits for. */
+  keepOnly(attempts: readonly InlineAttempt[]): void {
+    if (!this.isRunning) return
+    const wanted = new Set(attempts.map(keyOf))
+    for (const [key, execution] of this.#running) {
+      if (wanted.has(key)) continue
+      this.#running.delete(key)
+      this.#giveUp(execution, 'the result of this step is no longer needed')
+    }
+  }
+
+  /** Starts the attempts that have not been started, as far as there is room. All earlier reports must be committed. */
+  start(attempts: readonly InlineAttempt[], bodyOf: (step: string) => TaskDefinition): void {
+    if (attempts.length === 0) return
+    const ended = new Set(this.#results.map(({ key }) => key))
+    // The attempt keeps the name of the function's job, by which the owner finds it if the watchdog kills this host.
+    const {
+      task: _task,
+      isSuspect: _isSuspect,
+      args: _args,
+      deferrals: _deferrals,
+      progress: _progress,
+      ...common
+    } = this.#job
+    for (const attempt of attempts) {
+      const key = keyOf(attempt)
+      if (this.#running.size >= RUNNING_MAX) return
+      if (this.#running.has(key) || ended.has(key)) continue
+      const { name: task, ...own } = attempt
+      const job = { task, isSuspect: false, args: NO_ARGUMENTS, ...common, ...own }
+      const body = bodyOf(task)
+      const definition = body.isTransaction ? transactionTask(this, body, job) : body
+      const execution = new JobExecution(this, definition, job, this.#worker.nextSerial())
+      this.#running.set(key, execution)
+      void execution.run()
+    }
+  }
+
+  takeResults(): InlineResult[] {
+    let bytes = 0
+    const firstExcess = this.#results.findIndex(({ report }, index) => {
+      bytes += report.length
+      return index > 0 && bytes > RESULTS_BYTES_TARGET
+    })
+    return this.#results.splice(0, firstExcess < 0 ? this.#results.length : firstExcess)
+  }
+
+  cancel(): void {
+    for (const execution of this.#running.values()) execution.cancel()
+  }
+
+  /** Gives up all attempts. Results that are at hand are still reported, so that their steps need not run again. */
+  abort(reason: string): void {
+    const running = [...this.#running.values()]
+    this.#running.clear()
+    for (const execution of running) this.#giveUp(execution, reason)
+    this.resend(this.#results.splice(0).map(({ report }) => report))
+  }
+
+  /** Sends results one by one, like those of tasks, because no report of the function will carry them. */
+  resend(reports: readonly Uint8Array[]): void {
+    for (const report of reports) this.#worker.sendReport(this.#job, report, () => {})
+  }
+
+  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
+    if (isNotice(outcome) || outcome.type === 'late') return this.#worker.report(execution, outcome, durationMs)
+    const { jobId, task: step } = execution.job
+    const key = keyOf(execution.job)
+    const report = encode(jobReportOf(this.name, execution, outcome, durationMs))
+    const success =
+      outcome.type === 'completed'
+        ? { step, node: jobId.node, value: copyOf(outcome.value), bytes: outcome.bytes, isEarly: true as const }
+        : null
+    // The names of steps may contain ids, and so are no labels for a metric.
+    this.ports.metrics?.onTaskAttempt(this.#job.task, outcome.type, durationMs)
+    this.#running.delete(key)
+    this.#results.push({ report, success, key })
+    this.#onResult()
+  }
+
+  onStopped(execution: WorkerJob): void {
+    this.#worker.orphans.delete(execution)
+  }
+
+  #giveUp(execution: JobExecution, reason: string): void {
+    if (!execution.isStopped) this.#worker.orphans.add(execution)
+    execution.abort(reason)
+  }
+}
+
+function copyOf(value: unknown): unknown {
+  return typeof value === 'object' ? decode(encode(value)) : value
+}
+
+function keyOf({ jobId }: Pick<InlineAttempt, 'jobId'>): string {
+  return `${jobId.node}.${jobId.jobNumber}`
+}

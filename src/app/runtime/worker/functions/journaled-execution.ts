@@ -1,0 +1,240 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { messageOf } from '../../../model/entity/outcome.js'
+import {
+  isWithdrawal,
+  type JournalEntry,
+  type JournalId,
+  type StoredOutcome,
+  validTurns,
+} from '../../../model/workflow/functions/journal.js'
+import type { TurnReport } from '../../../model/workflow/functions/protocol.js'
+import { journalTurnOf } from '../../../model/workflow/functions/reports.js'
+import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/large-values.js'
+import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
+import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
+import { rethrowExpiredScan } from '../../base/log.js'
+import type { AppPorts, HandlerScope, LogFields } from '../../base/ports.js'
+import { retryTransient } from '../../base/timing.js'
+import { readEntries, withValue } from '../../storage/journal-reader.js'
+import type { PendingValue } from '../../storage/values/storage.js'
+import { Execution, type Fault, type FunctionCall } from './execution.js'
+import { repairOf, replayTurns, verifyEnding } from './replay.js'
+
+/** A report takes no further turn once its turns have this size. */
+const TURNS_BYTES_TARGET = 64 * 1024
+const TURNS_PER_REPORT_MAX = 200
+/** The assumed size of a turn in the journal, apart from its steps and its outcome's value. */
+const TURN_BYTES = 256
+/** A large value counts this much less toward the limit of a round, because a replay reads only one at a time. */
+const LARGE_VALUE_DISCOUNT = 16
+/**
+ * A function rarely keeps all the large values that it has received, and one that the cache rejects must load them again
+ * after every wait. They therefore count for at most this share of the cache.
+ */
+const LARGE_VALUES_CACHE_SHARE = 1 / 4
+
+/** An outcome that the function can receive now. Undefined stands for the start of the function. */
+type Delivery = (StoredOutcome & { readonly isEarly?: true }) | undefined
+
+/** What a function's current job lends to its `JournaledExecution`. */
+export interface JobLink {
+  readonly watchdogJob: NonNullable<HandlerScope['job']>
+  isWanted(): boolean
+  onFault(): void
+  load(reference: LargeValue): Promise<unknown>
+  store(values: readonly PendingValue[]): Promise<void>
+}
+
+/**
+ * An `Execution` with its position in a journal. It reads the turns that it has missed from the store, and runs the
+ * function's code as a handler of the host. It can outlive a job in the `ExecutionCache`.
+ */
+export class JournaledExecution {
+  /** The length that the journal has once all turns of the execution are committed. */
+  entries = 0
+  readonly #ports: AppPorts
+  readonly #call: { -readonly [Name in keyof FunctionCall]: FunctionCall[Name] }
+  readonly #journal: JournalId
+  readonly #scope: { -readonly [Name in keyof HandlerScope]: HandlerScope[Name] }
+  #execution: Execution
+  #link: JobLink | null = null
+  #isInputLoaded = false
+  /** The size of each large value that the function has received, by its key. */
+  readonly #loaded = new Map<string, number>()
+
+  constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
+    const description = `the function of ${logFields.run}`
+    this.#ports = ports
+    this.#call = { ...call, loadOutcome: (outcome) => this.#loadOutcome(outcome) }
+    this.#journal = journal
+    this.#execution = this.#newExecution()
+    this.#scope = {
+      description,
+      logFields,
+      // Code between steps gets no more time from the watchdog than an entity's handler does.
+      timeoutMs: 0,
+      // Whether Node.js reports a rejection depends on real time, which a replay does not repeat.
+      onUnhandledRejection: (error) => logUnhandledRejection(ports.logger, description, error),
+    }
+  }
+
+  get execution(): Execution {
+    return this.#execution
+  }
+
+  get bytes(): number {
+    const largeBytes = [...this.#loaded.values()].reduce((sum, bytes) => sum + bytes, 0)
+    return this.#execution.bytes + Math.min(largeBytes, LARGE_VALUES_CACHE_SHARE * this.#ports.limits.executionBytesMax)
+  }
+
+  /** Pass null when the job ends. */
+  attach(link: JobLink | null): void {
+    this.#link = link
+    if (link !== null) this.#scope.job = link.watchdogJob
+  }
+
+  /**
+   * Loads a large input, and replays the journal up to the given length.
+   *
+   * @throws HoldfastError if the journal cannot be read.
+   */
+  async catchUp(entries: number): Promise<void> {
+    if (!this.#isInputLoaded && isLargeValue(this.#call.input)) this.#call.input = await this.#load(this.#call.input)
+    this.#isInputLoaded = true
+    if (this.entries === entries) return
+    let missed = await this.#read(this.entries, entries)
+    if (this.entries > 0 && missed.some(isWithdrawal)) {
+      missed = await this.#read(0, entries)
+      this.#execution = this.#newExecution()
+    }
+    const turns = validTurns(missed).map(([, turn]) => turn)
+    await this.#runUserCode(() => replayTurns(this.#execution, turns, this.#pause))
+    this.entries = entries
+  }
+
+  /**
+   * Takes a live turn for as many of the outcomes as fit into one report. A turn that has a fault is left out.
+   *
+   * @throws HoldfastError if the journal cannot be read.
+   */
+  async takeTurns(deliveries: readonly Delivery[], nowMs: () => number): Promise<TurnReport[]> {
+    const execution = this.#execution
+    const reports: TurnReport[] = []
+    const taken: JournalTurn[] = []
+    let bytes = 0
+    for (const delivery of deliveries.slice(0, TURNS_PER_REPORT_MAX)) {
+      if (execution.fault !== null || execution.ending !== null || bytes > TURNS_BYTES_TARGET) break
+      if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
+      const outcome = delivery?.isSpilled
+        ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
+        : delivery
+      const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
+      const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), loaded))
+      if (actions === undefined || execution.fault !== null) break
+      const at = execution.nowMs
+      if (this.#ports.checksReplay) {
+        taken.push({ ...journalTurnOf(at, actions), ...(outcome && { outcome }) })
+        if (actions.ending !== undefined && !(await this.#verify(taken))) break
+      }
+      if (execution.outgoing.pending.length > 0) await this.#storePending()
+      reports.push({
+        at,
+        ...actions,
+        ...(delivery && { node: delivery.node }),
+        ...(delivery?.isEarly && { isEarly: true }),
+      })
+      bytes += actions.steps.reduce(
+        (sum, step) => sum + step.bytes,
+        TURN_BYTES + (delivery?.isSpilled ? 0 : (delivery?.bytes ?? 0)),
+      )
+    }
+    this.entries += reports.length
+    return reports
+  }
+
+  /** See `repairOf`. All turns must be committed. */
+  async findRepair(step: string): ReturnType<typeof repairOf> {
+    const entries = await this.#read(0, this.entries)
+    return (await this.#runUserCode(() => repairOf(this.#call, { entries, step }, this.#pause))) ?? null
+  }
+
+  /** Replays the committed turns and the given ones, of which the last ends the function. */
+  async #verify(uncommitted: readonly JournalTurn[]): Promise<boolean> {
+    const execution = this.#execution
+    const committed = validTurns(await this.#read(0, this.entries)).map(([, turn]) => turn)
+    const round = { turns: [...committed, ...uncommitted], ending: execution.ending! }
+    const fault = await this.#runUserCode(() => verifyEnding(this.#call, round, this.#pause))
+    execution.fault ??= fault ?? null
+    return execution.fault === null
+  }
+
+  async #loadOutcome(outcome: JournalOutcome): Promise<JournalOutcome> {
+    const reference = outcome.value as LargeValue
+    const bytes = Math.ceil(reference.$largeValue.bytes / LARGE_VALUE_DISCOUNT)
+    return { ...outcome, value: await this.#load(reference), bytes }
+  }
+
+  async #load(reference: LargeValue): Promise<unknown> {
+    const value = await this.#requireLink().load(reference)
+    this.#loaded.set(nameOf(reference.$largeValue.key), reference.$largeValue.bytes)
+    return value
+  }
+
+  /** A result of this round that the function passes on unchanged has the same key, and is stored already. */
+  #storePending(): Promise<void> {
+    const values = this.#execution.outgoing.pending.splice(0)
+    return this.#requireLink().store(
+      values.filter(({ reference }) => !this.#loaded.has(nameOf(reference.$largeValue.key))),
+    )
+  }
+
+  #requireLink(): JobLink {
+    if (this.#link === null) throw new HoldfastError('CANCELLED', 'the job of the function has ended')
+    return this.#link
+  }
+
+  /** Logs in the function's scope, so that a deployed app labels the line with its run. */
+  logError(message: string, fields: Record<string, unknown> = {}): void {
+    const { userCode, logger } = this.#ports
+    userCode.runHandler(this.#scope, () => logger.log('error', message, fields))
+  }
+
+  #newExecution(): Execution {
+    const execution = new Execution(this.#call)
+    execution.onFault = (fault) => this.#onFault(fault)
+    return execution
+  }
+
+  #onFault({ error }: Fault): void {
+    if (this.#link !== null) this.#link.onFault()
+    else this.logError(`${this.#scope.description} was suspended, but ${messageOf(error)}`)
+  }
+
+  /** Returns undefined, and sets a fault, if the code has changed a built-in object. */
+  async #runUserCode<T>(action: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await callHandler(this.#ports, this.#scope, action)
+    } catch (error) {
+      this.#execution.fault ??= { type: 'threw', error }
+      return undefined
+    }
+  }
+
+  #read(from: number, to: number): Promise<JournalEntry[]> {
+    return this.#retry(() => readEntries(this.#ports.db, this.#journal, { from, to }))
+  }
+
+  #retry<T>(read: () => Promise<T>): Promise<T> {
+    return retryTransient(
+      this.#ports,
+      () => this.#link?.isWanted() === true,
+      () => read().catch(rethrowExpiredScan),
+    )
+  }
+
+  readonly #pause = () => new Promise<void>((resolve) => this.#ports.clock.defer(resolve))
+}
+
+function nameOf(key: ValueKey): string {
+  return JSON.stringify(key)
+}

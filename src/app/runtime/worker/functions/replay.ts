@@ -1,0 +1,86 @@
+/** Replays the journal of a durable function. A replay has no effects, because it never calls the body of a step. */
+
+import { isEqualValue } from '../../../model/entity/equality.js'
+import { type JournalEntry, validTurns } from '../../../model/workflow/functions/journal.js'
+import { isLargeValue } from '../../../model/workflow/large-values.js'
+import type { Ending } from '../../../model/workflow/run.js'
+import type { Journal, JournalTurn } from '../../../model/workflow/types.js'
+import { divergence } from './divergence.js'
+import { Execution, type Fault, type FunctionCall, faultError } from './execution.js'
+
+/** A long replay lets the event loop run after this many turns. Otherwise its host would miss pings. */
+const TURNS_PER_SLICE = 200
+/** `verifyEnding` repeats a short journal, so that even a coin toss is unlikely to go unnoticed. */
+const VERIFICATION_MAX = { replays: 16, turns: 256 }
+
+/** Lets the event loop run. */
+export type Pause = () => Promise<void>
+
+/** Replays turns until one of them has a fault. */
+export async function replayTurns(execution: Execution, turns: readonly JournalTurn[], pause: Pause): Promise<void> {
+  for (const [index, turn] of turns.entries()) {
+    if (execution.fault !== null) return
+    // Large values are loaded one at a time, so that a replay holds only what the function keeps.
+    const loaded = isLargeValue(turn.outcome?.value) ? await execution.loadOutcome?.(turn.outcome) : undefined
+    await execution.replayTurn(loaded === undefined ? turn : { ...turn, outcome: loaded })
+    if ((index + 1) % TURNS_PER_SLICE === 0) await pause()
+  }
+}
+
+export async function replay(call: FunctionCall, turns: readonly JournalTurn[], pause: Pause): Promise<Execution> {
+  const execution = new Execution(call)
+  await replayTurns(execution, turns, pause)
+  return execution
+}
+
+/** Returns the fault with which the code fails to replay a journal, or null if it can continue the run. */
+export async function replayJournal(
+  code: Pick<FunctionCall, 'handler' | 'logger' | 'loadOutcome'>,
+  { workflow, id, input, turns }: Journal,
+  pause: Pause,
+): Promise<Fault | null> {
+  // The run's `onFailure` matters only for a turn that has ended with a failure.
+  const failsOnUncaught = turns.at(-1)?.ending === 'failed'
+  const execution = await replay({ ...code, workflow, runId: id, input, failsOnUncaught }, turns, pause)
+  return execution.fault
+}
+
+/** Replays a whole round, and returns a fault unless the function ends in the same way. */
+export async function verifyEnding(
+  call: FunctionCall,
+  { turns, ending }: { turns: readonly JournalTurn[]; ending: Ending },
+  pause: Pause,
+): Promise<Fault | null> {
+  const replays = Math.min(VERIFICATION_MAX.replays, Math.ceil(VERIFICATION_MAX.turns / turns.length))
+  for (let count = 0; count < replays; count++) {
+    const execution = await replay(call, turns, pause)
+    if (execution.fault !== null) return execution.fault
+    if (isEqualValue(execution.ending!.value, ending.value)) continue
+    const causes = 'the time, a random value or a variable that a step has assigned'
+    const message = divergence(turns.at(-1)!, `a replay returns another value, which may depend on ${causes}`)
+    return { type: 'diverged', error: faultError('DivergenceError', message) }
+  }
+  return null
+}
+
+/**
+ * Finds out how the failure of a step, which the function has thrown, can be taken back so that a retry helps. Returns
+ * null if it cannot.
+ *
+ * In `await a; await b`, the failure of `b` may have been delivered long before it was thrown. That turn can be
+ * withdrawn if it asked for no step and the rest of the journal replays without it. After
+ * `catch { await refund(); throw error }` it cannot, because a retry must not go on as if nothing had been refunded.
+ */
+export async function repairOf(
+  call: FunctionCall,
+  { entries, step }: { entries: readonly JournalEntry[]; step: string },
+  pause: Pause,
+): Promise<{ step: string; withdraws?: number } | null> {
+  const turns = validTurns(entries)
+  const [withdraws, delivery] = turns.find(([, turn]) => turn.outcome?.step === step) ?? []
+  if (withdraws === undefined) return { step }
+  if (delivery!.steps.length > 0) return null
+  const others = turns.filter(([index]) => index !== withdraws).map(([, turn]) => turn)
+  const trial = await replay(call, others, pause)
+  return trial.fault === null ? { step, withdraws } : null
+}

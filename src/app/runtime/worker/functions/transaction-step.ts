@@ -1,0 +1,66 @@
+/** The worker's side of transaction steps (decision 0093). */
+import { outsideTransaction } from '../../../../client/transactions/callback-scope.js'
+import type { Transaction } from '../../../../client/transactions/types.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { Handler } from '../../../model/entity/definition.js'
+import { BuiltInGuard } from '../../../model/entity/isolation/built-ins.js'
+import { encode } from '../../../model/entity/values.js'
+import { intentKey } from '../../../model/workflow/functions/intents.js'
+import { cloneRunValue } from '../../../model/workflow/large-values.js'
+import type { SizedValue } from '../../../model/workflow/run.js'
+import type { TaskDefinition } from '../../../model/workflow/task.js'
+import type { TaskContext } from '../../../model/workflow/task-types.js'
+import { UnstorableResultError } from '../../base/isolation.js'
+import type { Job } from '../../base/messages.js'
+import { toRunValue, valueScopeOf } from '../../storage/values/run-values.js'
+import { expectOwnResult } from '../call-task.js'
+import { CommittedResult, type ExecutionHost, unstorableMessage } from '../execution.js'
+
+/** Returns a task that runs the handler of `step` as the callback of a transaction, unless that has committed before. */
+export function transactionTask(host: ExecutionHost, step: TaskDefinition, job: Job): TaskDefinition {
+  const { type, shard, id, jobId } = job
+  const intentId = { run: { shard: [host.app, type, shard] as const, id }, ...jobId }
+  const resultKey = intentKey(intentId, 'result')
+
+  async function runOnce(tx: Transaction, context: TaskContext): Promise<SizedValue> {
+    // The commit validates these reads, so it fails if the step has ended or another worker has committed since.
+    const [intent, earlier] = await tx.getMany([intentKey(intentId, 'intent'), resultKey])
+    if (earlier !== undefined) return earlier as SizedValue
+    if (intent === undefined) throw new HoldfastError('CANCELLED', 'the step has ended, so nothing was written')
+    const value = await callBody(step.handler, tx)
+    const { pending, ...result } = storableResult(value, context, job)
+    if (pending !== undefined) await outsideTransaction(() => host.values.store(pending, () => !context.signal.aborted))
+    tx.put(resultKey, encode(result), { codec: 'msgpack', raw: true })
+    return result
+  }
+
+  async function handler(context: TaskContext): Promise<CommittedResult> {
+    const options = { timeout: step.timeoutMs, reserveFor: step.reserveForMs, signal: context.signal }
+    return new CommittedResult(await context.db.transaction((tx) => runOnce(tx, context), options))
+  }
+
+  return { ...step, handler: handler as Handler }
+}
+
+/** The guard around the whole attempt would notice prototype pollution only after the commit. */
+async function callBody(body: Handler, tx: Transaction): Promise<unknown> {
+  const guard = new BuiltInGuard()
+  try {
+    const result = body(tx)
+    guard.check()
+    return await result
+  } finally {
+    guard.close()
+  }
+}
+
+/** Copies the value, so that the function receives what was committed even if the body's code changes it later. */
+function storableResult(value: unknown, context: TaskContext, job: Job): ReturnType<typeof toRunValue> {
+  expectOwnResult(context, value)
+  try {
+    const result = toRunValue('the result', value, () => valueScopeOf(job))
+    return { ...result, value: cloneRunValue(result.value) }
+  } catch (error) {
+    throw new UnstorableResultError(unstorableMessage(error))
+  }
+}

@@ -1,0 +1,22 @@
+import { createHash } from 'node:crypto'
+import { encodeRunValue } from '../../../model/workflow/large-values.js'
+
+/** 66 bits. A hash is compared only with one other, so collisions need no more. */
+const HASH_LENGTH = 11
+
+/** Hashes a storable value, whatever the order of its objects' keys. The hashes are stored in journals. */
+export function hashOf(value: unknown): string {
+  return createHash('sha256')
+    .update(encodeRunValue('an argument', [withSortedKeys(value)], Number.POSITIVE_INFINITY))
+    .digest('base64url')
+    .slice(0, HASH_LENGTH)
+}
+
+function withSortedKeys(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null || value instanceof Date || ArrayBuffer.isView(value)) return value
+  if (Array.isArray(value)) return value.map(withSortedKeys)
+  if (value instanceof Set) return new Set([...value].map(withSortedKeys))
+  if (value instanceof Map) return new Map([...value].map(([key, each]) => [withSortedKeys(key), withSortedKeys(each)]))
+  const entries = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
+  return Object.fromEntries(entries.map(([key, each]) => [key, withSortedKeys(each)]))
+}

@@ -1,0 +1,307 @@
+import { assertNever } from '../../../common/base/assert.js'
+import type { App } from '../../model/app-types.js'
+import type { HeartbeatRow } from '../../model/entity/rows.js'
+import { encode } from '../../model/entity/values.js'
+import type { JobOutcome } from '../../model/workflow/jobs.js'
+import { concurrencyOf, type TaskDefinition } from '../../model/workflow/task.js'
+import {
+  DONE,
+  type Job,
+  jobNameBytes,
+  overloaded,
+  type Respond,
+  type RunRequest,
+  type WorkerRequest,
+} from '../base/messages.js'
+import type { AppPorts } from '../base/ports.js'
+import { TimeSlice } from '../base/time-slice.js'
+import { backoffMs } from '../base/timing.js'
+import { RunValues } from '../storage/values/run-values.js'
+import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
+import { ExecutionCache } from './functions/execution-cache.js'
+import { type FunctionHost, FunctionJob } from './functions/function-job.js'
+import type { OutputChannel } from './output-sender.js'
+import { Suspects } from './suspects.js'
+import { TaskSlots } from './task-slots.js'
+
+/** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
+interface ReportRouter {
+  readonly directory: { readonly app: string }
+  send(request: RunRequest, respond: Respond): void
+}
+
+const BACKOFF = { initialMs: 10, maxMs: 1_000 }
+/**
+ * An undeliverable report is dropped after about ten minutes, and its task will run again. Otherwise one workflow
+ * without an owner could fill the worker.
+ */
+const REPORT_RETRIES_MAX = 800
+/** How long a stopping worker waits for its last reports to be committed. */
+const LAST_REPORTS_MS = 1_000
+
+/**
+ * Runs the jobs that shard owners send to this host. The worker keeps a job until its result is committed by whichever
+ * host owns the run by then, and lists its jobs to new owners. A task therefore survives the owner that dispatched it.
+ */
+export class Worker implements FunctionHost {
+  readonly name: string
+  readonly app: string
+  readonly client: App
+  readonly ports: AppPorts
+  readonly executions: FunctionHost['executions']
+  readonly outputChannel: OutputChannel
+  readonly values: RunValues
+  jobsAccepted = 0
+  readonly #router: ReportRouter
+  readonly #tasks: ReadonlyMap<string, TaskDefinition>
+  readonly #slots = new Map<string, TaskSlots>()
+  readonly #jobs = new Map<string, WorkerJob>()
+  /** Executions whose handler is still running although their job has been dropped. */
+  readonly orphans = new Set<WorkerJob>()
+  readonly #suspects = new Suspects({
+    startAlone: (execution) => this.#announceSuspect(execution),
+    start: (execution) => this.#startSoon(execution),
+  })
+  readonly #slice: TimeSlice
+  readonly #reports = { count: 0, bytes: 0 }
+  #unstarted: WorkerJob[] = []
+  #phase: 'open' | 'draining' | 'closed' = 'open'
+  #serials = 0
+  #onIdle = () => {}
+
+  constructor(
+    ports: AppPorts,
+    router: ReportRouter,
+    name: string,
+    tasks: ReadonlyMap<string, TaskDefinition>,
+    client: App,
+  ) {
+    this.client = client
+    this.name = name
+    this.app = router.directory.app
+    this.ports = ports
+    this.executions = new ExecutionCache(ports.limits)
+    this.values = new RunValues(ports, this.app)
+    this.#router = router
+    this.outputChannel = {
+      unsentBytes: 0,
+      send: (request, respond) => {
+        if (this.#phase !== 'closed') router.send(request, respond)
+      },
+    }
+    this.#tasks = tasks
+    this.#slice = new TimeSlice(ports.clock)
+    for (const [id, task] of tasks)
+      this.#slots.set(
+        id,
+        new TaskSlots(ports.clock, () => (this.#isFull() ? 0 : concurrencyOf(task, ports.isolation?.cores))),
+      )
+  }
+
+  get isIdle(): boolean {
+    return this.#jobs.size === 0
+  }
+
+  get isDraining(): boolean {
+    return this.#phase !== 'open'
+  }
+
+  get taskStats(): HeartbeatRow['tasks'] {
+    const taskStats = [...this.#tasks].map(([id, task]) => [
+      id,
+      { concurrency: concurrencyOf(task, this.ports.isolation?.cores), running: this.#slots.get(id)!.used },
+    ])
+    return Object.fromEntries(taskStats)
+  }
+
+  /** Handles a request from a shard owner. `owner` identifies the connection. */
+  serve(owner: object, request: WorkerRequest, respond: Respond): void {
+    switch (request.op) {
+      case 'slots':
+        return this.#slots.get(request.task)!.request(owner, request.count, respond)
+      case 'run':
+        if (this.#jobs.has(request.job.name) || this.#maybeAccept(owner, request.job)) {
+          return this.#follow(owner, request.job.name, respond)
+        }
+        return respond(overloaded(request.job.task))
+      case 'follow':
+        return this.#follow(owner, request.name, respond)
+      case 'abort':
+        this.#abort(this.#jobs.get(request.name), 'the result of this task is no longer needed')
+        return respond(DONE)
+      case 'cancel':
+        this.#jobs.get(request.name)?.cancel()
+        return respond(DONE)
+      case 'wake':
+        this.#jobs.get(request.name)?.wake?.()
+        return respond(DONE)
+      case 'list':
+        return respond({ type: 'jobs', jobs: this.#list(request) })
+      default:
+        return assertNever(request)
+    }
+  }
+
+  /** Releases the reservations of a closed connection. Its jobs keep running. */
+  forget(owner: object): void {
+    for (const slots of this.#slots.values()) slots.forget(owner)
+    for (const { waitingOwners } of this.#jobs.values()) waitingOwners.delete(owner)
+  }
+
+  tick(): void {
+    for (const slots of this.#slots.values()) slots.tick()
+  }
+
+  /**
+   * Stops accepting jobs and waits for the running ones. Those that outlast the grace period are aborted, and restart
+   * on another worker.
+   */
+  async close(graceMs: number): Promise<void> {
+    this.#phase = 'draining'
+    for (const execution of [...this.#suspects.waiting]) execution.interrupt()
+    await this.#waitUntilIdle(graceMs)
+    for (const execution of this.#jobs.values()) execution.interrupt()
+    await this.#waitUntilIdle(LAST_REPORTS_MS)
+    this.#phase = 'closed'
+    for (const execution of this.#jobs.values()) this.#abort(execution, 'the host is shutting down')
+    for (const execution of this.orphans) execution.stop()
+  }
+
+  /** Sends a job's outcome to the run's current owner, retrying until it is committed. */
+  report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
+    const { logger, metrics } = this.ports
+    const { type, id, task } = execution.job
+    const endsJob = !['started', 'suspected', 'progressed', 'late'].includes(outcome.type)
+    // A handler that never ends must not keep the other suspects from running.
+    if (outcome.type === 'progressed' && outcome.isOverdue) this.#suspects.remove(execution)
+    if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
+    if (outcome.type === 'late' && this.#phase === 'closed')
+      logger.log('warn', `task ${task} of ${type}/${id} succeeded after its host had closed, and may have run twice`)
+    this.sendReport(execution.job, encode(jobReportOf(this.name, execution, outcome, durationMs)), () => {
+      if (outcome.type === 'suspected') this.#startSoon(execution)
+      else if (endsJob) this.drop(execution)
+    })
+  }
+
+  sendReport({ type, id }: Job, args: Uint8Array, respond: Respond): void {
+    const { clock, random } = this.ports
+    const send = (retries: number) => {
+      if (this.#phase === 'closed') return
+      this.#router.send({ op: 'report', type, id, args }, (reply) => {
+        if (reply.type === 'failure' && retries < REPORT_RETRIES_MAX)
+          return void clock.setTimer(backoffMs(random, retries, BACKOFF), () => send(retries + 1))
+        if (this.#isFull()) for (const slots of this.#slots.values()) slots.grantSoon()
+        this.#reports.count--
+        this.#reports.bytes -= args.length
+        respond(reply)
+      })
+    }
+    this.#reports.count++
+    this.#reports.bytes += args.length
+    send(0)
+  }
+
+  hasWaitingJobs(task: string): boolean {
+    return this.#slots.get(task)!.isContended
+  }
+
+  nextSerial(): number {
+    this.#serials++
+    return this.#serials
+  }
+
+  onStopped(execution: WorkerJob): void {
+    this.orphans.delete(execution)
+    this.#slots.get(execution.job.task)!.release()
+  }
+
+  async #waitUntilIdle(timeoutMs: number): Promise<void> {
+    if (this.isIdle) return
+    const cancel = this.ports.clock.setTimer(timeoutMs, () => this.#onIdle())
+    await new Promise<void>((resolve) => {
+      this.#onIdle = resolve
+    })
+    cancel()
+  }
+
+  /** Backpressure: no slots are granted during shutdown, without a lease, or while too many reports are unacknowledged. */
+  #isFull(): boolean {
+    const { limits } = this.ports
+    const { count, bytes } = this.#reports
+    return !this.#takesJobs() || limits.exceeds('reportsMax', count) || limits.exceeds('hostBytesMax', bytes)
+  }
+
+  #takesJobs(): boolean {
+    return this.#phase === 'open' && this.ports.assignment?.hasLease() !== false
+  }
+
+  #maybeAccept(owner: object, job: Job): boolean {
+    if (!this.#takesJobs() || !this.#slots.get(job.task)!.maybeTake(owner)) return false
+    this.jobsAccepted++
+    const task = this.#tasks.get(job.task)!
+    const execution = new (task.isDurable ? FunctionJob : JobExecution)(this, task, job, this.nextSerial())
+    this.#jobs.set(job.name, execution)
+    if (!job.isSuspect) this.#startSoon(execution)
+    else this.#suspects.add(execution)
+    return true
+  }
+
+  /** A suspect starts only after its run has recorded that, because the run's owner may die in the same crash. */
+  #announceSuspect(execution: WorkerJob): void {
+    this.ports.clock.defer(() => {
+      if (!execution.isStopped) this.report(execution, { type: 'suspected' }, 0)
+    })
+  }
+
+  #startSoon(execution: WorkerJob): void {
+    this.#unstarted.push(execution)
+    if (this.#unstarted.length === 1) void Promise.resolve().then(() => this.#startSome())
+  }
+
+  /**
+   * Starts handlers for one time slice and then yields. CPU-bound handlers would otherwise delay pings, and the host
+   * would be presumed lost.
+   */
+  #startSome(): void {
+    let count = 0
+    while (count < this.#unstarted.length && !this.#slice.isUsedUp()) void this.#unstarted[count++]!.run()
+    this.#unstarted = this.#unstarted.slice(count)
+    if (this.#unstarted.length > 0) this.ports.clock.setTimer(1, () => this.#startSome())
+  }
+
+  #follow(owner: object, name: string, respond: Respond): void {
+    const waitingOwners = this.#jobs.get(name)?.waitingOwners
+    if (waitingOwners === undefined) return respond(DONE)
+    // An earlier request on this connection belongs to a previous ownership of the shard, or was abandoned.
+    waitingOwners.get(owner)?.(DONE)
+    waitingOwners.set(owner, respond)
+  }
+
+  #abort(execution: WorkerJob | undefined, reason: string): void {
+    if (execution === undefined) return
+    this.drop(execution)
+    execution.abort(reason)
+  }
+
+  drop(execution: WorkerJob): void {
+    if (this.#jobs.get(execution.job.name) !== execution) return
+    this.#jobs.delete(execution.job.name)
+    if (!execution.isStopped) this.orphans.add(execution)
+    this.#suspects.remove(execution)
+    for (const respond of execution.waitingOwners.values()) respond(DONE)
+    if (this.#jobs.size === 0) this.#onIdle()
+  }
+
+  /** Lists as many of a shard's jobs as fit into one message. The owner dispatches any omitted job again. */
+  #list({ type, shard }: Pick<Job, 'type' | 'shard'>): Pick<Job, 'id' | 'name'>[] {
+    const jobs = []
+    let bytes = 0
+    for (const { job } of this.#jobs.values()) {
+      if (job.type !== type || job.shard !== shard) continue
+      if (this.ports.limits.exceeds('messageBytesTarget', bytes)) break
+      jobs.push({ id: job.id, name: job.name })
+      bytes += jobNameBytes(job)
+    }
+    return jobs
+  }
+}

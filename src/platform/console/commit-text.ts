@@ -1,0 +1,124 @@
+/** Formats entity commits and run history as text, for the console and the CLI. */
+
+import { hostLabel } from '../../app/model/entity/host-name.js'
+import type { Commit, HeartbeatRow, HostRow } from '../../app/model/entity/rows.js'
+import { isFinished } from '../../app/model/workflow/run.js'
+import { taskLabel } from '../../app/model/workflow/task-label.js'
+import type { GraphNode, HistoryEvent, RunGraph } from '../../app/model/workflow/types.js'
+import { timerLabel } from '../../app/runtime/storage/inspect/failures.js'
+import { valueToJson } from '../../client/data/value-json.js'
+import { formatDuration } from '../../common/base/duration.js'
+
+const PRESENT_NAMES_MAX = 50
+
+export function causeOf(commit: Commit): string {
+  const { call, fired, settled, isDiscarded, deleted, rebuilt, sends } = commit
+  if (commit.ticked) return 'tick'
+  if (commit.connected !== undefined) return `${commit.connected} connected`
+  if (commit.disconnected !== undefined) return `${commit.disconnected} disconnected`
+  if (commit.presenceCleared) return 'presence removed by a deploy'
+  if (call?.name === ':cancel') return 'call cancelled by its caller'
+  if (call !== undefined) return `call ${call.name}${call.caller === null ? '' : ` by ${call.caller}`}`
+  if (fired !== undefined) return timerLabel(fired)
+  if (isDiscarded) return `operator discarded ${settled}`
+  if ((deleted || rebuilt || sends?.[0]?.isResent) && settled === undefined) return 'operator'
+  return settled === undefined ? 'maintenance' : `reply to ${settled}`
+}
+
+export function* effectsOf({
+  events = [],
+  timers = [],
+  sends = [],
+  outcome = {},
+  deleted,
+  rebuilt,
+}: Commit): Generator<string> {
+  for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
+  for (const [name, dueMs] of timers)
+    yield `${timerLabel(name)} ${dueMs === null ? 'cancelled' : `at ${timeOf(dueMs)}`}`
+  for (const { type, to, name, args } of sends) yield `send ${messageLabel(name)} ${jsonOf(args)} to ${type}/${to}`
+  if (deleted) yield 'entity deleted'
+  if (rebuilt) yield 'state rebuilt'
+  if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
+  if ('rejected' in outcome)
+    yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`
+  if ('failed' in outcome) yield `${outcome.failed}: ${outcome.message}`
+}
+
+export function describePresent(callers: ReadonlySet<string>): string {
+  const omitted = callers.size - PRESENT_NAMES_MAX
+  return [...callers].slice(0, PRESENT_NAMES_MAX).join(', ') + (omitted > 0 ? `, and ${omitted} more` : '')
+}
+
+/** Only the library's own messages start with a colon. */
+export function messageLabel(name: string): string {
+  return name === ':release' ? 'acknowledgement' : name
+}
+
+export function jsonOf(value: unknown): string {
+  return JSON.stringify(valueToJson(value))
+}
+
+export function timeOf(ms: number): string {
+  return new Date(ms).toISOString()
+}
+
+export function describeRetentionHold(ms: number | null): string {
+  return ms === null ? 'forever' : formatDuration(ms)
+}
+
+/** Describes an event's execution number, attempt and host, as far as it has them. */
+export function describeAttempt({ host, durationMs, execution, attempt }: HistoryEvent): string {
+  const parts = [
+    execution && `execution ${execution}`,
+    attempt && `attempt ${attempt}`,
+    host && `${durationMs} ms on ${hostLabel(host)}`,
+  ]
+  return parts.filter(Boolean).join(', ')
+}
+
+export function changesOf({ node, type, changes }: HistoryEvent): string {
+  const relevant = Object.entries(changes).filter(([name, status]) => name !== node || status !== type)
+  return relevant.map(([name, status]) => `${name} → ${status}`).join(', ')
+}
+
+/** Returns the label for a node's `dueAt`. */
+export function dueText(node: GraphNode): string {
+  if (node.type === 'task' || node.status === 'retrying' || node.hasNoWorker) return 'next attempt at'
+  return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
+}
+
+/** Returns the name under which a signal is sent. A function's second wait for `name` is the step `name#2`. */
+export function signalNameOf({ round }: RunGraph, { name }: GraphNode): string {
+  return round === undefined ? name : name.replace(/#\d+$/, '')
+}
+
+/** Returns the kind of a step, or the id of its task. */
+export function stepKindOf({ type, task }: GraphNode): string {
+  return type === 'step' ? 'inline step' : taskLabel(task ?? type)
+}
+
+/**
+ * Returns a warning if an open run needs a workflow or task that no live host has, otherwise null. A run without an
+ * owner cannot record this itself.
+ */
+export function missingHostWarning(
+  { workflow, status, nodes }: RunGraph,
+  hosts: readonly (Pick<HostRow & HeartbeatRow, 'entityTypes' | 'tasks'> & { up: boolean })[],
+) {
+  const hosted = hosts.flatMap(({ up, entityTypes, tasks }) =>
+    up ? [...entityTypes.map(({ type }) => type), ...Object.keys(tasks)] : [],
+  )
+  const needed = new Set([
+    workflow,
+    ...nodes.flatMap((node) =>
+      node.status === 'running' && !node.hasNoWorker
+        ? (node.task ?? node.children?.workflow ?? node.entity?.type ?? [])
+        : [],
+    ),
+  ])
+  const absent = [...needed].filter((name) => !hosted.includes(name))
+  return absent.length === 0 || isFinished(status)
+    ? null
+    : `No running host has the code of ${absent.map(taskLabel).join(', ')}.`
+}

@@ -1,0 +1,215 @@
+/** The pages of apps. They only read rows, so looking at a sleeping app does not wake it. */
+
+import { RejectedError } from '../../../app/model/entity/outcome.js'
+import { keys } from '../../../app/model/entity/rows.js'
+import { readSchedules } from '../../../app/runtime/storage/inspect/schedules.js'
+import { deployKeys } from '../../../common/base/app-keys.js'
+import type { AppHealth } from '../../deploy/health.js'
+import { type LogLine, readLogs } from '../../deploy/logs.js'
+import { listReleases } from '../../deploy/releases.js'
+import { isRunning, reservedMb } from '../../deploy/rows.js'
+import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
+import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
+import { field, search } from '../form-controls.js'
+import { type Content, type Html, html } from '../html.js'
+import {
+  badge,
+  buttonLink,
+  count,
+  dim,
+  duration,
+  link,
+  note,
+  PATHS,
+  type Page,
+  section,
+  size,
+  table,
+  time,
+  toneOf,
+  withCode,
+} from '../layout.js'
+import { appProblemBadges, problemList } from '../problems.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { hostsTable } from './cluster.js'
+import { schedulesTable } from './schedules.js'
+
+const LOG_LINES = { recent: 20, page: 500 }
+const HEALTHY_STATES: readonly AppStatus['state'][] = ['awake', 'starting', 'asleep']
+
+/** Lists all apps with their states and problems, and the runners. */
+export async function appsPage(request: ConsoleRequest): Promise<Page> {
+  const apps = await request.readableApps(deployKeys.spec)
+  const [healths, runners] = await Promise.all([
+    Promise.all(apps.map((app) => request.health(app))),
+    readRunners(request.db, Date.now()),
+  ])
+  const rows = healths.map((health) => [
+    link(PATHS.app, { app: health.app }, health.app),
+    badge(statusOf(health)),
+    appProblemBadges(health.problems),
+    health.deployment?.release,
+    health.hosts,
+    reasonOf(health),
+  ])
+  const body = [
+    table(
+      ['App', 'State', 'Problems', 'Release', 'Hosts', 'Why'],
+      rows,
+      'There is no app yet. Deploy one with "holdfast deploy".',
+    ),
+    section('Runners', runnersTable(runners)),
+  ]
+  return { title: 'Apps', body }
+}
+
+export async function appPage(request: ConsoleRequest): Promise<Page> {
+  const { db } = request
+  const app = request.text('app')
+  const isDeployed = (await db.get(deployKeys.spec(app))) !== undefined
+  if (!isDeployed && (await db.getEntry(keys.apps(app))) === undefined)
+    throw new RejectedError('NOT_FOUND', `there is no app ${app}`)
+  const [health, schedules, releases, logs] = await Promise.all([
+    request.health(app),
+    readSchedules(db, app),
+    isDeployed && listReleases({ db, app }),
+    isDeployed && readLogs(db, app, { limit: LOG_LINES.recent }),
+  ])
+  const { state, deployment, problems } = health
+  // The note at the top has the reason for the state.
+  const others = problems.filter(({ title, cause }) => title !== state || (deployment && cause !== deployment.reason))
+  const tone = others.length > 0 && toneOf(state) === 'good' ? '' : toneOf(state)
+  return {
+    title: app,
+    status: statusOf(health),
+    trail: [link('/apps', {}, 'Apps')],
+    tools: [
+      buttonLink(PATHS.allRuns, { app }, 'Show runs'),
+      isDeployed && buttonLink(PATHS.logs, { app }, 'Show logs'),
+    ],
+    body: [
+      note(tone, html`<b class="sentence">${state}:</b> ${reasonOf(health)}`),
+      others.length > 0 && section('Needs attention', problemList(others)),
+      section('Hosts', deployment ? plannedHostsTable(deployment) : await hostsTable(request, [app])),
+      releases && section('Releases', releasesTable(releases, deployment?.failedRelease ?? null)),
+      schedules.length > 0 && section('Schedules', schedulesTable(app, schedules)),
+      logs && section('Recent logs', logsTable(app, logs)),
+    ],
+  }
+}
+
+/** An app with problems must not look healthy, even though its hosts are. */
+function statusOf({ state, problems }: AppHealth): string {
+  return problems.length > 0 && !['bad', 'warn'].includes(toneOf(state)) ? 'needs attention' : state
+}
+
+export async function logsPage(request: ConsoleRequest): Promise<Page> {
+  const [app, run] = [request.text('app'), request.optional('run')]
+  const logs = await readLogs(request.db, app, { run, sinceMs: request.time('since'), limit: LOG_LINES.page })
+  const fields = [
+    field('Run (workflow/ID)', 'run', run),
+    field('From (UTC)', 'since', request.optional('since'), 'datetime-local'),
+  ]
+  return {
+    title: `Logs of ${app}`,
+    trail: [link('/apps', {}, 'Apps'), link(PATHS.app, { app }, app)],
+    // Finding the lines of one run can take a scan of the whole log.
+    isStatic: run !== undefined,
+    body: [
+      search(PATHS.logs, { app }, fields, 'Search'),
+      logsTable(app, logs),
+      logs.length === LOG_LINES.page &&
+        html`<p class="dim">For older lines, run <code>holdfast logs ${app}</code>.</p>`,
+    ],
+  }
+}
+
+/** Returns null if the app is not deployed, or if the user may not see its deployment. */
+export async function readDeployment(request: ConsoleRequest, app: string): Promise<AppStatus | null> {
+  const key = deployKeys.spec(app)
+  const isDeployed = (await request.mayRead(key)) && (await request.db.get(key)) !== undefined
+  return isDeployed ? readAppStatus(request.db, app, Date.now()) : null
+}
+
+/** Whether a runner starts a host when one is needed, so that having none is no problem. */
+export function startsOnDemand(deployment: AppStatus | null): boolean {
+  return deployment !== null && HEALTHY_STATES.includes(deployment.state)
+}
+
+function reasonOf({ state, deployment, problems }: AppHealth): Content {
+  if (deployment !== null)
+    return [withCode(deployment.reason), deployment.wakeAt !== null && html` (wakes at ${time(deployment.wakeAt)})`]
+  if (state === 'active') return 'it has hosts that you run yourself'
+  return state === 'no host'
+    ? 'it is not deployed, and none of your own hosts is running'
+    : withCode(problems[0]?.cause ?? '')
+}
+
+function plannedHostsTable({ hosts }: AppStatus): Html {
+  const total = (byTask: Readonly<Record<string, number>>) => count(Object.values(byTask).reduce((a, b) => a + b, 0))
+  const rows = hosts.map(({ id, phase, release, tasks, runner, createdAt, load }) => [
+    `host-${id}`,
+    badge(phase),
+    [release, tasks && dim(` only for ${tasks.join(', ')}`)],
+    runner,
+    duration(Date.now() - createdAt),
+    load && `${Math.round(100 * load.utilization)}%`,
+    load && total(load.running),
+    load && total(load.queued),
+  ])
+  return table(
+    ['Host', 'State', 'Release', 'Runner', 'Age', 'Busy', 'Tasks running', 'Tasks queued'],
+    rows,
+    'No host is running.',
+  )
+}
+
+function releasesTable(releases: readonly ReleaseInfo[], failed: AppStatus['failedRelease']): Html {
+  const shown = releases
+    .toSorted((a, b) => b.release - a.release)
+    .filter(({ status }, at) => at < PAGE_ROWS || status === 'active')
+  const rows = shown.map(({ release, status, providedTasks, createdAt, author, bytes, sha256 }) => [
+    release,
+    [
+      release === failed?.release ? badge(failed.rolledBackTo === null ? 'crashing' : 'rolled back') : badge(status),
+      status === 'inactive' && providedTasks.length > 0 && dim(` provides ${providedTasks.join(', ')}`),
+    ],
+    time(createdAt),
+    author,
+    size(bytes),
+    html`<code>${sha256.slice(0, 12)}</code>`,
+  ])
+  return table(['Release', 'Status', 'Deployed', 'By', 'Size', 'SHA-256'], rows)
+}
+
+function runnersTable(runners: readonly RunnerInfo[]): Html {
+  const rows = runners.map(({ name, isDraining, apps, processes, memoryMb }) => {
+    const hosts = processes.filter(isRunning)
+    const usedMb = reservedMb(hosts)
+    const memory = html`<progress max="${memoryMb}" value="${usedMb}"></progress> ${count(usedMb)} of ${count(memoryMb)} MiB`
+    return [name, badge(isDraining ? 'draining' : 'up'), apps?.join(', ') ?? 'all', hosts.length, memory]
+  })
+  return table(
+    ['Runner', 'State', 'Apps', 'Hosts', 'Reserved memory'],
+    rows,
+    'No runner is up. Start one with "holdfast runner".',
+  )
+}
+
+function logsTable(app: string, logs: readonly LogLine[]): Html {
+  const runLink = (run: string) => {
+    const [type, ...id] = run.split('/')
+    return link(PATHS.run, { app, type, id: id.join('/') }, type)
+  }
+  const rows = logs
+    .toReversed()
+    .map((line) => [
+      time(line.time),
+      badge(line.level),
+      line.host,
+      line.release,
+      line.run && runLink(line.run),
+      html`<code>${line.text}</code>`,
+    ])
+  return html`<div class="logs">${table(['Newest first', 'Level', 'Host', 'Release', 'Run', 'Message'], rows, 'No log lines.')}</div>`
+}

@@ -1,0 +1,257 @@
+/** The page of one entity. It only reads rows, so it also works without a host, and does not wake a sleeping app. */
+import { applyDelta } from '../../../app/model/entity/delta/format.js'
+import type { LogTail } from '../../../app/model/entity/machine.js'
+import { messageOf, RejectedError } from '../../../app/model/entity/outcome.js'
+import { PendingWork } from '../../../app/model/entity/pending-work.js'
+import {
+  type Commit,
+  type DeadLetterMessage,
+  type EntityFailure,
+  type EntityKey,
+  entityName,
+  keys,
+  needsReducers,
+} from '../../../app/model/entity/rows.js'
+import { decode } from '../../../app/model/entity/values.js'
+import {
+  entityExists,
+  readEntity,
+  readTail,
+  rowsNewestFirst,
+  type StoredEntity,
+} from '../../../app/runtime/base/log.js'
+import { describeEntityFailure, readFailures, timerLabel } from '../../../app/runtime/storage/inspect/failures.js'
+import { COUNTED_ROWS_MAX } from '../../../app/runtime/storage/inspect/lists.js'
+import { causeOf, describePresent, effectsOf, messageLabel } from '../commit-text.js'
+import { action, field, search } from '../form-controls.js'
+import { type Content, html } from '../html.js'
+import {
+  badge,
+  buttonLink,
+  count,
+  dim,
+  facts,
+  lines,
+  link,
+  note,
+  PATHS,
+  type Page,
+  section,
+  table,
+  time,
+  urlOf,
+  value,
+} from '../layout.js'
+import { type ConsoleRequest, firstPage, PAGE_ROWS } from '../request.js'
+import { discardForm } from './entities.js'
+
+const LINE_LENGTH_MAX = 300
+/** The number of effects shown per commit. A single commit can have a hundred thousand events. */
+const LINES_MAX = 50
+
+type EntityParams = { readonly app: string; readonly type: string; readonly id: string }
+type HistoryRow = { readonly revision: number; readonly commit: Commit }
+
+/** Shows an entity's problems, its state at a chosen revision, its pending work and its history. */
+export async function entityPage(request: ConsoleRequest): Promise<Page> {
+  const { db } = request
+  const key = await request.entityKey('entity')
+  const params = { app: key.shard[0], type: key.shard[1], id: key.id }
+  const [{ tail, suspension }, failures, deadLetters, deadLetterError] = await Promise.all([
+    readEntity(db, key),
+    readFailures(db, key),
+    countDeadLetters(request, key),
+    readLastDeadLetterError(request, key),
+  ])
+  if (tail === null && suspension === null) throw new RejectedError('NOT_FOUND', `${entityName(key)} does not exist`)
+  const last = tail?.revision ?? 0
+  const revision = Math.min(last, request.number('revision') ?? last)
+  const history = await readHistory(request, key, revision)
+  const latest = revision === last ? history : await readHistory(request, key, last)
+  const state = await readState(request, key, revision === last ? tail : revision)
+  const exists = entityExists(tail) || suspension !== null
+  const pending = PendingWork.after(tail)
+  const hasProblems = suspension !== null || failures.length + deadLetters > 0
+  const revisionLink = (at: number, text: string) =>
+    link(PATHS.entity, { ...params, revision: at < last ? at : undefined }, text)
+  const revisionControls = [
+    revision > 1 && revisionLink(revision - 1, '← Previous'),
+    revision < last && revisionLink(revision + 1, 'Next →'),
+    field('Revision', 'revision', revision, 'number'),
+  ]
+  const body = [
+    !exists &&
+      note('', 'This entity was deleted or never created. Its history is kept until the retention has passed.'),
+    suspensionNote(params, suspension),
+    failures.map((failure) => failureNote(params, failure)),
+    deadLettersNote(params, deadLetters),
+    facts({
+      Revision: count(last),
+      'Last commit': tail && time(tail.timeMs),
+      ...(pending.present.size > 0 && { Present: describePresent(pending.present) }),
+      'Last error': lastError(params, latest.rows, failures) ?? deadLetterError ?? dim('none in its recent commits'),
+    }),
+    html`<h2>State at revision ${count(revision)} of ${count(last)}</h2>`,
+    search(PATHS.entity, params, revisionControls, 'Show'),
+    html`<div class="card" id="state">${state.content}</div>`,
+    section('Pending timers and messages', pendingTable(pending, failures)),
+    section('History', [
+      historyTable(params, history.rows),
+      history.olderFrom !== undefined && html`<p>${revisionLink(history.olderFrom, 'Older history')}</p>`,
+    ]),
+    exists && deleteSection(params),
+  ]
+  return {
+    title: entityName(key),
+    ...(hasProblems && { status: suspension && !suspension.quarantined ? 'suspended' : 'needs attention' }),
+    trail: [
+      link('/entities', {}, 'Entities'),
+      params.app,
+      link(PATHS.entities, { ...params, id: undefined }, params.type),
+    ],
+    tools: buttonLink(PATHS.call, params, 'Call a command', 'primary'),
+    isStatic: state.needsHost,
+    body,
+  }
+}
+
+function suspensionNote(params: EntityParams, suspension: StoredEntity['suspension']): Content {
+  if (suspension === null) return null
+  const what = suspension.quarantined ? 'Has quarantined inputs' : 'Suspended'
+  return note('bad', [`${what}: ${suspension.reason}`, action(urlOf(PATHS.entity, params), 'Resume entity')])
+}
+
+function failureNote(params: EntityParams, failure: EntityFailure): Content {
+  const { kind, subject, since, stack } = failure
+  const receivers = [subject, subject.split('/', 1)[0]!]
+  return note('bad', [
+    html`<div class="sentence">${describeEntityFailure(failure)}</div>`,
+    dim(['Since ', time(since)]),
+    stack && html`<details><summary>Stack trace</summary><pre>${stack}</pre></details>`,
+    kind === 'outbox'
+      ? receivers.map((to) => discardForm(PATHS.entity, params, to))
+      : action(urlOf(PATHS.entity, params), 'Retry now'),
+  ])
+}
+
+function deadLettersNote({ app, type, id }: EntityParams, deadLetters: number): Content {
+  const text = `${count(deadLetters)}${deadLetters === COUNTED_ROWS_MAX ? '+' : ''} of its messages ${deadLetters === 1 ? 'was' : 'were'} dead-lettered. `
+  // No message has revision 0, so the list starts with this entity's first dead letter.
+  const list = link(PATHS.deadLetters, { app, type, after: `${type}/${id}#0.0` }, 'Resend or discard them')
+  return deadLetters > 0 && note('bad', [text, list])
+}
+
+async function countDeadLetters({ db }: ConsoleRequest, { shard, id }: EntityKey): Promise<number> {
+  let found = 0
+  for await (const _ of db.scan({
+    prefix: keys.index(shard, 'deadLetters', id),
+    limit: COUNTED_ROWS_MAX,
+    keysOnly: true,
+  }))
+    found++
+  return found
+}
+
+async function readLastDeadLetterError({ db }: ConsoleRequest, { shard, id }: EntityKey): Promise<string | null> {
+  const prefix = keys.index(shard, 'deadLetters', id)
+  for await (const { value } of db.scan<DeadLetterMessage>({ prefix, reverse: true, limit: 1 })) {
+    const { name, type, to } = value.message
+    return `the message ${messageLabel(name)} to ${type}/${to} failed: ${value.reason}`
+  }
+  return null
+}
+
+/** A failure that is still going on is more recent than any failed command. */
+function lastError(params: EntityParams, latest: readonly HistoryRow[], failures: readonly EntityFailure[]): Content {
+  if (failures.length > 0) return failures.at(-1)!.error
+  for (const { revision, commit } of latest) {
+    if (commit.outcome === undefined || !('failed' in commit.outcome) || commit.call?.name.startsWith(':')) continue
+    return [
+      commit.outcome.message,
+      ' ',
+      link(PATHS.entity, { ...params, revision }, `(revision ${revision})`),
+      ' ',
+      time(commit.timeMs),
+    ]
+  }
+  return null
+}
+
+/** `at` is a tail that has been read already, or a revision. */
+async function readState(request: ConsoleRequest, key: EntityKey, at: LogTail | null | number) {
+  try {
+    const tail = typeof at === 'number' ? (await readTail(request.db, key, at)).tail : at
+    if (tail === null || tail.snapshot.state === null) return { content: dim('No state'), needsHost: false }
+    if (!tail.commits.some(needsReducers))
+      return { content: value(storedState(tail), { isOpen: true }), needsHost: false }
+    return { content: await replayedState(request, key, tail.revision), needsHost: true }
+  } catch (error) {
+    return { content: note('bad', messageOf(error)), needsHost: false }
+  }
+}
+
+function storedState({ snapshot, commits }: LogTail): unknown {
+  const deltas = commits.flatMap((commit) => commit.deltas ?? [])
+  return deltas.reduce((state, delta) => applyDelta(state, decode(delta), { operations: 0 }), snapshot.state)
+}
+
+/** Holdfast 0.2.0 stored only events, which need the entity's reducers. */
+function replayedState(request: ConsoleRequest, { shard, id }: EntityKey, revision: number): Promise<Content> {
+  return request
+    .withApp((app) => app.entity(shard[1], id).stateAt(revision))
+    .then(
+      ({ state }) => value(state, { isOpen: true }),
+      (error) => note('bad', `Only a host can compute this state: ${messageOf(error)}`),
+    )
+}
+
+function pendingTable(pending: PendingWork, failures: readonly EntityFailure[]): Content {
+  const isFailing = (kind: string, subject: string) =>
+    failures.some((each) => each.kind === kind && each.subject === subject)
+  const timers = [...pending.timers]
+    .sort(([, a], [, b]) => a - b)
+    .slice(0, PAGE_ROWS)
+    .map(([name, dueMs]) => [timerLabel(name), time(dueMs), isFailing('timer', name) && badge('failing')])
+  const messages = [...pending.messages.values()]
+    .slice(0, PAGE_ROWS)
+    .map(({ name, type, to, args, issuedAt }) => [
+      [`message ${messageLabel(name)} to ${type}/${to} `, value(args)],
+      time(issuedAt),
+      isFailing('outbox', `${type}/${to}`) && badge('blocked'),
+    ])
+  const omitted = pending.timers.size + pending.messages.size - timers.length - messages.length
+  return [
+    table(['Timer or message', 'Due', ''], [...timers, ...messages]),
+    omitted > 0 && html`<p class="dim">and ${count(omitted)} more</p>`,
+  ]
+}
+
+async function readHistory({ db }: ConsoleRequest, key: EntityKey, upTo: number) {
+  const page = await firstPage(rowsNewestFirst(db, key, upTo))
+  const rows = page.rows.flatMap(({ rowType, revision, bytes }): HistoryRow[] =>
+    rowType === 'commit' ? [{ revision, commit: decode<Commit>(bytes) }] : [],
+  )
+  return { rows, olderFrom: page.last && page.last.revision - 1 }
+}
+
+function historyTable(params: EntityParams, history: readonly HistoryRow[]): Content {
+  const truncate = (line: string) => (line.length > LINE_LENGTH_MAX ? `${line.slice(0, LINE_LENGTH_MAX)}…` : line)
+  const rows = history.map(({ revision, commit }) => {
+    const effects: Content[] = []
+    for (const line of effectsOf(commit)) {
+      const isFull = effects.length === LINES_MAX
+      effects.push(isFull ? '… (truncated; use the CLI to see everything)' : html`<code>${truncate(line)}</code>`)
+      if (isFull) break
+    }
+    return [link(PATHS.entity, { ...params, revision }, revision), time(commit.timeMs), causeOf(commit), lines(effects)]
+  })
+  return table(['Revision', 'Time', 'Cause', 'Effects'], rows)
+}
+
+function deleteSection(params: EntityParams): Content {
+  const form = action(urlOf(PATHS.entity, { ...params, action: 'delete' }), 'Delete entity', { isIrreversible: true })
+  return section(
+    'Delete',
+    html`<div class="card">Deletes the state and the timers at once, and the history after the retention.${form}</div>`,
+  )
+}

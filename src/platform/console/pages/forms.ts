@@ -1,0 +1,77 @@
+/** The forms that start a run and call a command. They keep their input, so that a mistake is easy to correct. */
+
+import { parseArguments } from '../../../app/http/request.js'
+import { RESERVED_NAMES } from '../../../app/model/entity/definition.js'
+import { expectPriority } from '../../../app/model/limit/priority.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { type Content, type Html, html } from '../html.js'
+import { link, PATHS, type Page, urlOf, value } from '../layout.js'
+import type { ConsoleRequest } from '../request.js'
+
+interface Field {
+  readonly name: string
+  readonly label: string
+  readonly hint: string
+  readonly kind?: 'required' | 'json'
+}
+
+export async function startPage(request: ConsoleRequest): Promise<Page> {
+  const { app, type } = await request.storedType('workflow')
+  const body = form(request, urlOf(PATHS.start, { app, type }), 'Start run', [
+    { name: 'input', label: 'Input', kind: 'json', hint: 'JSON, or empty if the workflow takes none.' },
+    { name: 'id', label: 'Run ID', hint: 'Optional. Submitting the same ID twice starts only one run.' },
+    { name: 'fairnessKey', label: 'Fairness key', hint: 'Optional. Queued tasks take turns by this key.' },
+    {
+      name: 'priority',
+      label: 'Priority',
+      kind: 'json',
+      hint: 'Optional. From 1 (first) to 5 (last). The default is 3.',
+    },
+  ])
+  return { title: `Start a run of ${type}`, trail: [app, link(PATHS.runs, { app, type }, type)], body }
+}
+
+export async function startRun(request: ConsoleRequest): Promise<Content> {
+  const { app, type } = await request.storedType('workflow')
+  const input = request.json('input')
+  const priority = request.json('priority')
+  expectPriority(priority)
+  const options = { id: request.optional('id'), fairnessKey: request.optional('fairnessKey'), priority }
+  const { id } = await request.withApp((opened) => opened.start(type, input, options))
+  return html`Started ${link(PATHS.run, { app, type, id }, `${type}/${id}`)}.`
+}
+
+export async function callPage(request: ConsoleRequest): Promise<Page> {
+  const { app, type } = await request.storedType('entity')
+  const body = form(request, urlOf(PATHS.call, { app, type }), 'Call command', [
+    { name: 'id', label: 'Entity ID', kind: 'required', hint: 'The entity need not exist yet.' },
+    { name: 'command', label: 'Command', kind: 'required', hint: 'Its name in the definition of the entity.' },
+    { name: 'args', label: 'Arguments', kind: 'json', hint: 'A JSON array such as [50, "note"], or empty.' },
+    { name: 'caller', label: 'Caller', hint: 'Optional. The value of ctx.caller.' },
+  ])
+  return { title: `Call a command of ${type}`, trail: [app, link(PATHS.entities, { app, type }, type)], body }
+}
+
+export async function callCommand(request: ConsoleRequest): Promise<Content> {
+  const { app, type } = await request.storedType('entity')
+  const [id, command, caller] = [request.text('id'), request.text('command'), request.optional('caller')]
+  if (RESERVED_NAMES.includes(command) || command in Object.prototype)
+    throw invalidArgument('command', command, `a command of ${type}`)
+  const args = parseArguments('the arguments', request.optional('args') ?? '')
+  const reply = await request.withApp((opened) => {
+    const handle = opened.entity(type, id)
+    return (caller === undefined ? handle : handle.as(caller))[command]!(...args)
+  })
+  return html`Called ${command} on ${link(PATHS.entity, { app, type, id }, `${type}/${id}`)}.${reply !== undefined && [' Reply: ', value(reply)]}`
+}
+
+function form(request: ConsoleRequest, url: string, button: string, fields: readonly Field[]): Html {
+  const controls = fields.map(({ name, label, hint, kind }) => {
+    const control =
+      kind === 'json'
+        ? html`<textarea name="${name}" spellcheck="false">${request.optional(name)}</textarea>`
+        : html`<input name="${name}" value="${request.optional(name)}"${kind === 'required' && ' required'}>`
+    return html`<label>${label}${control}<small class="dim">${hint}</small></label>`
+  })
+  return html`<form class="card stacked" method="post" action="${url}">${controls}<button class="primary">${button}</button></form>`
+}

@@ -1,0 +1,96 @@
+import { messageOf } from '../../../app/model/entity/outcome.js'
+import { keys } from '../../../app/model/entity/rows.js'
+import { orUnchecked, unlessAborted } from '../../../app/runtime/diagnostics/problems.js'
+import type { ClusterStatus } from '../../../client/status.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { charts } from '../charts.js'
+import {
+  clusterFigures,
+  countOpenRuns,
+  type Figures,
+  overviewCharts,
+  readAppFigures,
+  restrictedTo,
+} from '../figures.js'
+import type { Content } from '../html.js'
+import { count, note, PATHS, type Page, section, tiles, urlOf } from '../layout.js'
+import { type AttentionItem, attentionItem, attentionList, clusterItems } from '../problems.js'
+import type { ConsoleRequest } from '../request.js'
+import { nodesTable } from './cluster.js'
+
+/**
+ * Shows what needs attention, and the load of the cluster and of the apps that the user may inspect. The page matters
+ * most during an outage, so each part is shown whether or not the others can be read.
+ */
+export async function overviewPage(request: ConsoleRequest): Promise<Page> {
+  const { query } = request
+  const [{ status, time, items: ofCluster }, ofApps, apps] = await Promise.all([
+    readCluster(request),
+    readAppItems(request),
+    unlessAborted(readAppFigures(query.db, query.mayRead), query.signal).catch(() => null),
+  ])
+  const items = [...ofCluster, ...(ofApps ?? [])]
+  const figures: Figures = { time, cluster: status && clusterFigures(status), apps }
+  const history = request.history.map((earlier) => restrictedTo(apps, earlier))
+  const allClear =
+    ofApps === null ? 'The cluster is healthy. You may not inspect its apps.' : 'Nothing needs attention.'
+  const body = [
+    items.length === 0 ? note('good', allClear) : section('Needs attention', attentionList(items)),
+    summaryTiles(status, figures),
+    charts(status?.cluster ?? '', [...history, figures], overviewCharts),
+    status && section('Nodes', nodesTable(status.nodes)),
+  ]
+  return { title: 'Overview', body }
+}
+
+async function readCluster({ db }: ConsoleRequest) {
+  try {
+    const status = await db.cluster.status()
+    return { status, time: Date.now(), items: clusterItems(status) }
+  } catch (error) {
+    if (error instanceof HoldfastError && ['PERMISSION_DENIED', 'UNAUTHENTICATED'].includes(error.code)) throw error
+    const item: AttentionItem = {
+      tone: 'bad',
+      title: 'could not be checked',
+      place: 'the cluster',
+      cause: messageOf(error),
+    }
+    return { status: null, time: Date.now(), items: [item] }
+  }
+}
+
+/** Returns null if the user may inspect no app. */
+async function readAppItems(request: ConsoleRequest): Promise<AttentionItem[] | null> {
+  if (!(await request.mayRead(keys.apps('')).catch(() => true))) return null
+  const apps = await orUnchecked(request.query, () => request.readableApps())
+  const ofApps = apps.map(async (app) =>
+    typeof app === 'string' ? (await request.health(app)).problems : [{ ...app, app: 'all apps' }],
+  )
+  const problems = (await Promise.all(ofApps)).flat()
+  // An app that cannot run is often the cause of the other problems.
+  return problems.sort((a, b) => Number(b.kind === 'deployment') - Number(a.kind === 'deployment')).map(attentionItem)
+}
+
+function summaryTiles(status: ClusterStatus | null, { cluster, apps }: Figures): Content {
+  const runTiles = (apps === null ? [] : countOpenRuns(apps)).map(([name, runs]) => ({
+    label: `${name} runs`,
+    value: count(runs),
+    tone: name === 'stuck' && runs > 0 && 'bad',
+    url: urlOf(PATHS.allRuns, { status: name }),
+  }))
+  if (status === null || cluster === null) return tiles(runTiles)
+  const { nodes, underReplicated, leaderless } = cluster
+  const up = nodes.filter((node) => node.up).length
+  return tiles([
+    { label: 'Nodes up', value: `${up} of ${nodes.length}`, tone: up < nodes.length ? 'bad' : 'good', url: '/cluster' },
+    { label: 'Ranges', value: count(status.ranges.length), url: '/cluster' },
+    {
+      label: 'Under-replicated',
+      value: count(underReplicated),
+      tone: underReplicated > 0 && 'warn',
+      url: '/placement',
+    },
+    { label: 'Without a leader', value: count(leaderless), tone: leaderless > 0 && 'bad', url: '/cluster' },
+    ...runTiles,
+  ])
+}

@@ -1,0 +1,125 @@
+/** The parts of a run's page that only a durable function has. */
+import { randomUUID } from 'node:crypto'
+import { isFinished } from '../../../app/model/workflow/run.js'
+import type { GraphNode, RunGraph } from '../../../app/model/workflow/types.js'
+import { PAGE_STEPS, type StepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
+import { parseDivergence } from '../../../app/runtime/worker/functions/divergence.js'
+import { signalNameOf } from '../commit-text.js'
+import { type Content, type Html, html } from '../html.js'
+import {
+  count,
+  dim,
+  lines,
+  link,
+  note,
+  PATHS,
+  type Params,
+  section,
+  table,
+  time,
+  urlOf,
+  value,
+  withCode,
+} from '../layout.js'
+
+const WAITS_SHOWN = 10
+const SIGNALS_SHOWN = 50
+const DIVERGENCE_REPAIRS = [
+  'Roll the code back, or guard the change with `ctx.patched`. Then retry the function.',
+  'If the code has not changed, move clocks, random values and I/O into steps.',
+  'To go on with the new code, restart the run from the step that it recorded there.',
+]
+
+export function hasDiverged({ type, status, failure }: GraphNode): boolean {
+  return type === 'function' && (status === 'retrying' || status === 'sidelined') && failure?.name === 'DivergenceError'
+}
+
+/** Shows how the code differs from the run's journal, and what an operator can do about it. */
+export function divergenceNote({ nodes }: RunGraph): Content {
+  const own = nodes.find(hasDiverged)
+  if (own === undefined) return null
+  const { message } = own.failure!
+  const parts = parseDivergence(message)
+  const difference = parts && [
+    html`<b>The code no longer matches what this run has done ${parts.where}.</b>`,
+    table(['The run recorded', 'The code now asks for'], [[parts.recorded, parts.replayed]]),
+  ]
+  const retry =
+    own.dueAt !== undefined &&
+    html`<p>The run tries again at ${time(own.dueAt)}, and is stuck once its attempts are used up.</p>`
+  const repairs = DIVERGENCE_REPAIRS.map((text) => html`<li>${withCode(text)}</li>`)
+  return note('bad', [difference ?? message, html`<ul>${repairs}</ul>`, retry])
+}
+
+/** Says what a running function is waiting for. */
+export function waitsNote(graph: RunGraph): Content {
+  if (isFinished(graph.status)) return null
+  const waits = graph.nodes.map((node) => waitOf(graph, node)).filter((wait) => wait !== null)
+  if (waits.length === 0) return null
+  const more = waits.length > WAITS_SHOWN && dim(`and ${count(waits.length - WAITS_SHOWN)} more`)
+  return note('busy', lines([...waits.slice(0, WAITS_SHOWN), more]))
+}
+
+function waitOf(graph: RunGraph, node: GraphNode): Html | null {
+  const { name, type, status, dueAt, waitingFor, children } = node
+  if (type === 'function') return null
+  if (waitingFor !== undefined) return html`<b>${name}</b> is waiting for the limit <b>${waitingFor}</b>.`
+  if (status === 'retrying' && dueAt !== undefined)
+    return html`<b>${name}</b> has failed, and is retried at ${time(dueAt)}.`
+  if (status === 'running' && children) return html`Waiting for child runs of <b>${children.workflow}</b>.`
+  if (status === 'running') return html`<b>${name}</b> is running.`
+  if (status !== 'pending') return null
+  const until = dueAt !== undefined && [' until ', time(dueAt)]
+  if (type === 'timer') return html`Sleeping in <b>${name}</b>${until}.`
+  return type === 'signal' ? html`Waiting for the signal <b>${signalNameOf(graph, node)}</b>${until}.` : null
+}
+
+/**
+ * Renders the form that sends the given signal, or one whose name is typed in. A function takes equal data as a second
+ * signal, so an idempotency key keeps a double click from sending two.
+ */
+export function signalForm(params: Params, name?: string): Html {
+  const label = name === undefined ? 'Data of the signal' : `Data of ${name}`
+  const nameField =
+    name === undefined &&
+    html`<input name="name" aria-label="Name of the signal" placeholder="Name of any signal" required>`
+  return html`<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'signal', name })}">
+<input type="hidden" name="key" value="${randomUUID()}">${nameField}
+<textarea name="data" aria-label="${label}" placeholder="${label}, as JSON, or empty"></textarea>
+<button>${name === undefined ? 'Queue signal' : `Send signal ${name}`}</button></form>`
+}
+
+export function restartMenu({ status, endingAs, parent }: RunGraph, params: Params, { steps }: StepPage): Content {
+  const isAllowed = status === 'completed' ? parent === undefined : !isFinished(status) && endingAs === undefined
+  if (!isAllowed) return null
+  const names = steps
+    .filter(({ compensates }) => compensates === undefined)
+    .map(({ name }) => html`<option value="${name}">`)
+  return html`<details class="menu" name="stop" id="restart"><summary class="button">Restart…</summary>
+<div class="card">Runs a step and all later ones again, with the current code. Earlier steps keep their results.
+<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'restart' })}">
+<input name="name" list="step-names" aria-label="Step to restart from" placeholder="Step, or empty for all">
+<datalist id="step-names">${names}</datalist>
+<label><input type="checkbox" name="force"> Also repeat entity commands, transactions, child runs, and steps that started together with it</label>
+<label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
+}
+
+export function unreadSignalsSection({ status, unreadSignals = [] }: RunGraph): Content {
+  if (unreadSignals.length === 0) return null
+  const [title, explanation] = isFinished(status)
+    ? ['Discarded signals', 'The run ended without reading these.']
+    : ['Unread signals', 'The function receives each of these when it waits for that name.']
+  const rows = unreadSignals.slice(0, SIGNALS_SHOWN).map((signal) => [signal.name, value(signal.value)])
+  const more = unreadSignals.length > rows.length && ` These are the oldest of ${count(unreadSignals.length)}.`
+  return section(title, [html`<p class="dim">${explanation}${more}</p>`, table(['Signal', 'Data'], rows)])
+}
+
+export function stepPager(params: Params, { from, to, total }: StepPage): Content {
+  if (from === 0 && to === total) return null
+  const page = (label: string, end?: number) => [' · ', link(PATHS.run, { ...params, steps: end }, label)]
+  const later = to + PAGE_STEPS < total ? to + PAGE_STEPS : undefined
+  return html`<p id="pager">Steps ${count(from + 1)} to ${count(to)} of ${count(total)}${[
+    from > 0 && [page('First', PAGE_STEPS), page('Earlier', from)],
+    to < total && [page('Later', later), page('Latest')],
+  ]}</p>`
+}

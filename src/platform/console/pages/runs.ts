@@ -1,0 +1,189 @@
+import { compareIds } from '../../../app/model/entity/rows.js'
+import type { RunCounts, RunSummary } from '../../../app/model/workflow/run-types.js'
+import { taskLabel } from '../../../app/model/workflow/task-label.js'
+import type { RunStatus } from '../../../app/model/workflow/types.js'
+import { readHosts, type StoredEntityType } from '../../../app/runtime/storage/inspect/lists.js'
+import { countRuns, RUN_STATUSES, searchRuns } from '../../../app/runtime/storage/inspect/runs.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { action, field, search } from '../form-controls.js'
+import { type Content, html } from '../html.js'
+import {
+  badge,
+  buttonLink,
+  count,
+  dim,
+  link,
+  note,
+  PATHS,
+  type Page,
+  type Params,
+  section,
+  table,
+  tiles,
+  toneOf,
+  urlOf,
+} from '../layout.js'
+import { problemBadges, problemsOfType } from '../problems.js'
+import { type ConsoleRequest, PAGE_ROWS } from '../request.js'
+import { readDeployment, startsOnDemand } from './apps.js'
+import { findRunsById, runTree } from './run-tree.js'
+
+type ListedRun = RunSummary & StoredEntityType
+
+/** Lists the runs of all workflows that the user may inspect, optionally of one app. */
+export async function allRunsPage(request: ConsoleRequest): Promise<Page> {
+  const app = request.optional('app')
+  const workflows = (await request.inspectableTypes('workflow')).filter((each) => each.app === (app ?? each.app))
+  const counts = await Promise.all(workflows.map((workflow) => countRuns(request.db, workflow)))
+  return {
+    title: app === undefined ? 'Runs' : `Runs in ${app}`,
+    isStatic: request.optional('find') !== undefined,
+    body: [statusTiles(counts, PATHS.allRuns, { app }), await runList(request, workflows, PATHS.allRuns, { app })],
+  }
+}
+
+/** Lists one workflow's runs, and the tasks that its open runs require. */
+export async function runsPage(request: ConsoleRequest): Promise<Page> {
+  const stored = await request.storedType('workflow')
+  const { app, type } = stored
+  const filter = filterOf(request)
+  const [counts, hosts, deployment, list] = await Promise.all([
+    countRuns(request.db, stored),
+    readHosts(request.db, [app], Date.now()),
+    readDeployment(request, app),
+    runList(request, [stored], PATHS.runs, { app, type }),
+  ])
+  const workersOf = (task: string) => hosts.filter(({ up, tasks }) => up && task in tasks).length
+  const taskRows = Object.entries(counts.requiredTasks).map(([task, runs]) => [
+    taskLabel(task),
+    count(runs),
+    workersOf(task),
+  ])
+  const missing = startsOnDemand(deployment)
+    ? []
+    : Object.keys(counts.requiredTasks).filter((task) => workersOf(task) === 0)
+  const which =
+    (filter.since ?? filter.until) === undefined
+      ? `all stuck runs (${count(counts.stuck)})`
+      : 'the stuck runs in this period'
+  return {
+    title: `Runs of ${type}`,
+    trail: [link('/workflows', {}, 'Workflows'), app],
+    tools: buttonLink(PATHS.start, { app, type }, 'Start a run', 'primary'),
+    isStatic: request.optional('find') !== undefined,
+    body: [
+      missing.length > 0 &&
+        note(
+          'bad',
+          `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`,
+        ),
+      statusTiles([counts], PATHS.runs, { app, type }),
+      filter.status === 'stuck' &&
+        counts.stuck > 0 &&
+        action(urlOf(PATHS.runs, { app, type, ...filter }), `Retry the failed tasks of ${which}`),
+      list,
+      section('Tasks required by open runs', table(['Task', 'Runs', 'Workers'], taskRows)),
+    ],
+  }
+}
+
+function statusTiles(counts: readonly RunCounts[], path: string, params: Params): Content {
+  const items = RUN_STATUSES.map((status) => {
+    const runs = counts.reduce((sum, each) => sum + each[status], 0)
+    return {
+      label: status,
+      value: count(runs),
+      tone: runs > 0 && toneOf(status),
+      url: urlOf(path, { ...params, status }),
+    }
+  })
+  return tiles(items)
+}
+
+/** Renders the search form, one page of matching runs, and the link to the next page. */
+async function runList(
+  request: ConsoleRequest,
+  workflows: readonly StoredEntityType[],
+  path: string,
+  params: Params,
+): Promise<Content> {
+  const filter = filterOf(request)
+  const text = request.optional('find')?.trim()
+  const idForm = search(path, params, field('Run ID', 'find', text, 'search'), 'Find')
+  if (text) {
+    const found = await findRunsById(request, workflows, text)
+    const hint = html`<p class="dim">Up to ${PAGE_ROWS} runs whose ID starts with this text, with their parents and some of their children. ${link(path, params, 'Show all runs')}</p>`
+    return [idForm, hint, await runTree(request, found, { withChildren: true })]
+  }
+  const { runs, last } = await findRuns(request, workflows)
+  const options = RUN_STATUSES.map((each) => html`<option${each === filter.status && ' selected'}>${each}</option>`)
+  const fields = [
+    html`<label>Status <select name="status"><option value="">any</option>${options}</select></label>`,
+    field('Updated from (UTC)', 'since', filter.since, 'datetime-local'),
+    field('until', 'until', filter.until, 'datetime-local'),
+  ]
+  return [
+    html`<div class="filters">${idForm}${search(path, params, fields, 'Search')}</div>`,
+    await runTree(request, runs),
+    last && html`<p>${link(path, { ...params, ...filter, after: last.id, afterMs: last.updatedAt }, 'Older runs')}</p>`,
+  ]
+}
+
+/** Merges the most recently updated runs of the workflows. If more follow, the next page starts after `last`. */
+async function findRuns(request: ConsoleRequest, workflows: readonly StoredEntityType[]) {
+  const { status } = filterOf(request)
+  const afterMs = request.number('afterMs')
+  const after = afterMs === undefined ? undefined : { updatedAt: afterMs, id: request.text('after') }
+  const options = { ...timesOf(request), after, limit: PAGE_ROWS + 1 }
+  const newestFirst = (a: RunSummary, b: RunSummary) => b.updatedAt - a.updatedAt || compareIds(b.id, a.id)
+  const found: ListedRun[] = []
+  for (const workflow of workflows) {
+    for await (const run of searchRuns(request.db, workflow, status ? [status] : RUN_STATUSES, options))
+      found.push({ ...workflow, ...run })
+  }
+  const last = found.sort(newestFirst)[PAGE_ROWS - 1]
+  // Runs of different workflows can share a position. The next page starts after it, so this page has all of them.
+  const runs = found.filter((run) => last === undefined || newestFirst(run, last) <= 0)
+  return { runs, last: runs.length < found.length ? last : undefined }
+}
+
+/** Lists the workflows of all apps, with their run counts by status, and their other problems. */
+export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
+  const workflows = await request.inspectableTypes('workflow')
+  const problems = await request.problemsOf(workflows)
+  const rows = workflows.map(async (stored) => {
+    const { app, type } = stored
+    const counts = await countRuns(request.db, stored)
+    const cell = (status: RunStatus) =>
+      counts[status] === 0 ? dim('0') : link(PATHS.runs, { app, type, status }, badge(status, count(counts[status])))
+    return [
+      app,
+      link(PATHS.runs, { app, type }, type),
+      problemBadges(problemsOfType(problems, stored)),
+      ...RUN_STATUSES.map(cell),
+      html`<span class="nowrap">${link(PATHS.start, { app, type }, 'Start a run')}</span>`,
+    ]
+  })
+  const statuses = RUN_STATUSES.map((status) => status[0]!.toUpperCase() + status.slice(1))
+  const headings = ['App', 'Workflow', 'Problems', ...statuses, '']
+  return { title: 'Workflows', body: table(headings, await Promise.all(rows), 'No workflows are registered yet.') }
+}
+
+export async function retryRuns(request: ConsoleRequest): Promise<string> {
+  const { type } = await request.storedType('workflow')
+  const retried = await request.withApp((app) =>
+    app.listRuns({ workflow: type, status: 'stuck', ...timesOf(request) }).retry(),
+  )
+  return `Runs retried: ${count(retried)}.`
+}
+
+function filterOf(request: ConsoleRequest) {
+  const status = request.optional('status') as RunStatus | undefined
+  if (status !== undefined && !RUN_STATUSES.includes(status))
+    throw invalidArgument('status', status, RUN_STATUSES.join(', '))
+  return { status, since: request.optional('since'), until: request.optional('until') }
+}
+
+function timesOf(request: ConsoleRequest) {
+  return { since: request.time('since'), until: request.time('until') }
+}

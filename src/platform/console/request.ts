@@ -1,0 +1,169 @@
+import { setMaxListeners } from 'node:events'
+import type { App } from '../../app/model/app-types.js'
+import { type EntityCategory, expectId } from '../../app/model/entity/definition.js'
+import { type EntityKey, type EntityTypeRow, keys, type RowKey, shardNumber } from '../../app/model/entity/rows.js'
+import type { Problem } from '../../app/runtime/diagnostics/problems.js'
+import { readApps, readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
+import { valueFromJson } from '../../client/data/value-json.js'
+import type { Holdfast } from '../../client/types.js'
+import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { parseJson } from '../../common/json/text.js'
+import { type AppHealth, type HealthQuery, readAppHealth, readPermissionOf } from '../deploy/health.js'
+import type { Figures } from './figures.js'
+
+export const PAGE_ROWS = 50
+export const ENTITY_CATEGORIES: readonly EntityCategory[] = ['entity', 'workflow', 'consumer', 'scheduler', 'limiter']
+/** Problems matter most while ranges are unavailable, so a page does not wait for those. */
+const CHECK_TIMEOUT_MS = 3_000
+/** A rate over a shorter time would be a spike. */
+const RATE_INTERVAL_MS_MIN = 1_000
+
+export interface ConsolePorts {
+  readonly db: Holdfast
+  /** Connects to an app without hosting anything. */
+  open(app: string, db: Holdfast): Promise<App>
+}
+
+/**
+ * What a page handler receives: a client with the user's permissions, and typed access to the path, query and form
+ * parameters. An invalid parameter throws `INVALID_ARGUMENT`.
+ */
+export class ConsoleRequest {
+  readonly db: Holdfast
+  /** Whether the user may read a row. */
+  readonly mayRead: HealthQuery['mayRead']
+  readonly #history: readonly Figures[]
+  readonly #ports: ConsolePorts
+  readonly #params: Readonly<Record<string, string>>
+  #query: HealthQuery | undefined
+
+  constructor(ports: ConsolePorts, params: Readonly<Record<string, string>>, history: readonly Figures[] = []) {
+    this.db = ports.db
+    this.mayRead = readPermissionOf(ports.db)
+    this.#history = history
+    this.#ports = ports
+    this.#params = params
+  }
+
+  /** Returns a parameter, or undefined if it is missing or empty. */
+  optional(name: string): string | undefined {
+    return this.#params[name] || undefined
+  }
+
+  text(name: string): string {
+    return this.#parsed(name, 'a non-empty string', (text) => text) ?? this.#throwInvalid(name, 'a non-empty string')
+  }
+
+  number(name: string): number | undefined {
+    return this.#parsed(name, 'a whole number', (text) => (/^\d{1,15}$/.test(text) ? Number(text) : undefined))
+  }
+
+  /** Parses a `datetime-local` field as UTC, and returns milliseconds since the Unix epoch. */
+  time(name: string): number | undefined {
+    return this.#parsed(name, 'a time in UTC, as in 2027-01-31T12:00', (text) => Date.parse(`${text}Z`) || undefined)
+  }
+
+  json(name: string, convert = valueFromJson): unknown {
+    const text = this.optional(name)
+    try {
+      return text === undefined ? undefined : convert(parseJson(text))
+    } catch (error) {
+      if (error instanceof SyntaxError) this.#throwInvalid(name, 'JSON, such as {"ok": true}, 42, "text" or null')
+      throw error
+    }
+  }
+
+  /** The earlier samples of the charts. A page that is being refreshed has them already. */
+  get history(): readonly Figures[] {
+    if (this.optional('refresh') !== undefined) return []
+    return this.#history.filter(({ time }) => time < Date.now() - RATE_INTERVAL_MS_MIN)
+  }
+
+  /** How this request looks for problems. All checks share one deadline, which starts at the first. */
+  get query(): HealthQuery {
+    if (this.#query === undefined) {
+      const signal = AbortSignal.timeout(CHECK_TIMEOUT_MS)
+      setMaxListeners(0, signal)
+      this.#query = { db: this.db, nowMs: Date.now(), signal, mayRead: this.mayRead }
+    }
+    return this.#query
+  }
+
+  health(app: string): Promise<AppHealth> {
+    return readAppHealth(this.query, app)
+  }
+
+  /** Returns the problems of these types, and of their apps as a whole. */
+  async problemsOf(types: readonly StoredEntityType[]): Promise<Problem[]> {
+    const ofApps = [...new Set(types.map(({ app }) => app))].map((app) => {
+      const names = types.filter((each) => each.app === app).map(({ type }) => type)
+      return readAppHealth(this.query, app, names)
+    })
+    return (await Promise.all(ofApps)).flatMap(({ problems }) => problems)
+  }
+
+  /** Lists the apps of which the user may read the row `keyOf(app)`, by default the registry. */
+  async readableApps(keyOf: (app: string) => RowKey = (app) => keys.entityTypes(app)): Promise<string[]> {
+    return this.#readable(await readApps(this.db), keyOf)
+  }
+
+  async storedTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
+    const all = await readEntityTypes(this.db, await this.readableApps())
+    return all.filter(({ category }) => categories.includes(category))
+  }
+
+  async inspectableTypes(...categories: EntityCategory[]): Promise<(StoredEntityType & EntityTypeRow)[]> {
+    return this.#readable(await this.storedTypes(...categories), ({ app, type }) => keys.shardRecord([app, type, 0]))
+  }
+
+  /** Looks up the entity type, workflow or consumer named by the `app` and `type` parameters. */
+  async storedType(...categories: EntityCategory[]): Promise<StoredEntityType & EntityTypeRow> {
+    const all = await readEntityTypes(this.db, [this.text('app')])
+    const found = all.find((each) => categories.includes(each.category) && each.type === this.text('type'))
+    return found ?? this.#throwInvalid('type', `a registered ${categories.join(' or ')} of the app ${this.text('app')}`)
+  }
+
+  /** Returns the key of the entity or run named by the `app`, `type` and `id` parameters. */
+  async entityKey(category: EntityCategory): Promise<EntityKey> {
+    const { app, type, shards } = await this.storedType(category)
+    const id = this.text('id')
+    expectId('id', id)
+    return { shard: [app, type, shardNumber(id, shards)], id }
+  }
+
+  async withApp<T>(action: (app: App) => Promise<T>): Promise<T> {
+    const app = await this.#ports.open(this.text('app'), this.db)
+    try {
+      return await action(app)
+    } finally {
+      await app.close()
+    }
+  }
+
+  /** Throws `PERMISSION_DENIED` if every item is hidden, since an empty list would claim that there are none. */
+  async #readable<T>(items: readonly T[], keyOf: (item: T) => RowKey): Promise<T[]> {
+    const allowed = await Promise.all(items.map((item) => this.mayRead(keyOf(item))))
+    if (items.length === 0 || allowed.includes(true)) return items.filter((_, at) => allowed[at])
+    throw new HoldfastError('PERMISSION_DENIED', 'this needs the permission inspect:APP/* for at least one app')
+  }
+
+  #parsed<T>(name: string, expected: string, parse: (text: string) => T | undefined): T | undefined {
+    const text = this.optional(name)
+    return text === undefined ? undefined : (parse(text) ?? this.#throwInvalid(name, expected))
+  }
+
+  #throwInvalid(name: string, expected: string): never {
+    throw invalidArgument(name, this.optional(name), expected)
+  }
+}
+
+/** Reads one page of rows. If more follow, `last` is the row after which the next page starts. */
+export async function firstPage<T>(all: AsyncIterable<T>): Promise<{ rows: T[]; last: T | undefined }> {
+  const rows: T[] = []
+  for await (const row of all) {
+    if (rows.length === PAGE_ROWS) return { rows, last: rows.at(-1) }
+    rows.push(row)
+  }
+  return { rows, last: undefined }
+}

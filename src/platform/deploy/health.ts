@@ -1,0 +1,106 @@
+/** The state and the problems of an app, whether it is deployed or has self-managed hosts. */
+
+import { keys, type RowKey } from '../../app/model/entity/rows.js'
+import {
+  orUnchecked,
+  type Problem,
+  type ProblemQuery,
+  readTypeProblems,
+} from '../../app/runtime/diagnostics/problems.js'
+import { readEntityTypes, readHosts } from '../../app/runtime/storage/inspect/lists.js'
+import { connectionOf } from '../../client/connections.js'
+import { encodeKey } from '../../client/data/keys.js'
+import type { Holdfast } from '../../client/types.js'
+import { Permissions } from '../../common/access/permissions.js'
+import { deployKeys, type RestoredRow } from '../../common/base/app-keys.js'
+import { readAppStatus } from './status.js'
+import type { AppStatus } from './types.js'
+
+/** The other states are normal, or were chosen by an operator. */
+const FAULTY_STATES: readonly AppStatus['state'][] = ['crashing', 'no runner', 'no memory', 'restored']
+
+export interface AppHealth {
+  readonly app: string
+  /** A self-managed app is `active` while it has a host. The state is `unknown` if it could not be read. */
+  readonly state: AppStatus['state'] | 'active' | 'no host' | 'unknown'
+  /** The number of running hosts. */
+  readonly hosts: number | undefined
+  /** Null if the app is not deployed, or if that could not be read. */
+  readonly deployment: AppStatus | null
+  readonly restored: RestoredRow | undefined
+  readonly problems: readonly Problem[]
+}
+
+export interface HealthQuery extends ProblemQuery {
+  /** What the user may not read is left out. */
+  readonly mayRead: (key: RowKey) => Promise<boolean>
+}
+
+/**
+ * Returns a test of whether the client's user may read a row. The nodes enforce this; asking first lets a reader show
+ * the part that is allowed, without denials in the audit log.
+ */
+export function readPermissionOf(db: Holdfast): HealthQuery['mayRead'] {
+  let permissions: Promise<Permissions> | undefined
+  return async (key) => {
+    permissions ??= permissionsOf(db)
+    return (await permissions).allowsKey('read', encodeKey(key))
+  }
+}
+
+export async function permissionsOf(db: Holdfast): Promise<Permissions> {
+  if (connectionOf(db).credentials.certs === undefined) return Permissions.UNLIMITED
+  return new Permissions((await db.auth.whoAmI()).permissions)
+}
+
+/**
+ * Never throws: what cannot be read becomes a problem of the kind `unchecked`. `only` names the types to check, by
+ * default all.
+ */
+export async function readAppHealth(query: HealthQuery, app: string, only?: readonly string[]): Promise<AppHealth> {
+  const [facts] = await orUnchecked(query, async () => [await readFacts(query, app)])
+  if ('kind' in facts!) {
+    const problems = [{ app, ...facts }]
+    return { app, state: 'unknown', hosts: undefined, deployment: null, restored: undefined, problems }
+  }
+  const { deployment, isDeployed, restored, hosts, types } = facts!
+  const hosted = new Set(hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type)))
+  // Runners start the hosts of a deployed app, and its state says so if they cannot.
+  const needsHosts = !isDeployed && restored === undefined
+  const ofTypes = types
+    .filter(({ type }) => only?.includes(type) ?? true)
+    .map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
+  const problems = [...deploymentProblems(app, deployment, restored), ...(await Promise.all(ofTypes)).flat()]
+  const selfManaged = hosts.length > 0 ? 'active' : 'no host'
+  const state = restored ? 'restored' : (deployment?.state ?? (isDeployed ? 'unknown' : selfManaged))
+  return { app, state, hosts: (deployment?.hosts ?? hosts).length, deployment, restored, problems }
+}
+
+async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
+  const [hasSpec, deployedRow, restored, allHosts, allTypes] = await Promise.all([
+    mayRead(deployKeys.spec(app)).then(async (may) => may && (await db.get(deployKeys.spec(app))) !== undefined),
+    db.getEntry(deployKeys.deployed(app)),
+    db.get<RestoredRow>(keys.restored(app)),
+    readHosts(db, [app], nowMs),
+    readEntityTypes(db, [app]),
+  ])
+  const isReadable = await Promise.all(allTypes.map(({ type }) => mayRead(keys.shardRecord([app, type, 0]))))
+  return {
+    isDeployed: hasSpec || deployedRow !== undefined,
+    deployment: hasSpec ? await readAppStatus(db, app, nowMs) : null,
+    restored,
+    hosts: allHosts.filter(({ up }) => up),
+    types: allTypes.filter((_, at) => isReadable[at]),
+  }
+}
+
+function deploymentProblems(app: string, deployment: AppStatus | null, restored: RestoredRow | undefined): Problem[] {
+  const problem = (title: string, cause: string): Problem[] => [{ app, kind: 'deployment', count: 1, title, cause }]
+  const failed = deployment?.failedRelease
+  if (failed && failed.rolledBackTo === null) return problem('crashing', failed.message)
+  const rollback = failed ? problem('rolled back', failed.message) : []
+  if (deployment !== null && FAULTY_STATES.includes(deployment.state))
+    return [...problem(deployment.state, deployment.reason), ...rollback]
+  if (restored === undefined) return rollback
+  return problem('restored', `it was restored from a backup; let it run with \`holdfast app resume ${app}\``)
+}

@@ -1,0 +1,69 @@
+import { isConsumer } from '../../app/model/consumer/consumer.js'
+import { definitionsIn, type EntityDefinition, workflowsIn } from '../../app/model/entity/definition.js'
+import { appLimits } from '../../app/model/entity/limits.js'
+import { commitLifetimeMs } from '../../app/model/entity/retention.js'
+import type { EntityTypeRow } from '../../app/model/entity/rows.js'
+import { schedulesIn } from '../../app/model/schedule/schedule.js'
+import { scheduler } from '../../app/model/schedule/scheduler.js'
+import { concurrencyOf, tasksIn } from '../../app/model/workflow/task.js'
+import { workflowOf } from '../../app/model/workflow/workflow.js'
+import type { ScalingSettings } from '../../app/process/define-app.js'
+import { withLimiter } from '../../app/runtime/drivers/limits/hosted.js'
+import { entityTypeRow } from '../../app/runtime/host/register.js'
+
+/** An entity type, workflow or consumer of a release. */
+export interface ManifestType extends EntityTypeRow {
+  readonly type: string
+  /** The age at which commits or finished runs are deleted, or null if they never are. */
+  readonly retentionMs: number | null
+  /** The idle time after which an entity is deleted, or null if it never is. */
+  readonly expireAfterMs: number | null
+}
+
+/** What a release defines. Runners and deployers read this, because they never load user code themselves. */
+export interface Manifest {
+  readonly types: readonly ManifestType[]
+  readonly tasks: readonly { readonly id: string; readonly concurrency: number; readonly timeoutMs: number }[]
+  /** Each version of each workflow, as `name@version`. Manifests of Holdfast 0.2.0 lack it. */
+  readonly workflows?: readonly string[]
+  readonly settings: ScalingSettings
+  /** Problems that do not prevent a deploy, such as a task that is defined but not exported. */
+  readonly warnings: readonly string[]
+}
+
+/** Describes the definitions that the given modules export. */
+export function manifestOf(
+  modules: readonly object[],
+  settings: ScalingSettings,
+  warnings: readonly string[] = [],
+  cores?: number,
+): Manifest {
+  const definitions = withLimiter(definitionsIn(modules), modules, appLimits)
+  const missingSources = [...definitions.values()]
+    .filter(isConsumer)
+    .filter(({ source }) => !definitions.has(source.type))
+    .map(({ type, source }) => `the consumer ${type} reads ${source.type}, which is not exported`)
+  return {
+    types: [...definitions.values(), ...(schedulesIn(modules).length > 0 ? [scheduler] : [])].map(describeType),
+    tasks: [...tasksIn(modules).values()].map((task) => ({
+      id: task.id,
+      concurrency: concurrencyOf(task, cores),
+      timeoutMs: task.timeoutMs,
+    })),
+    workflows: workflowsIn(modules)
+      .map(workflowOf)
+      .map(({ type, workflowVersion }) => `${type}@${workflowVersion}`),
+    settings,
+    warnings: [...warnings, ...missingSources],
+  }
+}
+
+function describeType(definition: EntityDefinition): ManifestType {
+  const retentionMs = definition.category === 'workflow' ? definition.retentionMs : commitLifetimeMs(definition)
+  return {
+    ...entityTypeRow(definition),
+    type: definition.type,
+    retentionMs: Number.isFinite(retentionMs) ? retentionMs : null,
+    expireAfterMs: Number.isFinite(definition.expireAfterMs) ? definition.expireAfterMs : null,
+  }
+}

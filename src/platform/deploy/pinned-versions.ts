@@ -1,0 +1,95 @@
+/**
+ * A run starts its children with the workflow versions that it started with (decision 0081). An earlier release can be
+ * started for a task, but not for a workflow, because its host would have to own the workflow's shards. So a release must
+ * itself export the versions that open runs still need.
+ */
+import { RejectedError } from '../../app/model/entity/outcome.js'
+import { shardNumber } from '../../app/model/entity/rows.js'
+import { hasChildren, type NodeSpec } from '../../app/model/workflow/graph.js'
+import { isSettled, type NodeState, nodesOf, type RunState } from '../../app/model/workflow/run.js'
+import { workflowKey } from '../../app/model/workflow/versions.js'
+import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
+import { readRun, searchRuns } from '../../app/runtime/storage/inspect/runs.js'
+import type { Manifest } from './manifest.js'
+import type { ActivateOptions, DeployContext } from './types.js'
+
+const RUNS_CHECKED_MAX = 5_000
+const CONCURRENT_READS = 64
+
+interface OpenRun {
+  readonly workflow: StoredEntityType
+  readonly id: string
+}
+
+type AppStore = Pick<DeployContext, 'db' | 'app'>
+
+/** Returns why replacing `active` with `next` would strand open runs, or null if it would not. */
+export async function strandedRunsProblem(
+  store: AppStore,
+  { active, next }: { active: Manifest | undefined; next: Manifest },
+  { drop = [] }: ActivateOptions,
+): Promise<string | null> {
+  if (drop === 'any') return null
+  const isGone = (id: string) => !next.workflows?.includes(id) && !drop.includes(id) && !drop.includes(nameOf(id))
+  const gone = next.workflows === undefined ? [] : (active?.workflows ?? []).filter(isGone)
+  if (gone.length === 0) return null
+  const describe = (ids: readonly string[], who: string) =>
+    `it does not export ${ids.join(', ')}, which ${who} may still start as a child or below one; export both versions, or pass --drop ${ids.join()} and let such runs continue with \`holdfast workflow retry\``
+  const runs = await listOpenRuns(store)
+  if (runs.length > RUNS_CHECKED_MAX) return describe(gone, `one of over ${RUNS_CHECKED_MAX} open runs`)
+  while (runs.length > 0) {
+    const batch = runs.splice(0, CONCURRENT_READS)
+    const states = await Promise.all(batch.map((run) => readIfPresent(store, run)))
+    for (const [at, { workflow, id }] of batch.entries()) {
+      const state = states[at]
+      const needed = gone.filter((each) => state && mayStart(state, each, { workflow: workflow.type, next }))
+      if (needed.length > 0) return describe(needed, `the open run ${workflow.type}/${id}`)
+    }
+  }
+  return null
+}
+
+function mayStart(run: RunState, childId: string, { workflow, next }: { workflow: string; next: Manifest }): boolean {
+  // A durable function that stays on an earlier release can ask for any of that release's workflows.
+  const keepsOldCode = run.function !== undefined && !next.workflows?.includes(`${workflow}@${run.version}`)
+  if (keepsOldCode && nameOf(childId) !== workflow) return true
+  const future = nodesOf(run)
+    .filter(mayStartChildren)
+    .map(({ spec }) => spec)
+  if (future.some(({ target, version }) => `${target}@${version}` === childId)) return true
+  // The graph of a child is not known before it starts, and may name any workflow whose version this run has pinned.
+  const name = nameOf(childId)
+  const isPinned = name !== workflow && `${name}@${run.versions?.[workflowKey(name)]}` === childId
+  const isFunction = ({ target, version }: NodeSpec) => next.tasks.some(({ id }) => id === `${target}()@${version}`)
+  return isPinned && !future.every(isFunction)
+}
+
+function mayStartChildren(node: NodeState): boolean {
+  const { spec, children } = node
+  const hasStartedAll = children !== undefined && spec.type !== 'loop' && children.next >= children.total
+  return hasChildren(spec) && !isSettled(node) && !hasStartedAll
+}
+
+/** Stops as soon as it has found more runs than are checked. */
+async function listOpenRuns({ db, app }: AppStore): Promise<OpenRun[]> {
+  const runs: OpenRun[] = []
+  for (const workflow of await readEntityTypes(db, [app])) {
+    if (workflow.category !== 'workflow') continue
+    const limit = RUNS_CHECKED_MAX + 1 - runs.length
+    for await (const { id } of searchRuns(db, workflow, ['running', 'stuck'], { limit })) runs.push({ workflow, id })
+  }
+  return runs
+}
+
+async function readIfPresent({ db, app }: AppStore, { workflow, id }: OpenRun): Promise<RunState | null> {
+  try {
+    return await readRun(db, { shard: [app, workflow.type, shardNumber(id, workflow.shards)], id })
+  } catch (error) {
+    if (error instanceof RejectedError) return null
+    throw error
+  }
+}
+
+function nameOf(id: string): string {
+  return id.slice(0, id.lastIndexOf('@'))
+}

@@ -1,0 +1,110 @@
+/** Stores, lists and deletes the releases of an app. */
+
+import type { RowKey } from '../../app/model/entity/rows.js'
+import { readEntityTypes } from '../../app/runtime/storage/inspect/lists.js'
+import { countRuns } from '../../app/runtime/storage/inspect/runs.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Version } from '../../common/base/ids.js'
+import { versionMs } from '../../common/base/version.js'
+import type { Manifest } from './manifest.js'
+import { sweepReleaseData } from './release-data.js'
+import type { ManifestRow, ReleaseRow } from './rows.js'
+import { readSpec, updateSpec } from './spec.js'
+import type { DeployContext, ReleaseInfo } from './types.js'
+
+const RELEASES_KEPT = 20
+
+type AppStore = Pick<DeployContext, 'db' | 'app'>
+/** Manifests by release, most recently active first. */
+export type Manifests = ReadonlyMap<number, Manifest>
+
+/** Reads the manifests of the given releases, leaving out those that have been deleted. */
+export async function readManifests({ db, app }: AppStore, releases: readonly number[]): Promise<Manifests> {
+  const rows = await Promise.all(releases.map((release) => db.get<ManifestRow>(deployKeys.manifest(app, release))))
+  return new Map(rows.flatMap((row, at) => (row && 'manifest' in row ? [[releases[at]!, row.manifest] as const] : [])))
+}
+
+/** Assigns each task that the active release lacks to the most recently active release that has it. */
+export function taskProviders(manifests: Manifests): Map<number, string[]> {
+  const seen = new Set<string>()
+  const firstProvided = [...manifests].map(([release, { tasks }]): [number, string[]] => {
+    const ids = tasks.map(({ id }) => id).filter((id) => !seen.has(id))
+    for (const id of ids) seen.add(id)
+    return [release, ids]
+  })
+  return new Map(firstProvided.slice(1).filter(([, ids]) => ids.length > 0))
+}
+
+/** Selects the releases to keep: the most recent ones, and the last provider of every task. */
+export function releasesToKeep(manifests: Manifests): number[] {
+  const providers = taskProviders(manifests)
+  return [...manifests.keys()].filter((release, at) => at < RELEASES_KEPT || providers.has(release))
+}
+
+/** Lists the stored releases of an app, newest first. */
+export async function listReleases(context: AppStore): Promise<ReleaseInfo[]> {
+  const spec = await readSpec(context)
+  const providers = taskProviders(await readManifests(context, spec.history))
+  return (await readReleaseRows(context)).map((row) => ({
+    ...row,
+    status: row.release === spec.release ? 'active' : spec.history.includes(row.release) ? 'inactive' : 'incomplete',
+    providedTasks: providers.get(row.release) ?? [],
+  }))
+}
+
+/**
+ * Deletes a release.
+ *
+ * @throws HoldfastError `NOT_FOUND` if it does not exist. `FAILED_PRECONDITION` if it is active, or provides a task
+ * that an open run needs.
+ */
+export async function deleteRelease(context: DeployContext, release: number): Promise<void> {
+  const { db, app } = context
+  if ((await db.get(deployKeys.release(app, release))) === undefined) throw noSuchRelease(app, release)
+  await updateSpec(context, async ({ release: active, history, lastReserved }) => {
+    const refuse = (why: string) => new HoldfastError('FAILED_PRECONDITION', `release ${release} of ${app} ${why}`)
+    if (release === active) throw refuse('is active; deploy another release or roll back first')
+    const provided = taskProviders(await readManifests(context, history)).get(release) ?? []
+    const needed = (await readRequiredTasks(context)).filter((id) => provided.includes(id))
+    if (needed.length > 0)
+      throw refuse(`provides ${needed.join(', ')}, which open runs need; let them finish, or terminate them`)
+    return {
+      history: history.filter((each) => each !== release),
+      // Its deploy may still be running. Taking the reservation away keeps it from activating deleted code.
+      ...(release === lastReserved && { lastReserved: lastReserved + 1, candidate: null }),
+    }
+  })
+  await collectGarbage(context)
+}
+
+/** Erases the releases that can never be activated again, including those of interrupted deploys. */
+export async function collectGarbage(context: AppStore): Promise<void> {
+  const { history, lastReserved } = await readSpec(context)
+  for (const row of await readReleaseRows(context))
+    if (row.release < lastReserved && !history.includes(row.release)) await eraseRelease(context, row.release)
+  await sweepReleaseData(context)
+}
+
+/** Deletes the rows that describe a release. `collectGarbage` then deletes its content. */
+export async function eraseRelease({ db, app }: AppStore, release: number): Promise<void> {
+  await db.batch([{ delete: deployKeys.manifest(app, release) }, { delete: deployKeys.release(app, release) }])
+}
+
+export function noSuchRelease(app: string, release: number): HoldfastError {
+  const advice = `see \`holdfast release list ${app}\``
+  return new HoldfastError('NOT_FOUND', `the app ${app} has no release ${release}; ${advice}`)
+}
+
+async function readReleaseRows({ db, app }: AppStore) {
+  const rows = []
+  for await (const { key, value, version } of db.scan<ReleaseRow>({ prefix: deployKeys.release(app) }))
+    rows.push({ ...value, release: (key as RowKey).at(-1) as number, createdAt: versionMs(version as Version) })
+  return rows.reverse()
+}
+
+export async function readRequiredTasks({ db, app }: AppStore): Promise<string[]> {
+  const workflows = (await readEntityTypes(db, [app])).filter(({ category }) => category === 'workflow')
+  const counts = await Promise.all(workflows.map((workflow) => countRuns(db, workflow)))
+  return [...new Set(counts.flatMap(({ requiredTasks }) => Object.keys(requiredTasks)))]
+}

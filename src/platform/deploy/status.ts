@@ -1,0 +1,136 @@
+/** Explains the state of deployed apps from their rows, so that it also works while no runner does. */
+
+import { keys, type RowKey } from '../../app/model/entity/rows.js'
+import { readApps } from '../../app/runtime/storage/inspect/lists.js'
+import type { Holdfast } from '../../client/types.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import { COPY_VERSION } from '../../common/base/brand.js'
+import type { Version } from '../../common/base/ids.js'
+import { versionMs } from '../../common/base/version.js'
+import { describeFailure } from './failure.js'
+import { isNewerLibrary } from './library-version.js'
+import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
+import { readAppRows } from './spec.js'
+import type { AppStatus } from './types.js'
+
+/** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
+const RUNNER_LISTED_MS = 10_000
+const CRASH_SHOWN_MS = 60_000
+
+export type RunnerInfo = RunnerRow & RunnerHeartbeat & { readonly name: string }
+
+/** Lists the runners that have written a heartbeat shortly before `nowMs`. */
+export async function readRunners(db: Holdfast, nowMs: number): Promise<RunnerInfo[]> {
+  const withHeartbeats = [...(await readRunnerRows(db))].map(async ([name, row]) => {
+    const heartbeat = await db.getEntry<RunnerHeartbeat>(deployKeys.runnerHeartbeat(name))
+    const isAlive = heartbeat !== undefined && nowMs - versionMs(heartbeat.version as Version) < RUNNER_LISTED_MS
+    return isAlive ? [{ name, ...row, ...heartbeat.value }] : []
+  })
+  return (await Promise.all(withHeartbeats)).flat()
+}
+
+/** Reads the registrations of all runners, by name. */
+export async function readRunnerRows(db: Holdfast): Promise<Map<string, RunnerRow>> {
+  const rows = new Map<string, RunnerRow>()
+  for await (const { key, value } of db.scan<RunnerRow>({ prefix: deployKeys.runner() }))
+    rows.set((key as RowKey).at(-1) as string, value)
+  return rows
+}
+
+/** Lists the names of the apps that runners manage. */
+export async function readDeployedApps(db: Holdfast): Promise<string[]> {
+  const apps = await readApps(db)
+  const specs = await Promise.all(apps.map((app) => db.get(deployKeys.spec(app))))
+  return apps.filter((_, at) => specs[at] !== undefined)
+}
+
+/**
+ * Reads the state of an app, and the reason for it.
+ *
+ * @throws HoldfastError `NOT_FOUND` if the app has never been deployed.
+ */
+export async function readAppStatus(db: Holdfast, app: string, nowMs: number): Promise<AppStatus> {
+  const [{ spec, plan }, restored, runners] = await Promise.all([
+    readAppRows({ db, app }),
+    db.get(keys.restored(app)),
+    readRunners(db, nowMs),
+  ])
+  const hosts = plan.hosts.flatMap((host) => {
+    const runner = runners.find(({ name }) => name === host.runner)
+    const load = runner?.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
+    return runner === undefined ? [] : [{ ...host, load }]
+  })
+  const hasRunner = runners.some((runner) => runsApp(runner, app) && !runner.isDraining)
+  const [state, reason] =
+    obstacle(app, spec, { isRestored: restored !== undefined, hasRunner }) ??
+    (await plannedState(db, app, { spec, plan }, nowMs))
+  const { release, generation } = spec
+  const wakeAt = state === 'asleep' ? plan.wakeAt : null
+  return {
+    app,
+    state,
+    reason,
+    release,
+    generation,
+    wakeAt,
+    hosts,
+    failedRelease: failedRelease(app, spec, plan, state),
+  }
+}
+
+function failedRelease(app: string, spec: AppSpec, plan: Plan, state: AppStatus['state']): AppStatus['failedRelease'] {
+  const { failure } = plan
+  if (failure === null) return null
+  const { release, rolledBackTo, at } = failure
+  const isFailing = failure.generation === spec.generation && (state === 'crashing' || plan.served < spec.generation)
+  const isCurrent = rolledBackTo === null ? isFailing : rolledBackTo === spec.release
+  return isCurrent ? { release, rolledBackTo, at, message: describeFailure(app, failure) } : null
+}
+
+export function noRunnerMessage(app: string): string {
+  return `no runner is running the app ${app}; start one with \`holdfast runner\``
+}
+
+type Explained = [state: AppStatus['state'], reason: string]
+
+function obstacle(app: string, spec: AppSpec, facts: { isRestored: boolean; hasRunner: boolean }): Explained | null {
+  if (facts.isRestored)
+    return ['restored', `it was restored from a backup; let it run with \`holdfast app resume ${app}\``]
+  if (spec.isStopped) return ['stopped', `it was stopped; start it with \`holdfast app start ${app}\``]
+  if (spec.release === null) return ['no release', `deploy one with \`holdfast deploy FILE --app ${app}\``]
+  return facts.hasRunner ? null : ['no runner', noRunnerMessage(app)]
+}
+
+async function plannedState(
+  db: Holdfast,
+  app: string,
+  { spec, plan }: { spec: AppSpec; plan: Plan },
+  nowMs: number,
+): Promise<Explained> {
+  if (plan.generation < spec.generation) return ['starting', 'no runner has seen the last change yet']
+  const ready = plan.hosts.filter(({ phase }) => phase === 'ready')
+  const crash = plan.crashes.find(({ hasRecovered, retryAt }) => !hasRecovered && nowMs < retryAt + CRASH_SHOWN_MS)
+  if (crash !== undefined) {
+    const times = crash.count === 1 ? 'once' : `${crash.count} times in a row`
+    const advice = adviceOnCrash(app, plan, await db.get<ReleaseRow>(deployKeys.release(app, crash.release)))
+    return [
+      'crashing',
+      `on ${crash.runners.join(', ')}, a host of release ${crash.release} exited ${times}: ${crash.error}; ${advice}`,
+    ]
+  }
+  if (plan.unplaced > 0) {
+    const advice = "add a runner, raise a runner's --memory, or lower the app's memoryMb"
+    return ['no memory', `no runner has memory for ${plan.unplaced} of its hosts; ${advice}`]
+  }
+  if (ready.length > 0) return ['awake', plan.reason]
+  return [plan.hosts.some(({ phase }) => phase === 'starting') ? 'starting' : 'asleep', plan.reason]
+}
+
+function adviceOnCrash(app: string, plan: Plan, release: ReleaseRow | undefined): string {
+  const orRollBack = plan.failure?.obstacle ? '' : ` or run \`holdfast rollback ${app}\``
+  const advice = `see \`holdfast logs ${app}\`, then deploy a fix${orRollBack}`
+  if (release === undefined || !isNewerLibrary(COPY_VERSION, release.libraryVersion)) return advice
+  const upgrade =
+    'If it ran before the runners were upgraded, adapt it to the breaking changes in the changelog, and deploy it again'
+  return `${advice}. It was deployed with Holdfast ${release.libraryVersion}. ${upgrade}`
+}

@@ -1,0 +1,113 @@
+/** Follows a change of the spec until it has taken effect, so that a command reports only what is true. */
+
+import { hostLabel } from '../../app/model/entity/host-name.js'
+import { readAppRegistry } from '../../app/runtime/routing/directory.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { ASSIGNMENT_LEASE_MS } from './assignment.js'
+import { describeFailure } from './failure.js'
+import type { AppSpec, Plan, RolloutFailure } from './rows.js'
+import { readAppRows } from './spec.js'
+import { readAppStatus } from './status.js'
+import type { AppStatus, DeployContext } from './types.js'
+import { poll, readClusterTime, WAIT_TIMEOUT_MS } from './waiting.js'
+
+/** A host whose last heartbeat is this old has lost its lease, which it may have renewed a little after that heartbeat. */
+const SILENT_MS = ASSIGNMENT_LEASE_MS + 2_000
+const CANNOT_RUN: readonly AppStatus['state'][] = ['stopped', 'restored', 'no release', 'no runner']
+
+/** The registered hosts of earlier generations that have not confirmed that they take no new work. */
+interface OldHosts {
+  readonly running: readonly string[]
+  /** These send no heartbeats, but no runner has seen them exit. */
+  readonly silent: readonly string[]
+}
+
+/**
+ * Waits until a host of the spec's generation has proved healthy, and no earlier host takes new work. Returns warnings,
+ * for example that the app cannot run at the moment, in which case the change takes effect when it can.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if the new hosts crash. `CONDITION_FAILED` if `isActivation` is set and
+ * another release has been activated since. `UNAVAILABLE` if the hosts are not replaced in time.
+ */
+export async function waitForRollout(
+  context: DeployContext,
+  changed: AppSpec,
+  { isActivation = false } = {},
+): Promise<string[]> {
+  const { db, app, timeoutMs = WAIT_TIMEOUT_MS } = context
+  const readStatus = async () => readAppStatus(db, app, await readClusterTime(context))
+  const { state, reason } = await readStatus()
+  const canRun = !CANNOT_RUN.includes(state)
+  // Whoever stops an app, or sets a variable before its first deploy, needs no warning that it does not run.
+  const isExpected = !isActivation && (state === 'stopped' || state === 'no release')
+  const warnings = canRun || isExpected ? [] : [`${app} is not running: ${reason}`]
+  let running: OldHosts['running'] = []
+  const outcome = await poll({ ...context, timeoutMs: timeoutMs + changed.minHealthyMs }, async () => {
+    const { spec, plan } = await readAppRows(context)
+    const failure = failureOf(changed, plan, isActivation)
+    if (failure !== null) return { failure }
+    if (isActivation && spec.release !== changed.release) throw supersededError(app, changed, spec)
+    if (canRun && !hasReplacedHosts(plan, changed)) return undefined
+    const old = await readOldHosts(context, changed, plan)
+    running = old.running
+    return running.length > 0 ? undefined : { warnings: old.silent.map(silentHostWarning) }
+  })
+  if (outcome?.warnings !== undefined) return [...warnings, ...outcome.warnings]
+  if (outcome !== undefined) throw await failureError(context, outcome.failure, isActivation)
+  const problem =
+    running.length > 0
+      ? `the earlier hosts ${running.join(', ')} still take work, because they are finishing tasks or their runner is unreachable`
+      : `its hosts have not been replaced yet, and any earlier ones keep serving: ${(await readStatus()).reason}`
+  const advice = `Follow it with \`holdfast app status ${app}\``
+  throw new HoldfastError('UNAVAILABLE', `the change to ${app} is stored, but ${problem}. ${advice}`)
+}
+
+/** A change of the environment goes on after its release was rolled back, because the rollback keeps the environment. */
+function failureOf({ generation, release }: AppSpec, { failure }: Plan, isActivation: boolean): RolloutFailure | null {
+  if (failure === null || failure.generation < generation) return null
+  const isRelevant = isActivation ? failure.release === release : failure.rolledBackTo === null
+  return isRelevant ? failure : null
+}
+
+function hasReplacedHosts({ served, hosts }: Plan, { generation }: AppSpec): boolean {
+  return served >= generation && hosts.every((host) => host.generation >= generation || host.phase === 'draining')
+}
+
+/** Asks the registry instead of the plan, which does not list the hosts of a runner that is paused or cut off. */
+async function readOldHosts(context: DeployContext, changed: AppSpec, plan: Plan): Promise<OldHosts> {
+  const nowMs = await readClusterTime(context)
+  const { hosts } = await readAppRegistry(context.db, context.app)
+  const mayBeAlive = new Set([...plan.hosts.map(({ id }) => id), ...plan.lostHosts])
+  const running: string[] = []
+  const silent: string[] = []
+  for (const [name, { planned, isDraining, writtenMs }] of hosts) {
+    if (planned === undefined || planned.generation >= changed.generation || !mayBeAlive.has(planned.id)) continue
+    // A draining host still serves the shards that no other host takes, which in a stopped app are all of them.
+    if (isDraining && !changed.isStopped) continue
+    if (nowMs - writtenMs < SILENT_MS) running.push(hostLabel(name))
+    else silent.push(hostLabel(name))
+  }
+  return { running, silent }
+}
+
+function silentHostWarning(name: string): string {
+  const what = `the earlier host ${name} cannot be reached, and takes no more calls or tasks`
+  return `${what}. If it is still running, it can answer HTTP routes that need no store until it reconnects`
+}
+
+function supersededError(app: string, changed: AppSpec, { release }: AppSpec): HoldfastError {
+  const what = `release ${changed.release} of ${app} was replaced by release ${release} during its rollout`
+  return new HoldfastError('CONDITION_FAILED', `${what}; see \`holdfast release list ${app}\``)
+}
+
+/** After a rollback, it first waits until the earlier release serves alone again. */
+async function failureError(context: DeployContext, failure: RolloutFailure, isActivation: boolean) {
+  const { app } = context
+  if (failure.rolledBackTo !== null) {
+    const { spec } = await readAppRows(context)
+    // The error must name the failed release, even if the rollback is slow or is superseded.
+    await waitForRollout(context, spec).catch(() => {})
+  }
+  const prefix = isActivation ? '' : 'the change is stored, and any earlier hosts keep running without it, but '
+  return new HoldfastError('FAILED_PRECONDITION', prefix + describeFailure(app, failure))
+}

@@ -1,0 +1,154 @@
+/** Decides whether an app needs hosts, and how many. Nothing here does I/O or reads a clock. */
+
+import type { HostLoad } from '../../app/runtime/base/load.js'
+import type { Manifest } from '../deploy/manifest.js'
+import { isActive, type Plan } from '../deploy/rows.js'
+import type { Due } from './next-due.js'
+
+/** A wake key counts for this long. Waiting callers rewrite it every second. */
+const WAKE_VALID_MS = 5_000
+/** A host starts this long before its work is due. */
+export const START_EARLY_MS = 5_000
+/** The last host stays if work is due within this time. */
+const STAY_AWAKE_MS = 120_000
+/** When memory is short, this takes the place of the idle timeout. */
+const UNUSED_MS = 2_000
+/** The longest that a stopping host waits for its tasks. */
+export const GRACE_MS_MAX = 15 * 60_000
+const UTILIZATION_TARGET = 0.7
+/**
+ * A host should have room for the sockets of another that fails, so these targets are half of what it can hold. An idle
+ * socket takes up to 50 KiB, and the heartbeats of 10,000 can take most of a core (`npm run bench -- realtime`).
+ */
+const SOCKETS_PER_MB = 10
+const SOCKETS_TARGET = { min: 100, max: 5_000 }
+/** The memory of a host without sockets. */
+const HOST_BASE_MB = 100
+const OVERLOAD_MS = 10_000
+const SCALE_OUT_INTERVAL_MS = 5_000
+const SURPLUS_MS = 60_000
+
+/** The state of an app that may run. Times are cluster times. */
+export interface Situation {
+  readonly nowMs: number
+  readonly plan: Plan
+  readonly release: number
+  readonly manifest: Manifest
+  /** The earlier releases that are the last to have certain tasks. */
+  readonly providers: ReadonlyMap<number, { readonly tasks: readonly string[]; readonly memoryMb: number }>
+  /** By host id, the last reported load of the hosts that have not been told to stop. */
+  readonly loads: ReadonlyMap<number, HostLoad>
+  /** When the wake key was last written. */
+  readonly wokenAt: number
+  /** When a host of an earlier generation was last used. Its replacement may have been idle until it took over. */
+  readonly predecessorUsedAt: number
+}
+
+export interface Verdict extends Pick<Plan, 'reason' | 'wakeAt'> {
+  readonly isAwake: boolean
+}
+
+/** Returns why the app needs a host whatever its stored work is, or null if it does not. */
+export function reasonInUse(situation: Situation): string | null {
+  const { nowMs, plan, release, manifest, wokenAt } = situation
+  const { minHosts, idleTimeoutMs } = manifest.settings
+  const active = plan.hosts.filter(isActive)
+  // Only a host registers a release's types and schedules, so every generation runs once.
+  if (plan.served < plan.generation) return `release ${release} is starting`
+  if (minHosts > 0) return `minHosts is ${minHosts}`
+  const hasTakenOverWork = nowMs - situation.predecessorUsedAt < idleTimeoutMs
+  if (active.some(({ id, phase }) => phase === 'ready' && (hasTakenOverWork || !isIdle(situation, id))))
+    return `it was started or used within the last ${idleTimeoutMs / 1_000} s`
+  if (nowMs - wokenAt < WAKE_VALID_MS) return 'a request has asked for a host'
+  return active.some(({ phase }) => phase === 'starting') ? plan.reason : null
+}
+
+/** Decides from its stored work whether an app that is not in use needs a host. While that is unknown, nothing changes. */
+export function verdictOnWork(situation: Situation, due: Due | null): Verdict {
+  const { nowMs, plan, manifest, providers, loads } = situation
+  const hasHost = plan.hosts.some(isActive)
+  if (due === null) return { isAwake: hasHost, reason: plan.reason, wakeAt: plan.wakeAt }
+  if (!Number.isFinite(due.atMs)) return { isAwake: false, reason: due.reason, wakeAt: null }
+  if (due.atMs > nowMs + (hasHost ? STAY_AWAKE_MS : START_EARLY_MS))
+    return { isAwake: false, reason: `it will wake for ${due.reason}`, wakeAt: due.atMs }
+  const provided = [...manifest.tasks.map(({ id }) => id), ...[...providers.values()].flatMap(({ tasks }) => tasks)]
+  const missing = [...loads.values()].flatMap(({ queued }) => Object.keys(queued)).find((id) => !provided.includes(id))
+  const reason = missing
+    ? `runs are waiting for the task ${missing}, which no release exports; deploy it, or terminate them`
+    : `it is needed for ${due.reason}`
+  return { isAwake: true, reason, wakeAt: null }
+}
+
+export function isIdle({ loads, manifest }: Situation, hostId: number): boolean {
+  return (loads.get(hostId)?.idleMs ?? -1) >= manifest.settings.idleTimeoutMs
+}
+
+export function isUnused({ loads }: Situation, hostId: number): boolean {
+  return (loads.get(hostId)?.idleMs ?? -1) >= UNUSED_MS
+}
+
+/** Whether no request or task keeps the app awake, but at most its idle timeout. */
+export function isLingering(situation: Situation): boolean {
+  const { nowMs, wokenAt, plan } = situation
+  return nowMs - wokenAt >= WAKE_VALID_MS && plan.hosts.filter(isActive).every(({ id }) => isUnused(situation, id))
+}
+
+/** Whether stopping a host could interrupt a task, which would then have to start again. */
+export function hasLongTask({ loads, manifest }: Situation, hostId: number): boolean {
+  return manifest.tasks.some(({ id, timeoutMs }) => timeoutMs > GRACE_MS_MAX && loads.get(hostId)?.running[id])
+}
+
+/** Returns the number of attempts of a task that are running or waiting for a slot. */
+export function backlogOf({ loads }: Situation, taskId: string): number {
+  return [...loads.values()].reduce(
+    (sum, { running, queued }) => sum + (running[taskId] ?? 0) + (queued[taskId] ?? 0),
+    0,
+  )
+}
+
+function hostsForSockets({ loads, manifest }: Situation): number {
+  const count = [...loads.values()].reduce((sum, { sockets = 0 }) => sum + sockets, 0)
+  const forMemory = SOCKETS_PER_MB * (manifest.settings.memoryMb - HOST_BASE_MB)
+  return Math.ceil(count / Math.min(SOCKETS_TARGET.max, Math.max(SOCKETS_TARGET.min, forMemory)))
+}
+
+/** Computes the number of hosts for an app while it is awake. It scales out quickly, and in slowly. */
+export class Autoscaler {
+  #target: number | null = null
+  #scaledOutAt = Number.NEGATIVE_INFINITY
+  #overloadSince: number | null = null
+  #surplusSince: number | null = null
+
+  update(situation: Situation): number {
+    const { nowMs, plan, manifest, loads } = situation
+    const { minHosts, maxHosts } = manifest.settings
+    const clamp = (count: number) => Math.min(maxHosts, Math.max(1, minHosts, count))
+    const hosts = plan.hosts.filter((host) => host.phase === 'ready' && host.tasks === null)
+    const utilization = hosts.reduce((sum, { id }) => sum + (loads.get(id)?.utilization ?? 0), 0)
+    const forUtilization = Math.ceil(utilization / UTILIZATION_TARGET)
+    this.#overloadSince = forUtilization > hosts.length ? (this.#overloadSince ?? nowMs) : null
+    const isOverloaded = nowMs - (this.#overloadSince ?? nowMs) >= OVERLOAD_MS
+    let target = clamp(this.#target ?? hosts.length)
+    const forTasks = manifest.tasks.map(({ id, concurrency }) => Math.ceil(backlogOf(situation, id) / concurrency))
+    const pinned = hosts.filter(({ id }) => hasLongTask(situation, id)).length
+    const needed = clamp(
+      Math.max(
+        ...forTasks,
+        hostsForSockets(situation),
+        pinned,
+        isOverloaded ? hosts.length + 1 : Math.min(forUtilization, target),
+      ),
+    )
+    this.#surplusSince = needed < target ? (this.#surplusSince ?? nowMs) : null
+    if (needed > target && nowMs - this.#scaledOutAt >= SCALE_OUT_INTERVAL_MS) {
+      target = Math.min(needed, 2 * target)
+      this.#scaledOutAt = nowMs
+      this.#overloadSince = null
+    } else if (nowMs - (this.#surplusSince ?? nowMs) >= SURPLUS_MS) {
+      target--
+      this.#surplusSince = nowMs
+    }
+    this.#target = target
+    return target
+  }
+}

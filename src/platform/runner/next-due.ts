@@ -1,0 +1,142 @@
+/**
+ * Derives when an app next needs a host from the rows that are committed together with its work. A host therefore never
+ * has to announce when it wants to be woken, which it could not do if it crashed.
+ */
+
+import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../app/model/entity/rows.js'
+import { isFinished } from '../../app/model/workflow/run.js'
+import { needsExpiryBackfill } from '../../app/runtime/owner/log-cleaner.js'
+import type { Registry } from '../../app/runtime/routing/registry.js'
+import { readConsumer } from '../../app/runtime/storage/inspect/consumers.js'
+import { shardsOf } from '../../app/runtime/storage/inspect/lists.js'
+import type { Holdfast } from '../../client/types.js'
+import type { Manifest, ManifestType } from '../deploy/manifest.js'
+
+/** Expired data waits this long, so that one start of a host deletes a good amount of it. */
+const RETENTION_SLACK_MS = 3_600_000
+/** A consumer commits its offset whenever it runs, so each start to trim its own small log causes another one. */
+const CONSUMER_SLACK_MS = 7 * 86_400_000
+const CONCURRENT_SHARDS = 64
+
+/** An app's earliest work. `atMs` is a cluster time, 0 for work that is ready, or Infinity if there is no work. */
+export interface Due {
+  readonly atMs: number
+  readonly reason: string
+}
+
+const NOTHING_DUE: Due = { atMs: Number.POSITIVE_INFINITY, reason: 'it has no pending work' }
+
+/** What the indexes of a shard held, no earlier than the batch that `stamp` identifies. */
+interface ShardWork {
+  readonly stamp: string
+  readonly due: Due
+  /** The time from which the oldest data that can expire counts its age. */
+  readonly oldestMs: number
+}
+
+/** Reads the pending work of one app. It scans only the shards that have changed since its last read. */
+export class DueReader {
+  readonly #db: Holdfast
+  readonly #app: string
+  readonly #shards = new Map<string, ShardWork>()
+
+  constructor(db: Holdfast, app: string) {
+    this.#db = db
+    this.#app = app
+  }
+
+  /** Considers only the types in the manifest, because no host could do the work of a dropped one. */
+  async nextDue(manifest: Manifest, { entityTypes }: Registry): Promise<Due> {
+    let due = NOTHING_DUE
+    for (const type of manifest.types.filter((each) => entityTypes.has(each.type))) {
+      if (type.category === 'consumer') due = earliest(due, await this.#readConsumer(type))
+      const keptMs = lifetimeMs(type, manifest, entityTypes)
+      const reason = `deleting expired data of ${type.type}`
+      const shards = shardsOf({ app: this.#app, ...type })
+      while (shards.length > 0 && due.atMs > 0) {
+        const works = await Promise.all(
+          shards.splice(0, CONCURRENT_SHARDS).map((shard) => this.#readShard(type, shard)),
+        )
+        for (const work of works)
+          if (work !== null) due = earliest(due, work.due, { atMs: work.oldestMs + keptMs, reason })
+      }
+    }
+    return due
+  }
+
+  async #readConsumer(consumer: ManifestType): Promise<Due> {
+    const { lag, missed, deadLetters } = await readConsumer(this.#db, { app: this.#app, ...consumer })
+    if (deadLetters.length > 0) return { atMs: 0, reason: `retrying the dead letters of the consumer ${consumer.type}` }
+    // Missed commits count as lag until an operator acknowledges them, but no host can consume them.
+    return lag > missed ? { atMs: 0, reason: `the lag of the consumer ${consumer.type}` } : NOTHING_DUE
+  }
+
+  /** Reads the record before the indexes, because index entries move only from the record into rows. */
+  async #readShard({ type, category, expireAfterMs }: ManifestType, shard: ShardKey): Promise<ShardWork | null> {
+    const record = await this.#db.get<ShardRecord>(keys.shardRecord(shard))
+    if (record === undefined) return null
+    const stamp = `${record.claimId} ${record.sequence} ${expireAfterMs}`
+    const known = this.#shards.get(shard.join())
+    if (known?.stamp === stamp) return known
+    const finished = Object.keys(record.counts ?? {}).filter((name) => !name.includes('@') && isFinished(name))
+    const expiring =
+      category === 'workflow'
+        ? finished.map((status) => keys.index(shard, 'status', status))
+        : [keys.index(shard, 'retention')]
+    const [timer, isBusy, ...oldest] = await Promise.all([
+      this.#first(keys.index(shard, 'timers')),
+      this.#hasTasks(shard, record),
+      ...expiring.map((prefix) => this.#first(prefix)),
+    ])
+    const due = earliest(
+      isBusy ? { atMs: 0, reason: `the tasks of the workflow ${type}` } : NOTHING_DUE,
+      lacksExpiryTimers(record, expireAfterMs)
+        ? { atMs: 0, reason: `applying the new expireAfter of ${type}` }
+        : NOTHING_DUE,
+      timer ? dueOfTimerEntry(timer, { type, category }) : NOTHING_DUE,
+    )
+    const work = { stamp, due, oldestMs: Math.min(...oldest.flatMap((entry) => (entry ? [entry[0] as number] : []))) }
+    this.#shards.set(shard.join(), work)
+    return work
+  }
+
+  async #hasTasks(shard: ShardKey, { counts, bufferedEntries = [] }: ShardRecord): Promise<boolean> {
+    if (bufferedEntries.some(([index]) => index === 'busy')) return true
+    return counts !== undefined && (await this.#first(keys.index(shard, 'busy'))) !== null
+  }
+
+  /** Returns what follows the prefix in the first key that has it. */
+  async #first(prefix: RowKey): Promise<RowKey | null> {
+    for await (const { key } of this.#db.scan({ prefix, limit: 1, keysOnly: true }))
+      return (key as RowKey).slice(prefix.length)
+    return null
+  }
+}
+
+function dueOfTimerEntry([ms, id]: RowKey, { type, category }: Pick<ManifestType, 'type' | 'category'>): Due {
+  const atMs = ms as number
+  if (category === 'scheduler') return { atMs, reason: 'a schedule' }
+  return { atMs, reason: `${atMs === 0 ? 'the callers who are present in' : 'a timer or message of'} ${type}/${id}` }
+}
+
+/** Whether a release has added or shortened `expireAfter`, and no host has set the timers of existing entities yet. */
+function lacksExpiryTimers(record: ShardRecord, expireAfterMs: number | null): boolean {
+  return expireAfterMs !== null && Boolean(record.lastCommitAt) && needsExpiryBackfill({ expireAfterMs }, record)
+}
+
+/** Returns the age at which a type's data wakes its app. A dropped consumer may hold it for its `retentionHold`. */
+function lifetimeMs(
+  { type, category, retentionMs }: ManifestType,
+  { types }: Manifest,
+  registered: Registry['entityTypes'],
+) {
+  const holdsMs = [...registered]
+    .filter(([name, { source }]) => source === type && !types.some((each) => each.type === name))
+    .map(([, { retentionHoldMs }]) => retentionHoldMs ?? Number.POSITIVE_INFINITY)
+  const slackMs = category === 'consumer' ? CONSUMER_SLACK_MS : RETENTION_SLACK_MS
+  return (retentionMs ?? Number.POSITIVE_INFINITY) + Math.max(0, ...holdsMs) + slackMs
+}
+
+function earliest(...candidates: Due[]): Due {
+  return candidates.reduce((first, each) => (each.atMs < first.atMs ? each : first))
+}

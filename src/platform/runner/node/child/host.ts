@@ -1,0 +1,136 @@
+import { performance } from 'node:perf_hooks'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { inspect } from 'node:util'
+import { type AppLimits, appLimits } from '../../../../app/model/entity/limits.js'
+import { ownTextOf } from '../../../../app/model/entity/outcome.js'
+import { onlyTasks } from '../../../../app/model/workflow/task.js'
+import { startApp } from '../../../../app/process/create-app.js'
+import type { HostMetrics } from '../../../../app/runtime/base/metrics.js'
+import { hostLoadOf, stopHostingOf } from '../../../../app/runtime/host/app.js'
+import { connect } from '../../../../client/index.js'
+import { realClock } from '../../../../client/real-ports.js'
+import { AUDIT } from '../../../../common/access/audit.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { toLeveledLogger } from '../../../../common/base/logger.js'
+import type { Logger } from '../../../../common/base/ports.js'
+import { formatAddress, isLoopback } from '../../../../common/process/addresses.js'
+import { compileEarly } from '../../../../common/process/compile-early.js'
+import { PlanFollower } from '../../../deploy/assignment.js'
+import type { FromChild, HostRequest } from '../protocol.js'
+import { HttpTraffic } from './http-traffic.js'
+import { runOnStop } from './on-stop.js'
+import { writeRecord } from './output.js'
+import { loadRelease } from './release.js'
+
+const REPORT_INTERVAL_MS = 1_000
+/** A deploy waits to hear that the old host takes no new work. */
+const DRAIN_REPORT_INTERVAL_MS = 100
+/** Requests in flight get this long before the host stops serving entities, in case no other host is left to do that. */
+const REQUEST_HEAD_START_MS = 1_000
+/** The memory for which the default limits of a host are meant. */
+const FULL_MEMORY_MB = 2_048
+
+type Send = (message: FromChild) => void
+
+/** Runs a release as an ordinary host, until `stopped` resolves or the plan dismisses it, and it has drained. */
+export async function runHost(
+  request: HostRequest,
+  send: Send,
+  stopped: Promise<void>,
+  metrics?: HostMetrics,
+): Promise<void> {
+  const { tasks, listen, advertise, insecure, env, generation, requestGraceMs } = request
+  const [db, { module, settings, http, tracing, onStop }] = await Promise.all([connect(), loadRelease(request.file)])
+  const address = formatAddress({ host: listen, port: 0 })
+  const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
+  const assignment = new PlanFollower({ db, clock: realClock }, request)
+  const { app, gateway, isolation } = await startApp(
+    db,
+    {
+      name: request.app,
+      ...(tasks === null ? { modules: [module] } : { modules: onlyTasks([module], tasks) }),
+      ...(servesHttp && { ...http, http: address }),
+      listen: address,
+      isolatedModule: request.file,
+      insecure,
+      tracing,
+      shutdownGracePeriod: request.graceMs,
+      logger: toLeveledLogger(hostLogger(send)),
+    },
+    limitsFor(settings.memoryMb),
+    {
+      generation,
+      assignment,
+      requestGraceMs,
+      hostName: request.name,
+      memoryMb: settings.memoryMb,
+      metrics,
+      advertisedHost: advertise,
+    },
+  )
+  const traffic = gateway && new HttpTraffic(gateway.server)
+  const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })
+  send({ kind: 'ready', httpAddress })
+  compileEarly()
+
+  let previous = performance.eventLoopUtilization()
+  const report = () => {
+    const { utilization } = performance.eventLoopUtilization(previous)
+    previous = performance.eventLoopUtilization()
+    const load = hostLoadOf(app)
+    const idleMs = Math.min(load.idleMs, traffic?.idleMs ?? load.idleMs, gateway?.sockets.idleMs ?? load.idleMs)
+    const sockets = gateway?.sockets.count ?? 0
+    send({
+      kind: 'load',
+      load: { ...load, idleMs, sockets, utilization: utilization || 0, subprocessMb: isolation?.usedMb ?? 0 },
+    })
+  }
+  report()
+  setInterval(report, REPORT_INTERVAL_MS)
+
+  const isRemoved = (await Promise.race([stopped, assignment.dismissed])) === 'removed'
+  setInterval(report, DRAIN_REPORT_INTERVAL_MS)
+  if (!isRemoved) await traffic?.drain()
+  // A long response must not keep this host taking calls and tasks, so it finishes with the app as a mere caller.
+  const requestsEnded = gateway?.close()
+  if (!isRemoved) await Promise.race([requestsEnded, sleep(REQUEST_HEAD_START_MS)])
+  const hostingStopped = stopHostingOf(app)
+  report()
+  await Promise.all([requestsEnded, hostingStopped])
+  await app.close()
+  if (onStop !== undefined) await runOnStop(onStop)
+  await db.close()
+}
+
+/** Shrinks a host's caches and buffers, so that it applies backpressure before it is killed for its memory. */
+function limitsFor(memoryMb: number): AppLimits {
+  const scale = (limit: number) => Math.ceil(limit * Math.min(1, memoryMb / FULL_MEMORY_MB))
+  return {
+    ...appLimits,
+    activationsMax: scale(appLimits.activationsMax),
+    activationBytesMax: scale(appLimits.activationBytesMax),
+    hostBytesMax: scale(appLimits.hostBytesMax),
+    callerBytesMax: scale(appLimits.callerBytesMax),
+  }
+}
+
+/** Audit records go to the runner's own log, because the app's log is rate-limited. */
+function hostLogger(send: Send): Logger {
+  return {
+    log(level, message, fields = {}) {
+      if (message === AUDIT) return send({ kind: 'audit', fields })
+      if (level === 'debug') return
+      // The log record already identifies the workflow, run and task, so the message leaves them out.
+      const { error, workflow, runId, task, ...others } = fields
+      const details = Object.keys(others).length === 0 ? '' : ` ${inspect(others, { breakLength: Infinity })}`
+      writeRecord(level, message + details + errorSuffix(error, message))
+    },
+  }
+}
+
+/** Holdfast's own lines quote their error, whereas those of `ctx.log` may have it only in the field. */
+function errorSuffix(error: unknown, line: string): string {
+  if (error instanceof Error && !(error instanceof HoldfastError)) return `\n${error.stack}`
+  const text = error === undefined ? '' : ownTextOf(error)
+  return String(line).includes(text) ? '' : `: ${text}`
+}

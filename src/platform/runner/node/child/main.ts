@@ -1,0 +1,65 @@
+/**
+ * The entry point of a runner's child process. It loads the library and then waits as a spare, without credentials or
+ * an environment, until the runner gives it one release.
+ */
+// Every bundle imports this module, so load it in advance.
+import '../../../../app/index.js'
+import { inspect } from 'node:util'
+import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/masking.js'
+import { markReleaseProcess } from '../../../../app/process/release-process.js'
+import { packageRoot } from '../../../../common/process/package.js'
+import { serverRoot } from '../../../../common/process/server-package.js'
+import { type FromChild, TEXT_LENGTH_MAX, type ToChild } from '../protocol.js'
+import { runHost } from './host.js'
+import { LazyHostMetrics } from './lazy-metrics.js'
+import { captureConsole } from './output.js'
+import { inspectRelease } from './release.js'
+
+const send = (message: FromChild) => void process.send!(message)
+let metrics: LazyHostMetrics | undefined
+let stop = () => {}
+const stopped = new Promise<void>((resolve) => {
+  stop = resolve
+})
+
+process.on('message', (message: ToChild) => {
+  if (message.kind === 'stop') return stop()
+  if (message.kind === 'scrape') return void metrics?.render().then((text) => send({ kind: 'metrics', text }))
+  run(message).catch((error: unknown) => send({ kind: 'failed', error: describeError(error) }))
+})
+// Report a fatal error, so that the app's status shows more than an exit code.
+process.on('uncaughtExceptionMonitor', (error) => {
+  if (process.listenerCount('uncaughtException') === 0) send({ kind: 'failed', error: describeError(error) })
+})
+
+async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
+  Object.assign(process.env, request.env)
+  if (request.cwd !== null) process.chdir(request.cwd)
+  setMaskedTexts(request.maskedTexts)
+  markReleaseProcess()
+  // Enabled this late, Node.js parses the source maps of the app but not those of the library.
+  process.setSourceMapsEnabled(true)
+  captureConsole()
+  send({ kind: 'loading' })
+  if (request.kind === 'inspect') {
+    const loaded = await inspectRelease(request, send)
+    return send({ kind: 'manifest', ...loaded })
+  }
+  if (request.hasMetrics) metrics = new LazyHostMetrics(request.app, request.name)
+  await runHost(request, send, stopped, metrics)
+  // The app's own timers and connections would keep the process alive.
+  process.stdout.write('', () => process.exit(0))
+}
+
+/** Formats an error with only the stack frames of the app. */
+function describeError(error: unknown): string {
+  if (!(error instanceof Error)) return maskSecrets(inspect(error)).slice(0, TEXT_LENGTH_MAX)
+  const [, missing] = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(error.message) ?? []
+  if (missing !== undefined) {
+    return `the package ${missing} is not in the release; add it to the dependencies in package.json, and install it`
+  }
+  const places = ['node:', `${packageRoot()}/dist/src/`, `${serverRoot}/dist/src/`, `${serverRoot}/dist/holdfast/`]
+  const isInternal = (line: string) => /^\s+at /.test(line) && places.some((place) => line.includes(place))
+  const lines = (error.stack ?? error.message).split('\n').filter((line) => !isInternal(line))
+  return maskSecrets(lines.join('\n')).slice(0, TEXT_LENGTH_MAX)
+}

@@ -1,0 +1,154 @@
+import { inspect } from 'node:util'
+import { maskSecrets } from '../../../app/model/entity/masking.js'
+import { coalesced } from '../../../app/runtime/base/timing.js'
+import type { Clock, LogLevel } from '../../../common/base/ports.js'
+import { type LogLine, sizeOfLine } from '../../deploy/logs.js'
+import { DROPPED_PREFIX, type OutputRecord, RECORD_SEPARATOR, TEXT_LENGTH_MAX } from './protocol.js'
+import { partsOfSecret } from './secret-parts.js'
+
+const FLUSH_INTERVAL_MS = 250
+const BYTES_PER_SECOND = 64 * 1024
+/** Standard error may exceed the rate by this much, so that a flood on standard output cannot hide a crash report. */
+const STDERR_RESERVE_BYTES = 16 * 1024
+/** What is buffered while the store is unavailable. It must fit in one value. */
+const PENDING_BYTES_MAX = 512 * 1024
+/** The rest of a longer line is discarded. This is enough for any record, even with every character escaped. */
+const RAW_LENGTH_MAX = 16 * TEXT_LENGTH_MAX
+/** Masking shorter strings would garble the log, and show by their context what they are. */
+const MASKED_LENGTH_MIN = 4
+const LEVELS: readonly unknown[] = ['debug', 'info', 'warn', 'error'] satisfies LogLevel[]
+
+type StreamName = 'stdout' | 'stderr'
+
+interface LogCollectorDeps {
+  readonly clock: Clock
+  readonly source: Pick<LogLine, 'host' | 'release'>
+  /** Stores a batch. Calls never overlap. */
+  store(lines: readonly LogLine[]): Promise<void>
+}
+
+/** Turns the output of one process into stored batches of lines. What it cannot keep, it drops and counts. */
+export class LogCollector {
+  readonly #deps: LogCollectorDeps
+  readonly #partial: Record<StreamName, string> = { stdout: '', stderr: '' }
+  #secrets: readonly string[] = []
+  #pending: LogLine[] = []
+  #pendingBytes = 0
+  #dropped = 0
+  /** A token bucket that holds one second's worth of bytes. */
+  #budget = BYTES_PER_SECOND
+  #refilledMs: number
+  #cancelTimer: (() => void) | null = null
+
+  constructor(deps: LogCollectorDeps) {
+    this.#deps = deps
+    this.#refilledMs = deps.clock.monotonicMs()
+  }
+
+  /** Sets the values that `mask` hides. Each part and line of a value counts separately, as it may be printed that way. */
+  setSecrets(values: readonly string[]): void {
+    const lines = values.flatMap(partsOfSecret).flatMap((part) => part.split(/\r?\n/))
+    this.#secrets = [...new Set(lines)]
+      .filter(({ length }) => length >= MASKED_LENGTH_MIN)
+      .flatMap(spellingsOf)
+      .sort((a, b) => b.length - a.length)
+  }
+
+  get maskedTexts(): readonly string[] {
+    return this.#secrets
+  }
+
+  mask(text: string): string {
+    return maskSecrets(text, this.#secrets)
+  }
+
+  write(stream: StreamName, chunk: string): void {
+    const nowMs = this.#deps.clock.monotonicMs()
+    this.#budget = Math.min(BYTES_PER_SECOND, this.#budget + ((nowMs - this.#refilledMs) * BYTES_PER_SECOND) / 1_000)
+    this.#refilledMs = nowMs
+    const lines = (this.#partial[stream] + chunk).split('\n')
+    this.#partial[stream] = lines.pop()!.slice(0, RAW_LENGTH_MAX)
+    for (const line of lines) this.#onLine(stream, line)
+    this.#flushSoon()
+  }
+
+  /** Adds a line of the runner's own, regardless of the limits. */
+  note(level: LogLevel, text: string): void {
+    this.#add({ level, text })
+    this.#flushSoon()
+  }
+
+  /** Stores the remaining output, followed by the reason why the process ended, if there is one. Never rejects. */
+  close(last?: OutputRecord): Promise<void> {
+    for (const stream of ['stdout', 'stderr'] as const) this.#onLine(stream, this.#partial[stream])
+    if (last !== undefined) this.#add(last)
+    return this.#flush()
+  }
+
+  #onLine(stream: StreamName, line: string): void {
+    if (line === '') return
+    const reserve = stream === 'stderr' ? STDERR_RESERVE_BYTES : 0
+    if (line.startsWith(DROPPED_PREFIX)) this.#dropped += Number(line.slice(DROPPED_PREFIX.length)) || 0
+    else if (this.#budget + reserve <= 0 || this.#pendingBytes > PENDING_BYTES_MAX) this.#dropped++
+    else this.#parseLine(stream, line)
+  }
+
+  #parseLine(stream: StreamName, line: string): void {
+    const start = line.indexOf(RECORD_SEPARATOR)
+    const record = start < 0 ? null : parseRecord(line.slice(start + 1))
+    const plain = record === null ? line : line.slice(0, start)
+    if (plain !== '') this.#add({ level: stream === 'stderr' ? 'error' : 'info', text: plain })
+    if (record !== null) this.#add(record)
+  }
+
+  #add(record: OutputRecord): void {
+    const masked = this.mask(record.text)
+    const text = masked.length > TEXT_LENGTH_MAX ? `${masked.slice(0, TEXT_LENGTH_MAX)}…` : masked
+    const time = Math.floor(this.#deps.clock.wallMs())
+    const line = { time, ...this.#deps.source, ...record, text: text.toWellFormed() }
+    const bytes = sizeOfLine(line)
+    this.#pending.push(line)
+    this.#pendingBytes += bytes
+    this.#budget -= bytes
+  }
+
+  #flushSoon(): void {
+    this.#cancelTimer ??= this.#deps.clock.setTimer(FLUSH_INTERVAL_MS, () => void this.#flush())
+  }
+
+  readonly #flush = coalesced(async () => {
+    this.#cancelTimer?.()
+    this.#cancelTimer = null
+    const count = this.#pending.length + this.#dropped
+    if (count === 0) return
+    if (this.#dropped > 0) {
+      const why = `the host wrote more than ${BYTES_PER_SECOND / 1024} KiB per second, or the store was unavailable`
+      this.#add({ level: 'warn', text: `${this.#dropped} lines were dropped: ${why}` })
+    }
+    const lines = this.#pending
+    this.#pending = []
+    this.#pendingBytes = 0
+    this.#dropped = 0
+    await this.#deps.store(lines).catch(() => {
+      this.#dropped += count
+    })
+  })
+}
+
+/** Returns a text as it appears by itself, in JSON, in an object passed to `console.log`, and in a URL. */
+function spellingsOf(text: string): string[] {
+  const quoted = [JSON.stringify(text), inspect(text, { maxStringLength: null })].map((each) => each.slice(1, -1))
+  return [...new Set([text, ...quoted, encodeURIComponent(text)])]
+}
+
+/** Returns null for anything but a record, because an app can print the separator too. */
+function parseRecord(json: string): OutputRecord | null {
+  try {
+    const { level, text, run, task, root } = JSON.parse(json)
+    if (!LEVELS.includes(level) || typeof text !== 'string') return null
+    if (typeof run !== 'string' || typeof task !== 'string') return { level, text }
+    return { level, text, run, task, ...(typeof root === 'string' && { root }) }
+  } catch {
+    return null
+  }
+}

@@ -1,0 +1,216 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { messageOf } from '../../../app/model/entity/outcome.js'
+import { AUDIT } from '../../../common/access/audit.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Clock, Logger } from '../../../common/base/ports.js'
+import type { ManifestRow } from '../../deploy/rows.js'
+import type { HostLaunch, HostProcess, InspectOptions, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
+import { BundleCache } from './bundle-cache.js'
+import { type Child, EXITED_NORMALLY } from './child-process.js'
+import { type EnvironmentDeps, environmentOf } from './environment.js'
+import { LogCollector } from './log-collector.js'
+import type { LogStore } from './log-store.js'
+import type { FromChild, LoadedRelease, LoadRequest, OutputRecord, ToChild } from './protocol.js'
+import { SparePool } from './spare-pool.js'
+
+const TIMEOUTS = { loadMs: 10_000, heartbeatMs: 30_000 }
+/** How long a stopping runner tries to store the last lines of its hosts. */
+const FLUSH_TIMEOUT_MS = 3_000
+
+export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
+  /** The host name or IP address on which hosts listen. */
+  readonly listen: string
+  /** The host name or IP address at which callers reach them. The default is `listen`. */
+  readonly advertise?: string | undefined
+  readonly insecure: boolean
+  readonly spares: number
+  /** The memory of all hosts together. It also limits a release that is being checked, whose own limit is unknown. */
+  readonly memoryMb: number
+  /** A node_modules folder with the packages that releases of Holdfast 0.2 left out with `--external`. */
+  readonly modules?: string | undefined
+}
+
+interface ProcessesDeps extends ProcessOptions, EnvironmentDeps {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly logs: Pick<LogStore, 'append'>
+  /** Whether hosts record metrics, which `scrapeHosts` requires. */
+  readonly hasMetrics?: boolean
+}
+
+interface Job {
+  readonly source: ReleaseSource
+  readonly logs: LogCollector
+  readonly memoryMb: number
+  /** Aborting it kills the process, and its reason becomes the reason of the exit. */
+  readonly controller: AbortController
+  request(load: LoadRequest): ToChild
+  onMessage(message: FromChild, child: Child): void
+}
+
+/** The production `Processes`: runs each host, and each check of a release, in a child process of its own. */
+export class NodeProcesses implements Processes {
+  readonly #deps: ProcessesDeps
+  readonly #timeouts: typeof TIMEOUTS
+  readonly #cache: BundleCache
+  readonly #spares: SparePool
+  /** For each job, a promise that resolves when its process has ended and its last lines are stored. */
+  readonly #jobs = new Map<Job, Promise<void>>()
+  readonly #readyHosts = new Set<Child>()
+  #isClosed = false
+
+  constructor(deps: ProcessesDeps, timeouts = TIMEOUTS) {
+    this.#deps = deps
+    this.#timeouts = timeouts
+    this.#cache = new BundleCache(deps)
+    this.#spares = new SparePool(deps.spares)
+  }
+
+  async inspect(
+    source: ReleaseSource,
+    isWanted = () => true,
+    options: InspectOptions = { mayMigrate: true },
+  ): Promise<ManifestRow> {
+    const { loadMs } = this.#timeouts
+    const hung = `did not finish loading within ${loadMs / 1_000} s; move slow top-level code into a handler`
+    const controller = new AbortController()
+    let loaded: ManifestRow | undefined
+    let beforeReplay: LoadedRelease | undefined
+    let subject = 'the app'
+    let cancelTimer = () => {}
+    const job: Job = {
+      source,
+      controller,
+      logs: this.#collectorFor(source, 'check'),
+      memoryMb: this.#deps.memoryMb,
+      request: (load) => ({ kind: 'inspect', app: source.app, ...options, ...load }),
+      onMessage: (message) => {
+        if (message.kind === 'loading') cancelTimer = this.#deps.clock.setTimer(loadMs, () => controller.abort(hung))
+        if (message.kind === 'migrating') {
+          // Building an index can take hours, so only the deployer's timeout limits a migration.
+          cancelTimer()
+          subject = 'its migrate hook'
+          if (!isWanted()) controller.abort('was interrupted, because the deploy has ended')
+        }
+        if (message.kind !== 'replaying' && message.kind !== 'manifest') return
+        const { kind, ...row } = message
+        if (kind === 'replaying') {
+          beforeReplay = row
+          // The replay keeps to its own time limit. A process that it blocks is killed for its silence.
+          return cancelTimer()
+        }
+        loaded = row
+        controller.abort('was checked')
+      },
+    }
+    const exited = this.#run(job).finally(() => cancelTimer())
+    this.#track(job, exited, () => undefined)
+    try {
+      const reason = await exited
+      if (this.#isClosed) throw new HoldfastError('CANCELLED', 'the runner stopped')
+      if (loaded !== undefined) return loaded
+      const error = `${subject} ${reason}`
+      // The release itself has loaded, so the deployer may choose to go on without the replay.
+      return beforeReplay ? { ...beforeReplay, replay: { open: 0, checked: 0, diverged: [], error } } : { error }
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error
+      const { code, message } = error
+      if (code === 'INVALID_ARGUMENT') return { error: message }
+      if (code === 'DATA_LOSS' || code === 'FAILED_PRECONDITION') return { error: message, code }
+      throw error
+    }
+  }
+
+  start(launch: HostLaunch, events: ProcessEvents): HostProcess {
+    const { listen, advertise = listen, insecure, logger, hasMetrics = false } = this.#deps
+    const { app, id, generation, tasks, graceMs, requestGraceMs = graceMs, memoryMb } = launch
+    const name = `host-${launch.id}`
+    const network = { listen, advertise, insecure }
+    const assignment = { app, id, generation, tasks, graceMs, requestGraceMs }
+    let readyChild: Child | undefined
+    let isStopping = false
+    const job: Job = {
+      source: launch,
+      controller: new AbortController(),
+      logs: this.#collectorFor(launch, name),
+      memoryMb,
+      request: (load) => ({ kind: 'host', ...load, ...network, ...assignment, name, hasMetrics }),
+      onMessage: (message, child) => {
+        // A host may also stop by itself, after reading its plan.
+        if (message.kind === 'load') isStopping ||= message.load.isDraining
+        if (message.kind === 'load') events.onLoad(message.load)
+        else if (message.kind === 'audit') logger.log('info', AUDIT, { ...message.fields, app })
+        else if (message.kind === 'ready' && readyChild === undefined) {
+          readyChild = child
+          this.#readyHosts.add(child)
+          void child.exited.then(() => this.#readyHosts.delete(child))
+          job.logs.note('info', `the host started release ${launch.release} as process ${child.pid}`)
+          events.onReady(message.httpAddress)
+        }
+      },
+    }
+    const exited = this.#run(job).catch((error: unknown) => `could not be started: ${messageOf(error)}`)
+    void exited.then((reason) => events.onExit(reason))
+    this.#track(job, exited, (reason) =>
+      isStopping && reason === EXITED_NORMALLY
+        ? { level: 'info', text: 'the host stopped' }
+        : { level: 'error', text: `the host ended: ${reason}` },
+    )
+    return {
+      stop() {
+        isStopping = true
+        readyChild?.send({ kind: 'stop' })
+      },
+      kill: (reason) => job.controller.abort(reason),
+    }
+  }
+
+  /** Returns the metrics of each host, in the Prometheus text format. */
+  scrapeHosts(): Promise<string[]> {
+    return Promise.all([...this.#readyHosts].map((child) => child.scrape()))
+  }
+
+  /** Kills all remaining processes, and deletes the cached bundles. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    for (const { controller } of this.#jobs.keys()) controller.abort('the runner stopped')
+    const timedOut = sleep(FLUSH_TIMEOUT_MS, undefined, { ref: false })
+    await Promise.all([this.#spares.close(), Promise.race([Promise.all(this.#jobs.values()), timedOut])])
+    await this.#cache.close()
+  }
+
+  /** Runs a job's process, and resolves with the reason of its exit. Rejects if the release could not be prepared. */
+  async #run({ source, logs, memoryMb, controller: { signal }, request, onMessage }: Job): Promise<string> {
+    const { env, secrets } = await environmentOf(this.#deps, source)
+    if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
+    logs.setSecrets(secrets)
+    // A new process loads the library while the bundle is downloaded.
+    const child = this.#spares.take(env)
+    signal.addEventListener('abort', () => child.kill(String(signal.reason)))
+    const location = await this.#cache.fetch(source, child.exited).catch((error: unknown) => {
+      child.kill(messageOf(error))
+      throw error
+    })
+    child.assign({
+      request: request({ ...location, env, maskedTexts: logs.maskedTexts }),
+      memoryMb,
+      heartbeatTimeoutMs: this.#timeouts.heartbeatMs,
+      logs,
+      onMessage: (message) => onMessage(message, child),
+    })
+    return logs.mask(await child.exited).toWellFormed()
+  }
+
+  #track(job: Job, exited: Promise<string>, lastLine: (reason: string) => OutputRecord | undefined): void {
+    const finish = async (last?: OutputRecord) => {
+      await job.logs.close(last)
+      this.#jobs.delete(job)
+    }
+    this.#jobs.set(job, exited.then(lastLine, () => undefined).then(finish))
+  }
+
+  #collectorFor({ app, release }: ReleaseSource, host: string): LogCollector {
+    const { clock, logs } = this.#deps
+    return new LogCollector({ clock, source: { host, release }, store: (lines) => logs.append(app, lines) })
+  }
+}

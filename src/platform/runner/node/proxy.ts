@@ -1,0 +1,120 @@
+import { once } from 'node:events'
+import { connect, createServer, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { listenOn } from '../../../app/http/server.js'
+import { type HostPort, isLoopback, parseAddress } from '../../../common/process/addresses.js'
+import type { Runner } from '../types.js'
+
+const LIMITS = { waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
+const CONNECT_TIMEOUT_MS = 2_000
+const RETRY_DELAY_MS = 50
+/** How long a client may take to read the rest of a response, after the other side has closed. */
+const LINGER_MS = 5_000
+const TLS_HANDSHAKE = 0x16
+
+/**
+ * Gives an app a fixed HTTP port: accepts a connection, wakes the app if necessary, and pipes the bytes to one of its
+ * hosts. It parses nothing, so TLS, permissions and the app's own `authenticate` all stay in the host.
+ */
+export class HttpProxy {
+  readonly app: string
+  /** The number of connections that wait for a host. */
+  waiting = 0
+  readonly #runner: Pick<Runner, 'httpAddresses'>
+  readonly #limits: typeof LIMITS
+  readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => void this.#accept(client))
+  readonly #clients = new Set<Socket>()
+  #isLoopback = false
+  #turn = 0
+
+  constructor(runner: Pick<Runner, 'httpAddresses'>, app: string, limits = LIMITS) {
+    this.app = app
+    this.#runner = runner
+    this.#limits = limits
+    this.#server.maxConnections = limits.connectionsMax
+  }
+
+  /** Starts listening, and returns the bound address. */
+  async listen(address: HostPort): Promise<string> {
+    this.#isLoopback = isLoopback(address.host)
+    const bound = await listenOn(this.#server, address, `the HTTP port of ${this.app}`)
+    // A failure to accept one connection, such as EMFILE, must not end the runner.
+    this.#server.on('error', () => {})
+    return bound
+  }
+
+  close(): void {
+    this.#server.close()
+    for (const client of this.#clients) client.destroy()
+  }
+
+  async #accept(client: Socket): Promise<void> {
+    const wait = new AbortController()
+    this.#clients.add(client)
+    client.on('error', () => {})
+    client.once('close', () => {
+      this.#clients.delete(client)
+      wait.abort()
+    })
+    if (this.waiting >= this.#limits.waitingMax) return this.#refuse(client)
+    const timer = setTimeout(() => wait.abort(), this.#limits.waitMs)
+    this.waiting++
+    const host = await this.#connectToHost(wait.signal)
+    this.waiting--
+    clearTimeout(timer)
+    if (client.destroyed) host?.destroy()
+    else if (host === null) this.#refuse(client)
+    else splice(client, host)
+  }
+
+  /** Tries the hosts in turn. That is safe because no byte of the request has been sent yet. */
+  async #connectToHost(signal: AbortSignal): Promise<Socket | null> {
+    while (!signal.aborted) {
+      const addresses = (await this.#runner.httpAddresses(this.app, signal))
+        .map((address) => parseAddress('the address of a host', address))
+        // A gateway on loopback accepts plain HTTP, so it must not get connections from outside.
+        .filter(({ host }) => this.#isLoopback || !isLoopback(host))
+      if (addresses.length > 0) {
+        const turn = this.#turn++
+        const socket = await dial(addresses[turn % addresses.length]!)
+        if (socket !== null) return socket
+      }
+      await sleep(RETRY_DELAY_MS)
+    }
+    return null
+  }
+
+  /** Responds with 503, except to a TLS client, for which the runner has no certificate. */
+  #refuse(client: Socket): void {
+    const body = `no host is available; see \`holdfast app status ${this.app}\`\n`
+    const headers = `Retry-After: 1\r\nConnection: close\r\nContent-Type: text/plain\r\nContent-Length: ${body.length}`
+    setTimeout(() => client.destroy(), LINGER_MS).unref()
+    client.once('data', (request) => {
+      client.end(request[0] === TLS_HANDSHAKE ? '' : `HTTP/1.1 503 Service Unavailable\r\n${headers}\r\n\r\n${body}`)
+    })
+  }
+}
+
+async function dial(address: HostPort): Promise<Socket | null> {
+  const socket = connect({ ...address, noDelay: true, keepAlive: true, keepAliveInitialDelay: 10_000 })
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) })
+    return socket
+  } catch {
+    socket.destroy()
+    return null
+  }
+}
+
+function splice(client: Socket, host: Socket): void {
+  client.pipe(host).pipe(client)
+  client.once('close', () => host.destroy())
+  // After an error too, deliver what the host has sent: it may have rejected a request without reading all of it.
+  host.on('error', () => {})
+  host.once('close', () =>
+    client
+      .setTimeout(LINGER_MS, () => client.destroy())
+      .end()
+      .resume(),
+  )
+}

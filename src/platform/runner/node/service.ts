@@ -1,0 +1,125 @@
+/** Assembles a runner from real child processes, HTTP ports and a metrics endpoint. */
+import { randomBytes } from 'node:crypto'
+import { hostname, totalmem } from 'node:os'
+import { MetricsServer } from '../../../app/process/monitoring/server.js'
+import { openListenerSecurity, requirePermission } from '../../../app/process/security.js'
+import { every } from '../../../app/runtime/base/timing.js'
+import { connectionOf } from '../../../client/connections.js'
+import { realClock as clock } from '../../../client/real-ports.js'
+import type { Holdfast } from '../../../client/types.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Logger } from '../../../common/base/ports.js'
+import { checkLoopbackOnly, type HostPort, isLoopback, isWildcard } from '../../../common/process/addresses.js'
+import { NodeLogger } from '../../../common/process/node-logger.js'
+import { startRunner } from '../runner.js'
+import type { Runner, RunnerOptions } from '../types.js'
+import { LogStore } from './log-store.js'
+import { mergeMetrics, renderRunnerMetrics } from './metrics.js'
+import { currentPlatform } from './platform.js'
+import { NodeProcesses, type ProcessOptions } from './processes.js'
+import { HttpProxy } from './proxy.js'
+
+const TRIM_INTERVAL_MS = 600_000
+/** The rest is for the runner itself, its spares, and the operating system. */
+const HOSTS_MEMORY_RATIO = 0.75
+
+export interface RunnerServiceOptions extends ProcessOptions, Pick<RunnerOptions, 'apps' | 'maxGraceMs'> {
+  /** The HTTP port of each app that has one, on the address `listen`. */
+  readonly http: ReadonlyMap<string, number>
+  readonly metrics?: HostPort | undefined
+  readonly logger: Logger
+}
+
+export interface RunnerService {
+  readonly name: string
+  /** The URL of each app in `http`. */
+  readonly urls: ReadonlyMap<string, string>
+  readonly metricsUrl: string | null
+  /** Hands the apps over to other runners, and kills the hosts that still run after `timeoutMs`. */
+  close(timeoutMs: number): Promise<void>
+}
+
+/** The memory that hosts may reserve by default, given the size of the machine or container. */
+export function defaultMemoryMb(): number {
+  return Math.floor((Math.min(totalmem(), process.constrainedMemory() || totalmem()) * HOSTS_MEMORY_RATIO) / 2 ** 20)
+}
+
+/** @throws HoldfastError `INVALID_ARGUMENT` for unsafe options, `UNAVAILABLE` for a port in use. */
+export async function startRunnerService(db: Holdfast, options: RunnerServiceOptions): Promise<RunnerService> {
+  const { apps, memoryMb, maxGraceMs, logger } = options
+  const hasTls = connectionOf(db).credentials.certs !== undefined
+  checkOptions(options, hasTls)
+  for (const app of apps ?? ['*']) await requirePermission(db, 'runner', app)
+
+  const name = `${hostname()}-${randomBytes(4).toString('hex')}`
+  const publicKey = options.secretsKey?.publicKey ?? null
+  const logs = new LogStore({ db, clock, logger })
+  const processes = new NodeProcesses({ ...options, db, clock, logs, hasMetrics: options.metrics !== undefined })
+  const closers: (() => unknown)[] = [() => processes.close()]
+  let started: Runner | undefined
+  const close = async (timeoutMs: number) => {
+    try {
+      await started?.close(timeoutMs)
+    } finally {
+      await Promise.all(closers.map((closeOne) => closeOne()))
+    }
+  }
+  try {
+    const registration = { name, apps, memoryMb, publicKey, platform: currentPlatform() }
+    const runner = await startRunner({ db, clock, logger, processes }, { ...registration, maxGraceMs })
+    started = runner
+    closers.push(every(clock, TRIM_INTERVAL_MS, () => void logs.trim(runner.demand().map(({ app }) => app))))
+    const proxies = [...options.http.keys()].map((app) => new HttpProxy(runner, app))
+    const urls = new Map<string, string>()
+    for (const proxy of proxies) {
+      const address = await proxy.listen({ host: options.listen, port: options.http.get(proxy.app)! })
+      closers.push(() => proxy.close())
+      urls.set(proxy.app, `${hasTls ? 'https' : 'http'}://${address}`)
+    }
+    if (options.metrics === undefined) return { name, urls, metricsUrl: null, close }
+    const server = await metricsServer(db, options, async () =>
+      mergeMetrics([await renderRunnerMetrics(runner, memoryMb, proxies), ...(await processes.scrapeHosts())]),
+    )
+    closers.push(() => server.close())
+    return { name, urls, metricsUrl: await server.listen(options.metrics), close }
+  } catch (error) {
+    await close(0)
+    throw error
+  }
+}
+
+async function metricsServer(db: Holdfast, options: RunnerServiceOptions, render: () => Promise<string>) {
+  const logger = new NodeLogger(options.logger, () => null, clock)
+  // Nodes identify callers on behalf of an app. Any app that the runner may run will do.
+  const app = options.apps?.[0] ?? 'any'
+  const security = await openListenerSecurity(db, { app, hosts: [], insecure: options.insecure, logger })
+  return new MetricsServer({ render }, { ...security, logger })
+}
+
+function checkOptions(
+  { listen, advertise = listen, insecure, appCerts, apps, http, metrics }: RunnerServiceOptions,
+  hasTls: boolean,
+): void {
+  const reachable = 'an address at which callers reach this machine'
+  if (isWildcard(advertise)) {
+    if (advertise === listen) throw invalidArgument('--listen', listen, `${reachable}, unless --advertise names one`)
+    throw invalidArgument('--advertise', advertise, reachable)
+  }
+  // Proxies tell by a host's advertised address whether it listens on loopback, where it accepts plain HTTP.
+  if (isLoopback(advertise) !== isLoopback(listen)) {
+    const where = isLoopback(listen) ? 'on' : 'outside'
+    throw invalidArgument('--advertise', advertise, `an address ${where} loopback, like --listen ${listen}`)
+  }
+  checkLoopbackOnly('--listen', { host: listen, port: 0 }, hasTls || insecure)
+  if (metrics !== undefined) checkLoopbackOnly('--metrics', metrics, hasTls || insecure)
+  if (hasTls !== (appCerts !== undefined)) {
+    const why = "hosts use their app's certificate, never the runner's"
+    throw new HoldfastError('INVALID_ARGUMENT', `pass both --certs and --app-certs, or neither: ${why}`)
+  }
+  if (http.size > 0 && !hasTls && !isLoopback(listen)) {
+    throw new HoldfastError('INVALID_ARGUMENT', `--http on ${listen} is outside loopback, and so needs --certs`)
+  }
+  const unknown = [...http.keys()].find((app) => apps !== null && !apps.includes(app))
+  if (unknown !== undefined) throw invalidArgument('the app of --http', unknown, `one of --apps ${apps}`)
+}

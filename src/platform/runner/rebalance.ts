@@ -1,0 +1,32 @@
+/** Moves hosts to a runner that has joined or returned, so that they do not stay crowded on the others. Pure. */
+
+import { hash } from '../../app/model/entity/rows.js'
+import type { Plan, PlannedHost } from '../deploy/rows.js'
+import { hasLongTask, type Situation } from './demand.js'
+import type { RunnerViews } from './plan.js'
+
+/** A runner gets hosts from others after this long, plus as much again at most. Apps thus see each other's moves. */
+const SETTLE_MS = 15_000
+
+/**
+ * Marks at most one host as moving, after which it is replaced like an outdated one. A host moves only to a runner that
+ * joined after the host was created, so its replacement stays, and hosts never move back and forth.
+ */
+export function rebalance(app: string, situation: Situation, runners: RunnerViews): Plan {
+  const { plan, nowMs } = situation
+  const isSettled = ({ phase, isMoving }: PlannedHost) => phase === 'ready' && !isMoving
+  if (plan.served < plan.generation || plan.crashes.length > 0 || !plan.hosts.every(isSettled)) return plan
+  const hostsOn = (name: string) => plan.hosts.filter(({ runner }) => runner === name).length
+  const settledBeforeMs = nowMs - SETTLE_MS - (Math.abs(hash(app)) % SETTLE_MS)
+  const hasBetterRunner = ({ runner, memoryMb, createdAt }: PlannedHost) =>
+    [...runners].some(([name, { freeMb, joinedAt, isDraining }]) => {
+      if (isDraining || freeMb < memoryMb || joinedAt <= createdAt || joinedAt > settledBeforeMs) return false
+      const surplus = hostsOn(runner) - hostsOn(name)
+      return surplus > 1 || (surplus === 1 && freeMb - runners.get(runner)!.freeMb >= 2 * memoryMb)
+    })
+  const moved = plan.hosts.find(
+    (host) => host.tasks === null && !hasLongTask(situation, host.id) && hasBetterRunner(host),
+  )
+  if (moved === undefined) return plan
+  return { ...plan, hosts: plan.hosts.map((host) => (host === moved ? { ...host, isMoving: true } : host)) }
+}

@@ -1,0 +1,221 @@
+import { expectName } from '../../app/model/entity/definition.js'
+import { messageOf } from '../../app/model/entity/outcome.js'
+import type { RowKey } from '../../app/model/entity/rows.js'
+import { coalesced, every } from '../../app/runtime/base/timing.js'
+import { Waker } from '../../app/runtime/routing/waker.js'
+import { onAbort } from '../../common/base/abort.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import { isRunning, type Plan, reservedMb } from '../deploy/rows.js'
+import { AppState } from './app-state.js'
+import { Membership } from './membership.js'
+import type { RunnerViews } from './plan.js'
+import type { RunnerPorts } from './ports.js'
+import { preferredForHttp } from './rollout.js'
+import { Scaler, type ScalerServices } from './scaler.js'
+import { Supervisor } from './supervisor.js'
+import type { AppDemand, Runner, RunnerOptions } from './types.js'
+
+const TICK_MS = 1_000
+const WARNING_INTERVAL_MS = 30_000
+/** How long a closing runner waits for other runners to replace its hosts, before it stops them anyway. */
+const HANDOVER_MS = 10_000
+/** How long a closing runner waits for each of its last steps. */
+const LEAVE_MS = 2_000
+
+/**
+ * Starts a runner on the given ports, and resolves once it is registered.
+ *
+ * @throws HoldfastError if the store cannot be reached, or does not let this user run the apps.
+ */
+export async function startRunner(ports: RunnerPorts, options: RunnerOptions): Promise<Runner> {
+  for (const app of options.apps ?? []) expectName('an app of the runner', app)
+  const runner = new RunnerImpl(ports, options)
+  await runner.start(options.apps?.flatMap(stateRangesOf) ?? [{ prefix: deployKeys.state() }])
+  return runner
+}
+
+type StateRange = { readonly prefix: RowKey } | { readonly start: RowKey; readonly end: RowKey }
+
+function stateRangesOf(app: string): StateRange[] {
+  const rows = [deployKeys.plan(app), deployKeys.spec(app), deployKeys.wake(app)]
+  return rows.map((start) => ({ start, end: [...start, 0] }))
+}
+
+/** Follows the rows of all its apps, and passes their changes to the supervisor and to the scalers. */
+class RunnerImpl implements Runner, ScalerServices {
+  readonly ports: RunnerPorts
+  readonly membership: Membership
+  readonly #supervisor: Supervisor
+  readonly #apps = new Map<string, AppState>()
+  readonly #scalers = new Map<string, Scaler>()
+  readonly #wakers = new Map<string, Waker>()
+  /** Called after every change and tick. */
+  readonly #waiters = new Set<() => void>()
+  readonly #stop = new AbortController()
+  #membershipEpoch = 0
+  #nextWarningMs = Number.NEGATIVE_INFINITY
+  #closed: Promise<void> | null = null
+
+  constructor(ports: RunnerPorts, options: RunnerOptions) {
+    const supervisor = new Supervisor(ports, options, (state) => {
+      this.#onChange(state)
+      // A scaler on another runner learns of the change from the heartbeat.
+      if (!this.#scalers.has(state.app)) void this.#heartbeat()
+    })
+    this.ports = ports
+    this.#supervisor = supervisor
+    this.membership = new Membership(ports, options, () => ({
+      processes: supervisor.reports,
+      isDraining: supervisor.isDraining,
+    }))
+  }
+
+  get reservedMemoryMb(): number {
+    return reservedMb(this.#supervisor.reports)
+  }
+
+  async start(ranges: readonly StateRange[]): Promise<void> {
+    const { db, clock } = this.ports
+    // A runner that may not read its apps must fail before it registers, or it would be chosen as their scaler.
+    for (const range of ranges) for await (const _ of db.scan({ ...range, limit: 1, keysOnly: true })) break
+    await this.membership.refresh()
+    for (const range of ranges) void this.#follow(range)
+    const tick = () => (this.membership.maySkipHeartbeat ? this.#tickScalers() : void this.#heartbeat())
+    onAbort(this.#stop.signal, every(clock, TICK_MS, tick))
+  }
+
+  demand(): AppDemand[] {
+    return [...this.#scalers.values()].map(({ demand }) => demand)
+  }
+
+  async httpAddresses(app: string, signal: AbortSignal): Promise<readonly string[]> {
+    const waker = this.#wakers.get(app) ?? new Waker(this.ports, app)
+    this.#wakers.set(app, waker)
+    const addresses = () => {
+      const state = this.#apps.get(app)
+      if (!state?.spec) return []
+      const hosts = state.plan.hosts.filter(({ runner }) => this.membership.isConfirmed(runner))
+      const preferred = preferredForHttp(state.spec, { ...state.plan, hosts }, this.runnerViews(app))
+      return preferred.flatMap(({ httpAddress }) => httpAddress ?? [])
+    }
+    while (addresses().length === 0 && !signal.aborted && !this.#stop.signal.aborted) {
+      void waker.wake()
+      await this.#waitUntil(() => addresses().length > 0, TICK_MS, signal)
+    }
+    return addresses()
+  }
+
+  close(timeoutMs: number): Promise<void> {
+    this.#closed ??= this.#close(timeoutMs)
+    return this.#closed
+  }
+
+  plans(): Map<string, Plan> {
+    return new Map([...this.#apps].map(([app, { plan }]) => [app, plan]))
+  }
+
+  runnerViews(app: string): RunnerViews {
+    const starting = [...this.#apps.values()].flatMap((state) =>
+      state.plan.hosts.filter(({ phase }) => phase === 'starting').map((host) => ({ ...host, app: state.app })),
+    )
+    const views = this.membership.runnersOf(app).map(({ name, memoryMb, isDraining, joinedAt = 0, processes }) => {
+      const unreportedMb = starting
+        .filter(
+          (host) => host.runner === name && !processes.some((each) => each.app === host.app && each.id === host.id),
+        )
+        .reduce((sum, host) => sum + host.memoryMb, 0)
+      const freeMb = memoryMb - reservedMb(processes) - unreportedMb
+      return [name, { freeMb, isDraining, joinedAt, processes: processes.filter((each) => each.app === app) }] as const
+    })
+    return new Map(views)
+  }
+
+  readonly onError = (error: unknown): void => {
+    const { clock, logger } = this.ports
+    if (this.#stop.signal.aborted || clock.monotonicMs() < this.#nextWarningMs) return
+    this.#nextWarningMs = clock.monotonicMs() + WARNING_INTERVAL_MS
+    logger.log('warn', `the runner keeps its hosts, and retries after an error: ${messageOf(error)}`, { error })
+  }
+
+  async #follow(range: StateRange): Promise<void> {
+    const { signal } = this.#stop
+    while (!signal.aborted) {
+      try {
+        for await (const { changes } of this.ports.db.watch({ ...range, from: { snapshot: true }, signal }))
+          for (const change of changes)
+            if (!change.deleted) this.#stateOf((change.key as RowKey)[3] as string).apply(change)
+      } catch (error) {
+        this.onError(error)
+        await this.#waitUntil(() => signal.aborted, TICK_MS)
+      }
+    }
+  }
+
+  #stateOf(app: string): AppState {
+    const state: AppState = this.#apps.get(app) ?? new AppState(this.ports.db, app, () => this.#onChange(state))
+    this.#apps.set(app, state)
+    return state
+  }
+
+  #onChange(state: AppState): void {
+    if (this.#stop.signal.aborted) return
+    const { app } = state
+    this.#supervisor.reconcile(state)
+    if (!this.membership.isScalerOf(app)) this.#scalers.delete(app)
+    else if (!this.#scalers.has(app)) this.#scalers.set(app, new Scaler(this, state))
+    void this.#scalers.get(app)?.step()
+    this.#notifyWaiters()
+  }
+
+  readonly #heartbeat = coalesced(() => this.membership.refresh().then(() => this.#tickScalers(), this.onError))
+
+  #tickScalers(): void {
+    const { epoch } = this.membership
+    if (epoch !== this.#membershipEpoch) for (const state of this.#apps.values()) this.#onChange(state)
+    this.#membershipEpoch = epoch
+    const nowMs = this.membership.nowMs()
+    for (const scaler of this.#scalers.values()) scaler.tick(nowMs)
+    this.#notifyWaiters()
+  }
+
+  #notifyWaiters(): void {
+    for (const check of this.#waiters) check()
+  }
+
+  /** Resolves when the condition holds, the timeout passes, or the signal aborts. */
+  #waitUntil(condition: () => boolean, timeoutMs: number, signal = this.#stop.signal): Promise<void> {
+    return new Promise((resolve) => {
+      const finish = () => {
+        for (const cancel of cancels) cancel()
+        this.#waiters.delete(check)
+        resolve()
+      }
+      const check = () => void (condition() && finish())
+      const cancels = [this.ports.clock.setTimer(timeoutMs, finish), onAbort(signal, finish)]
+      this.#waiters.add(check)
+      check()
+    })
+  }
+
+  async #close(timeoutMs: number): Promise<void> {
+    const supervisor = this.#supervisor
+    const haveExited = () => !supervisor.reports.some(isRunning)
+    const handoverMs = Math.min(HANDOVER_MS, timeoutMs / 2)
+    supervisor.isDraining = true
+    // A successor may have joined since the last heartbeat, so look before stopping the hosts that have none.
+    const refreshed = new AbortController()
+    void this.#heartbeat().then(() => refreshed.abort())
+    await this.#waitUntil(haveExited, Math.min(LEAVE_MS, handoverMs), refreshed.signal)
+    supervisor.stop((app) => this.membership.runnersOf(app).every(({ isDraining }) => isDraining))
+    await this.#waitUntil(haveExited, handoverMs)
+    supervisor.stop(() => true)
+    await this.#waitUntil(haveExited, timeoutMs - handoverMs)
+    supervisor.killAll('its runner has shut down')
+    // Let the scalers see the exits, so that they do not treat the hosts as lost.
+    await this.#waitUntil(() => supervisor.reports.length === 0, LEAVE_MS)
+    this.#stop.abort()
+    this.#scalers.clear()
+    // If the registration cannot be deleted, it expires.
+    await this.membership.leave(LEAVE_MS).catch(() => {})
+  }
+}

@@ -1,0 +1,211 @@
+import { keys } from '../../app/model/entity/rows.js'
+import type { HostLoad } from '../../app/runtime/base/load.js'
+import { coalesced } from '../../app/runtime/base/timing.js'
+import { deployKeys } from '../../common/base/app-keys.js'
+import type { Version } from '../../common/base/ids.js'
+import { versionMs } from '../../common/base/version.js'
+import { describeFailure } from '../deploy/failure.js'
+import { type Manifests, taskProviders } from '../deploy/releases.js'
+import { type AppSpec, isActive, type Plan } from '../deploy/rows.js'
+import { tryBatch } from '../deploy/spec.js'
+import type { AppState } from './app-state.js'
+import {
+  Autoscaler,
+  isLingering,
+  reasonInUse,
+  type Situation,
+  START_EARLY_MS,
+  type Verdict,
+  verdictOnWork,
+} from './demand.js'
+import { DueTracker } from './due-tracker.js'
+import { Inspector, type InspectorServices } from './inspector.js'
+import { observeHosts, planHosts, type RunnerViews, reportOn, stopHosts } from './plan.js'
+import { choosePreemption, preemptibleHosts } from './preemption.js'
+import { rebalance } from './rebalance.js'
+import { planRollback } from './rollback.js'
+import { observeRollout } from './rollout.js'
+import type { AppDemand } from './types.js'
+
+const RESTORED_POLL_MS = 5_000
+
+/** What a scaler uses of its runner. */
+export interface ScalerServices extends InspectorServices {
+  /** Returns the plans of all apps that the runner follows. */
+  plans(): Map<string, Plan>
+  runnerViews(app: string): RunnerViews
+}
+
+/**
+ * Writes the plan of one app, and the manifest of its candidate. Two runners can briefly both be the scaler. That is
+ * harmless, because a plan replaces only the plan and spec from which it was computed.
+ */
+export class Scaler {
+  /** Brings the plan up to date. It never rejects, and the next tick repeats a failed step. */
+  readonly step = coalesced(() => this.#step().catch((error) => this.#services.onError(error)))
+  readonly #services: ScalerServices
+  readonly #state: AppState
+  readonly #dueTracker: DueTracker
+  readonly #inspector: Inspector
+  #autoscaler = new Autoscaler()
+  #situation: Situation | null = null
+  /** See `Situation.predecessorUsedAt`. */
+  #predecessorUsedAt = 0
+  /** The version of the last plan that this scaler has written or accounted for. */
+  #planVersion = -1
+  /** A restore happens only before a cluster starts, so this is not read again once it is false. */
+  #isRestored = true
+  /** Until this cluster time, only a change of the app's rows can change the plan. */
+  #quietUntilMs = 0
+
+  constructor(services: ScalerServices, state: AppState) {
+    this.#services = services
+    this.#state = state
+    this.#dueTracker = new DueTracker(state.db, state.app)
+    this.#inspector = new Inspector(services, state)
+  }
+
+  get demand(): AppDemand {
+    const { app, plan } = this.#state
+    const loads = [...(this.#situation?.loads.values() ?? [])]
+    const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
+    const subprocessMb = sum(loads.map((load) => load.subprocessMb ?? 0))
+    const unplacedMb = plan.unplaced * (this.#situation?.manifest.settings.memoryMb ?? 0)
+    return {
+      app,
+      hosts: plan.hosts.length,
+      unplacedHosts: plan.unplaced,
+      wantedMemoryMb: sum(plan.hosts.map(({ memoryMb }) => memoryMb)) + subprocessMb + unplacedMb,
+      runningTasks: sum(loads.flatMap(({ running }) => Object.values(running))),
+      queuedTasks: sum(loads.flatMap(({ queued }) => Object.values(queued))),
+      crashes: sum(plan.crashes.map(({ count, hasRecovered }) => (hasRecovered ? 0 : count))),
+    }
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs >= this.#quietUntilMs) void this.step()
+  }
+
+  async #step(): Promise<void> {
+    const { membership, onError } = this.#services
+    const { db, app, spec, plan } = this.#state
+    const versions = { ...this.#state.versions }
+    this.#quietUntilMs = 0
+    if (spec === null || spec.generation < plan.generation) return
+    if (versions.plan !== this.#planVersion) {
+      // Another scaler wrote this plan. It may know runners that we do not, and may have seen hosts come and go.
+      await membership.refresh()
+      this.#dueTracker.invalidate()
+      this.#planVersion = versions.plan
+    }
+    this.#isRestored &&= (await db.get(keys.restored(app))) !== undefined
+    const manifests = await this.#state.manifests(spec)
+    if (!membership.isScalerOf(app)) return
+    if (!this.#isRestored) this.#inspector.step(spec).catch(onError)
+    const { next, quietUntilMs } = this.#decide(spec, plan, manifests)
+    const { failure } = next
+    if (failure !== null && failure !== plan.failure) {
+      const decided = await planRollback(this.#state, { spec, plan: next, failure, manifests })
+      if (await this.#write(decided, versions))
+        this.#services.ports.logger.log('warn', describeFailure(app, decided.failure!))
+    } else if (JSON.stringify(next) !== JSON.stringify(plan)) await this.#write(next, versions)
+    else if (plan.hosts.length === 0 && !this.#inspector.isBusy) this.#quietUntilMs = quietUntilMs
+  }
+
+  #decide(spec: AppSpec, stored: Plan, manifests: Manifests): { next: Plan; quietUntilMs: number } {
+    const nowMs = this.#services.membership.nowMs()
+    const runners = this.#services.runnerViews(this.#state.app)
+    const observed = observeHosts(stored, runners, { generation: spec.generation, nowMs })
+    const plan = observeRollout({ spec, before: stored, plan: observed, runners, nowMs })
+    // The host may have committed more work since the last read.
+    if (plan.hosts.length < stored.hosts.length) this.#dueTracker.invalidate()
+    if (spec.release === null || spec.isStopped || this.#isRestored) {
+      this.#situation = null
+      const quietUntilMs = this.#isRestored ? nowMs + RESTORED_POLL_MS : Number.POSITIVE_INFINITY
+      return { next: { ...this.#sleep(plan), reason: 'it was not allowed to run', wakeAt: null }, quietUntilMs }
+    }
+    const situation = this.#describe({ nowMs, plan, release: spec.release }, manifests, runners)
+    this.#situation = situation
+    const isMemoryShort =
+      plan.hosts.length > 0 && [...this.#services.plans().values()].some(({ starvedMb }) => starvedMb > 0)
+    const { isAwake, ...why } = this.#judge(situation, isMemoryShort)
+    const next = isAwake ? this.#scale(situation, runners, isMemoryShort) : this.#sleep(plan)
+    const { due, nextReadMs } = this.#dueTracker
+    const quietUntilMs = isAwake || due === null ? 0 : Math.min(nextReadMs, due.atMs - START_EARLY_MS)
+    return { next: { ...next, ...why }, quietUntilMs }
+  }
+
+  #describe(
+    known: Pick<Situation, 'nowMs' | 'plan' | 'release'>,
+    manifests: Manifests,
+    runners: RunnerViews,
+  ): Situation {
+    const providers = [...taskProviders(manifests)].map(
+      ([release, tasks]) => [release, { tasks, memoryMb: manifests.get(release)!.settings.memoryMb }] as const,
+    )
+    const loads = new Map<number, HostLoad>()
+    for (const host of known.plan.hosts.filter(isActive)) {
+      const load = reportOn(host, runners)?.load
+      if (!load) continue
+      loads.set(host.id, load)
+      if (host.generation < known.plan.generation)
+        this.#predecessorUsedAt = Math.max(this.#predecessorUsedAt, known.nowMs - load.idleMs)
+    }
+    const manifest = manifests.get(known.release)
+    if (manifest === undefined) throw new Error(`release ${known.release} of ${this.#state.app} has been deleted`)
+    const wokenAt = versionMs(this.#state.versions.wake as Version)
+    const predecessorUsedAt = this.#predecessorUsedAt
+    return { ...known, manifest, providers: new Map(providers), loads, wokenAt, predecessorUsedAt }
+  }
+
+  #scale(situation: Situation, runners: RunnerViews, isMemoryShort: boolean): Plan {
+    const count = this.#autoscaler.update(situation)
+    const { app } = this.#state
+    if (!isMemoryShort) {
+      const plan = rebalance(app, situation, runners)
+      return { ...planHosts({ ...situation, plan }, runners, count), preemptible: [] }
+    }
+    const maySleep = (this.#dueTracker.due?.atMs ?? 0) > situation.nowMs + START_EARLY_MS
+    const plan = { ...situation.plan, preemptible: preemptibleHosts(situation, maySleep) }
+    const { runner, victims = [] } =
+      choosePreemption(this.#services.plans().set(app, plan), (name) => this.#services.runnerViews(name)) ?? {}
+    const stopped = plan.hosts.filter(({ id }) => victims.some((victim) => victim.app === app && victim.id === id))
+    return stopped.length > 0 ? stopHosts(plan, stopped) : planHosts({ ...situation, plan }, runners, count, runner)
+  }
+
+  #judge(situation: Situation, isMemoryShort: boolean): Verdict {
+    const reason = reasonInUse(situation)
+    // A lingering app can spare its last host only if it has no work, so that must be read.
+    if (reason !== null && !(isMemoryShort && isLingering(situation))) {
+      this.#dueTracker.invalidate()
+      return { isAwake: true, reason, wakeAt: null }
+    }
+    // The read is not awaited, so that a slow shard cannot delay the answer to a wake key.
+    this.#dueTracker
+      .maybeRead(situation.manifest, situation.plan, situation.nowMs)
+      .then((hasRead) => (hasRead ? this.step() : undefined), this.#services.onError)
+    return reason === null ? verdictOnWork(situation, this.#dueTracker.due) : { isAwake: true, reason, wakeAt: null }
+  }
+
+  #sleep(plan: Plan): Plan {
+    this.#autoscaler = new Autoscaler()
+    return { ...stopHosts(plan, plan.hosts), unplaced: 0, starvedMb: 0, preemptible: [] }
+  }
+
+  /** Returns false if the spec or the plan has changed since `basis`. */
+  async #write(plan: Plan, basis: AppState['versions']): Promise<boolean> {
+    const { db, app } = this.#state
+    const key = deployKeys.plan(app)
+    const version = await tryBatch(db, [
+      { check: deployKeys.spec(app), ifVersion: basis.spec },
+      { put: key, value: plan, ifVersion: basis.plan },
+    ])
+    if (version === null) {
+      await this.#state.refresh()
+      return false
+    }
+    this.#planVersion = version
+    this.#state.apply({ key, value: plan, version })
+    return true
+  }
+}

@@ -1,0 +1,36 @@
+import { expect, it } from 'vitest'
+import { entity, expose } from '../../../../src/app/index.js'
+import type { Client } from '../../../../src/browser/index.js'
+import { scenario } from '../../runtime/entities/fixtures.js'
+import { SocketWorld } from './fixtures.js'
+
+function counterWith(label: string) {
+  return entity(
+    'counter',
+    { shards: 1, initialState: () => ({ count: 0 }), events: { added: (state) => void state.count++ } },
+    { commands: { add: (ctx) => ctx.emit('added') }, views: { text: ({ count }) => ({ label, count }) } },
+  )
+}
+
+it.each([
+  ['changes', 'new', ['old 1', 'new 1', 'new 2']],
+  ['does not change', 'old', ['old 1', 'old 2']],
+])('an open page shows what the current code computes, after a deploy that %s its view', (_, label, expected) => {
+  const Counter = counterWith('old')
+  return scenario({ modules: [Counter] }, async (fixture) => {
+    const exposure = expose(Counter, { commands: ['add'], views: ['text'] })
+    const world = new SocketWorld(fixture, { expose: [exposure] })
+    await world.startServer()
+    const counter = (world.connect() as unknown as Client<{ expose: [typeof exposure] }>).entity('counter', 'a')
+    const seen: string[] = []
+    await counter.add()
+    counter.watch('text', (text) => seen.push(`${text.label} ${text.count}`))
+    await world.sleep(500)
+    await fixture.hosts[0]!.restart({ modules: [counterWith(label)] })
+    await world.sleep(3_000)
+    await counter.add()
+    await world.sleep(500)
+    expect(seen).toEqual(expected)
+    await world.close()
+  })
+})

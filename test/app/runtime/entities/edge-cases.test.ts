@@ -1,0 +1,239 @@
+import { describe, expect, it, vi } from 'vitest'
+import { entity, RejectedError } from '../../../../src/app/index.js'
+import { appLimits } from '../../../../src/app/model/entity/limits.js'
+import { encode } from '../../../../src/app/model/entity/values.js'
+import { readTail } from '../../../../src/app/runtime/base/log.js'
+import type { PollRequest } from '../../../../src/app/runtime/base/messages.js'
+import { WatchFeed } from '../../../../src/app/runtime/owner/feed.js'
+import { HoldfastError } from '../../../../src/common/base/errors.js'
+import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
+import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
+
+/** Defines an entity that holds one value. Its command `set`, its timer and its view all call `onRun`. */
+function cellEntity(onRun = () => {}) {
+  const Cell = entity(
+    'cell',
+    {
+      shards: 1,
+      initialState: () => ({ value: null as unknown }),
+      events: { set: (s, value: unknown) => void Object.assign(s, { value }) },
+    },
+    {
+      commands: {
+        set(ctx, value: unknown) {
+          onRun()
+          ctx.emit('set', value)
+        },
+        tick: (ctx, delayMs: number | null) =>
+          delayMs === null ? ctx.cancelTimer('tick') : ctx.setTimer('tick', delayMs),
+        reject(_, code: string): void {
+          throw new RejectedError(code)
+        },
+        provoke: (ctx, code: string): void => ctx.send(Cell, 'other').reject(code),
+        tellList: (ctx) => ctx.send(List, 'a').add(1),
+      },
+      timers: {
+        tick(ctx) {
+          onRun()
+          ctx.setTimer('tick', 10)
+        },
+      },
+      views: {
+        value(s) {
+          onRun()
+          return s.value
+        },
+      },
+    },
+  )
+  return Cell
+}
+
+const Cell = cellEntity()
+
+describe('a rejection does not bring down its shard', () => {
+  it('if its details are nested as deep as arguments can be', () =>
+    scenario({}, async ({ app }) => {
+      const details = upTo(128).reduce<unknown>((inner) => [inner], 0)
+      expect(await errorOf(app.entity(List, 'a').reject(details))).toMatch(/^COMMAND_FAILED: .*nested over 128/)
+    }))
+
+  it('if its code and the rejected message do not fit into one row', () =>
+    scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
+      await app.entity(Cell, 'a').provoke('x'.repeat(600_000))
+      await cluster.clock.sleep(500)
+      expect(hosts[0]!.logs).toEqual([expect.stringMatching(/^warn: the message .* was dead-lettered: .{1,2000}$/)])
+    }))
+})
+
+describe('while the store is unreachable', () => {
+  it('a timer that sets itself again does not pile up steps', () => {
+    const onRun = vi.fn()
+    return scenario({ modules: [cellEntity(onRun)] }, async ({ app, cluster, hosts }) => {
+      await app.entity(Cell, 'a').tick(10)
+      const heal = hosts[0]!.partition('nodes')
+      await cluster.clock.sleep(1_000)
+      expect(onRun).toHaveBeenCalledTimes(1)
+      heal()
+      await app.entity(Cell, 'a').tick(10)
+      await cluster.clock.sleep(200)
+      expect(onRun.mock.calls.length).toBeGreaterThan(3)
+      await app.entity(Cell, 'a').tick(null)
+    })
+  })
+
+  it('query results do not pile up', () => {
+    const onRun = vi.fn()
+    return scenario(
+      { modules: [cellEntity(onRun)], limits: { hostBytesMax: 50_000 } },
+      async ({ app, cluster, hosts }) => {
+        await app.entity(Cell, 'a').set('x'.repeat(10_000))
+        const heal = hosts[0]!.partition('nodes')
+        const results = Promise.all(upTo(20).map(() => app.entity(Cell, 'a').query('value')))
+        await cluster.clock.sleep(300)
+        expect(onRun).toHaveBeenCalledTimes(1 + 5)
+        heal()
+        await results
+      },
+    )
+  })
+})
+
+describe('slow commands leave their host time for pings', () => {
+  it.each([1, 30])('in calls to %i entities', (count) => {
+    const onRun = vi.fn()
+    return scenario({ modules: [cellEntity(onRun)] }, async ({ app, hosts }) => {
+      const setAll = () => Promise.all(upTo(30).map((n) => app.entity(Cell, `${n % count}`).set(n)))
+      await setAll()
+      const { clock } = (hosts[0] as SimHost).process
+      const { monotonicMs } = clock
+      const busyMs = new Map<number, number>()
+      clock.monotonicMs = () => monotonicMs() + (busyMs.get(monotonicMs()) ?? 0)
+      onRun.mockImplementation(() => busyMs.set(monotonicMs(), (busyMs.get(monotonicMs()) ?? 0) + 50))
+      await setAll()
+      expect(Math.max(...busyMs.values())).toBeLessThan(250)
+    })
+  })
+})
+
+describe("an entity's log", () => {
+  it('gets snapshots even if every command is rolled back', () =>
+    scenario(
+      { modules: [listEntity({ shards: 1 })], limits: { snapshotAfterBytes: 500 } },
+      async ({ app, cluster }) => {
+        for (const _ of upTo(30)) await errorOf(app.entity(List, 'a').misbehave('rejects'))
+        const { tail } = await readTail(cluster.db, { shard: ['test', 'list', 0], id: 'a' })
+        expect(tail!.commits.length).toBeLessThan(10)
+      },
+    ))
+
+  it('is read again if it is trimmed between two pages', () =>
+    scenario(
+      { modules: [listEntity({ shards: 1, retention: '1s' })], limits: { timerIndexPeriodMs: 500 } },
+      async ({ app, cluster }) => {
+        const list = app.entity(List, 'a')
+        for (const _ of upTo(30)) await list.add('x')
+        const scan = cluster.db.scan.bind(cluster.db)
+        let pages = 0
+        async function* slowScan(options: Parameters<typeof scan>[0]) {
+          for (const _ of upTo(++pages === 2 ? 3 : 0)) {
+            await list.add('x'.repeat(50_000))
+            await cluster.clock.sleep(2_000)
+          }
+          yield* scan(options)
+        }
+        const { tail } = await readTail({ scan: slowScan } as never, { shard: ['test', 'list', 0], id: 'a' })
+        expect(tail!.revision).toBeGreaterThan(30)
+      },
+    ))
+
+  it('is read again if its scan falls below the GC threshold', () =>
+    scenario({ modules: [listEntity({ shards: 1 })] }, async ({ app, hosts }) => {
+      await app.entity(List, 'a').add(1)
+      const { db } = hosts[0]!
+      const scan = db.scan.bind(db)
+      let logScans = 0
+      vi.spyOn(db, 'scan').mockImplementation((options) => {
+        const isOfLog = (options?.start as readonly unknown[] | undefined)?.[1] === 'b'
+        if (isOfLog && ++logScans === 1) throw new HoldfastError('COMPACTED', 'the scan has expired')
+        return scan(options)
+      })
+      expect(await app.entity(List, 'b').add(1)).toBe(1)
+      expect(logScans).toBe(2)
+    }))
+
+  it('is trimmed in batches as large as those that wrote it', () =>
+    scenario(
+      { modules: [listEntity({ retention: '1s' })], limits: { timerIndexPeriodMs: 500 } },
+      async ({ app, cluster, hosts }) => {
+        await Promise.all(upTo(400).map(() => app.entity(List, 'a').clear()))
+        await app.entity(List, 'a').add('x'.repeat(5_000))
+        const batch = vi.spyOn((hosts[0] as SimHost).db, 'batch')
+        await cluster.clock.sleep(2_500)
+        const deletes = batch.mock.calls.map(([operations]) => operations.filter((each) => 'delete' in each).length)
+        expect(Math.max(...deletes)).toBeGreaterThan(400)
+      },
+    ))
+})
+
+describe('a caller knows the cluster time', () => {
+  it('if it starts before the hosts', () =>
+    scenario(
+      { modules: [listEntity({ retention: '1s' })], limits: { snapshotAfterBytes: 1, timerIndexPeriodMs: 500 } },
+      async (fixture) => {
+        const { app, cluster, hosts } = fixture
+        for (const n of upTo(6)) await Promise.all([app.entity(List, 'a').add(n), cluster.clock.sleep(1_000)])
+        await hosts[0]!.close()
+        const early = await cluster.app({ name: 'test' })
+        const [length] = await Promise.all([early.entity(List, 'a').add(7), hosts[0]!.restart()])
+        expect(length).toBe(7)
+      },
+    ))
+})
+
+describe('a message to an entity type without a host', () => {
+  it('causes one warning, and is delivered once a host starts', () =>
+    scenario({ modules: [Cell] }, async ({ app, cluster, hosts }) => {
+      await app.entity(Cell, 'a').tellList()
+      await cluster.clock.sleep(15_000)
+      expect(hosts[0]!.logs).toEqual([expect.stringMatching(/^warn: .*cell\/a to list\/a.*start a process/)])
+      await cluster.host({ name: 'test', modules: [List] })
+      await cluster.clock.sleep(3_000)
+      expect(await app.entity(List, 'a').query('items')).toEqual([1])
+    }))
+})
+
+describe('a watcher', () => {
+  const poll = { view: null, args: encode([]), after: null, baseFeed: null, isFirst: true } as PollRequest
+
+  it('of events gets the next event even if it is committed in the same batch as an earlier one', () => {
+    const feed = new WatchFeed('a', poll, { revision: 1, bytes: encode([]) }, appLimits)
+    const respond = vi.fn()
+    feed.publish(0)
+    feed.poll(poll, respond, 0)
+    feed.record(2, encode([['cleared']]))
+    feed.publish(2)
+    expect(respond.mock.lastCall).toMatchObject([{ updates: [{ revision: 2 }] }])
+  })
+
+  it("that lags skips to the current value if its host's feeds exceed their memory budget", () =>
+    scenario({ modules: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
+      const cell = app.entity(Cell, 'a')
+      await take(1, cell.watch({ view: ['value'] }))
+      for (const n of upTo(8)) await cell.set(`${n}`.repeat(10_000))
+      await cluster.clock.sleep(2_500)
+      expect((await take(1, cell.watch({ view: ['value'], from: 1 })))[0]!.revision).toBe(8)
+    }))
+
+  it('does not keep the buffers of the encoder in memory', () => {
+    const request = { ...poll, view: 'value' }
+    const feed = new WatchFeed('a', request, { revision: 1, bytes: encode({ reply: 1 }) }, appLimits)
+    const respond = vi.fn()
+    for (const [n, more] of [{}, { after: 1 }, { after: 2, baseFeed: 'a' }].entries()) {
+      feed.publish(n + 1)
+      feed.poll({ ...request, ...more }, respond, 0)
+      feed.record(n + 2, encode({ reply: n + 2 }))
+      expect(respond.mock.lastCall![0].updates[0].bytes.buffer.byteLength).toBeLessThan(100)
+    }
+  })
+})

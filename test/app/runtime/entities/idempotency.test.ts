@@ -1,0 +1,49 @@
+import { describe, expect, it } from 'vitest'
+import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
+import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
+
+const once = { idempotencyKey: `order № ${'1'.repeat(5_000)}` }
+
+describe('an idempotency key without a time', () => {
+  it('runs a call once, however many commits follow and whichever process retries it', () =>
+    scenario({ limits: { keySearchCommitsMax: 5 } }, async ({ app, hosts }) => {
+      const list = app.entity(List, 'a')
+      const attempts = [app, app, hosts[0]!].map((each) => each.entity(List, 'a').withOptions(once).add('x'))
+      expect(await Promise.all(attempts)).toEqual([1, 1, 1])
+      await Promise.all(upTo(20).map((n) => list.add(n)))
+      await hosts[0]!.restart()
+      expect(await list.withOptions(once).add('x')).toBe(1)
+      expect(await errorOf(list.withOptions(once).add('y'))).toMatch(/^INVALID_ARGUMENT: .* other arguments/)
+      expect(await list.withOptions(once).as('bob').add('x')).toBe(22)
+    }))
+
+  it('runs a call once even if it has the form that is reserved for generated keys', () =>
+    scenario({}, async ({ app, hosts }) => {
+      const list = app.entity(List, 'a').withOptions({ idempotencyKey: 'order@42' })
+      expect(await list.add('x')).toBe(1)
+      await hosts[0]!.restart()
+      expect(await list.add('x')).toBe(1)
+    }))
+
+  it('outlives the log of a deleted entity, and then expires without leaving a row', () => {
+    const limits = { idempotencyRecordMs: 15_000, timerIndexPeriodMs: 1_000 }
+    return scenario({ modules: [listEntity({ retention: '1s', shards: 1 })], limits }, async ({ app, cluster }) => {
+      const countRows = async () => {
+        let count = 0
+        for await (const { key } of cluster.db.scan({ prefix: keys.shardRecord(['test', 'list', 0]) }))
+          if ((key as RowKey).length > 1) count++
+        return count
+      }
+      const list = app.entity(List, 'a')
+      await list.add('first')
+      expect(await list.withOptions(once).add('x')).toBe(2)
+      await app.deleteEntity(List, 'a')
+      await cluster.clock.sleep(10_000)
+      expect(await list.withOptions(once).add('x')).toBe(2)
+      expect(await countRows()).toBe(2)
+      await cluster.clock.sleep(10_000)
+      expect(await countRows()).toBe(0)
+      expect(await list.withOptions(once).add('x')).toBe(1)
+    })
+  })
+})

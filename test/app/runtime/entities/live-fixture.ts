@@ -1,0 +1,140 @@
+import { z } from 'zod'
+import { type App, applyPatch, entity } from '../../../../src/app/index.js'
+import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
+import type { Patch } from '../../../../src/app/model/entity/patch/apply.js'
+import { keys, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
+import { livePollerOf } from '../../../../src/app/runtime/host/app.js'
+import { valueFromJson } from '../../../../src/client/data/value-json.js'
+import type { SimulatedHost } from '../../../../src/testing/index.js'
+import { type Fixture, scenario } from './fixtures.js'
+
+export const SHARD = ['test', 'room', 0] as const
+
+export interface World {
+  ticks: number
+  /** The number of points that ticks have committed. */
+  points: number
+  inputs: Record<string, string>
+  old?: unknown
+}
+
+/** Lets a test see and steer the code on the hosts. */
+export class Probe {
+  /** The value of `ticks` after each tick that has run. */
+  readonly ticks: number[] = []
+  views = 0
+  isBroken = false
+  /** Whether ticks leave the live state unchanged. */
+  isIdle = false
+  /** The next tick scores a point. */
+  scoresNext = false
+  /** Each tick sends this text to the mailbox. */
+  letter: string | null = null
+}
+
+export const Mailbox = entity(
+  'mailbox',
+  { initialState: () => ({}), events: {} },
+  { commands: { put(_ctx, _letter: string) {} } },
+)
+
+export function liveRoom(probe: Probe, version = 1) {
+  const counted = <T>(value: T): T => {
+    probe.views++
+    return value
+  }
+  return entity(
+    'room',
+    { shards: 1, version, initialState: () => ({ score: 0 }), events: { scored: (state) => void state.score++ } },
+    {
+      commands: {
+        open() {},
+        close: (ctx) => ctx.delete(),
+        crash(ctx): void {
+          ctx.emit('scored')
+          throw new Error('a bug')
+        },
+      },
+      views: { score: (state) => state.score },
+      live: {
+        input: z.string(),
+        initialState: (_, old): World => ({ ticks: 0, points: 0, inputs: {}, old }),
+        tick(ctx, world) {
+          if (probe.isIdle) return
+          world.ticks++
+          world.inputs = Object.fromEntries(ctx.inputs)
+          if (probe.isBroken) throw new Error('a bug')
+          if (probe.letter !== null) ctx.send(Mailbox, 'a').put(probe.letter)
+          if (probe.scoresNext) {
+            probe.scoresNext = false
+            world.points++
+            ctx.emit('scored')
+          }
+          probe.ticks.push(world.ticks)
+        },
+        views: {
+          world: (world) => counted(world),
+          mine: (world, viewer) => counted({ ticks: world.ticks, input: world.inputs[viewer ?? ''] ?? null }),
+        },
+      },
+    },
+  )
+}
+
+/** Follows a live view of the room 'a', as a socket does. */
+export class Watcher<T = World> {
+  readonly values: T[] = []
+  readonly resets: T[] = []
+  error: unknown = null
+  /** The watcher reads no further until this resolves. */
+  stall: Promise<unknown> | null = null
+
+  constructor(server: App, view = 'world', viewer: string | null = null) {
+    const options = { type: 'room', id: 'a', view, viewer, signal: new AbortController().signal }
+    const watching = livePollerOf(server).watch(options, async ({ text, isReset }) => {
+      this.values.push(applyPatch(this.last, valueFromJson(JSON.parse(text)) as Patch))
+      if (isReset) this.resets.push(this.last)
+      await this.stall
+    })
+    watching.catch((error) => {
+      this.error = error
+    })
+  }
+
+  get last(): T {
+    return this.values.at(-1)!
+  }
+}
+
+export interface LiveFixture extends Fixture {
+  readonly probe: Probe
+  readonly room: ReturnType<typeof roomOf>
+  sleep(ms: number): Promise<void>
+  checkpoint(): Promise<World | undefined>
+  record(): Promise<ShardRecord>
+  owner(): Promise<SimulatedHost>
+}
+
+const roomOf = (app: App) => app.entity(liveRoom(new Probe()), 'a')
+
+/** Runs a scenario in which the room 'a' exists. */
+export function inLiveRoom(
+  options: Omit<Parameters<typeof scenario>[0], 'modules'>,
+  body: (fixture: LiveFixture) => Promise<void>,
+): Promise<void> {
+  const probe = new Probe()
+  return scenario({ modules: [liveRoom(probe)], ...options }, async (fixture) => {
+    const { cluster, app, hosts } = fixture
+    const sleep = (ms: number) => cluster.clock.sleep(ms)
+    const record = async () => (await cluster.db.get<ShardRecord>(keys.shardRecord(SHARD)))!
+    const owner = async () => {
+      const { claimId } = await record()
+      return hosts.find(({ host }) => claimId.startsWith(`${host}.`))!
+    }
+    const checkpoint = async () =>
+      (await cluster.db.get<Checkpoint>(keys.index(SHARD, 'live', 'a')))?.state as World | undefined
+    await sleep(hosts.length > 1 ? 2_000 : 0)
+    await roomOf(app).open()
+    await body({ ...fixture, probe, room: roomOf(app), sleep, checkpoint, record, owner })
+  })
+}

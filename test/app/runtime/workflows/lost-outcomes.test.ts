@@ -1,0 +1,170 @@
+import { describe, expect, it } from 'vitest'
+import { type DurableContext, durable, task } from '../../../../src/app/index.js'
+import { errorOf } from '../entities/fixtures.js'
+import { stepsOf, withHost } from './fixtures.js'
+
+type Part = (ctx: DurableContext) => Promise<unknown>
+
+const echo = task('echo', (_, value: unknown) => value)
+const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('no')))
+
+describe('a signal that comes after its wait has lost a race', () => {
+  /** The signals come after 5 and 8 seconds, and so before the function waits again. */
+  function run(first: Part, check: (outcome: Promise<unknown>) => Promise<void>) {
+    const waits = durable('waits', async (ctx, _: unknown) => (await first(ctx)) ?? ctx.waitForSignal('go'))
+    return withHost([waits, echo, fail], async ({ app, cluster }) => {
+      const started = await app.start(waits, null)
+      await cluster.clock.sleep('5s')
+      await started.signal('go', 'first')
+      await cluster.clock.sleep('3s')
+      await started.signal('go', 'second')
+      await check(started.result())
+    })
+  }
+  const thenSleep =
+    (race: Part): Part =>
+    async (ctx) => {
+      await race(ctx)
+      await ctx.sleep('work', '10s')
+    }
+  const loses = thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))
+
+  it.each<[string, Part]>([
+    ['a timer', loses],
+    ['a task, in Promise.any', thenSleep((ctx) => Promise.any([ctx.run(echo, 1), ctx.waitForSignal('go')]))],
+    ['a failure', thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.run(fail)]).catch(() => {}))],
+    [
+      'a step that had already ended',
+      thenSleep(async (ctx) => {
+        const step = ctx.run(echo, 1)
+        await step
+        await Promise.race([ctx.waitForSignal('go'), step])
+      }),
+    ],
+    ['a timer, before continueAsNew', (ctx) => loses(ctx).then(() => ctx.continueAsNew(null))],
+  ])('makes the run stuck if the winner was %s', (_, first) =>
+    run(first, async (outcome) => expect(await errorOf(outcome)).toMatch(/^STUCK.*signal go went to an earlier wait/)),
+  )
+
+  const losesAnd =
+    (use: (wait: Promise<unknown>, ctx: DurableContext) => unknown, when: 'before' | 'after'): Part =>
+    async (ctx) => {
+      const wait = ctx.waitForSignal('go')
+      await Promise.race([wait, ctx.sleep('limit', '1s')])
+      if (when === 'before') await use(wait, ctx)
+      await ctx.sleep('work', '10s')
+      if (when === 'after') await use(wait, ctx)
+    }
+
+  it.each<[string, Part]>([
+    ['is awaited again before the signal', losesAnd((wait) => wait, 'before')],
+    ['is awaited again after the signal', losesAnd((wait) => wait, 'after')],
+    ['wins another race', losesAnd((wait, ctx) => Promise.race([wait, ctx.sleep('again', '1h')]), 'before')],
+    ['has a callback', losesAnd((wait) => void wait.then(() => {}), 'before')],
+    ['was part of Promise.all', thenSleep((ctx) => Promise.all([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))],
+  ])('is no error if the wait %s', (_, first) => run(first, async (outcome) => expect(await outcome).toBe('second')))
+
+  it('is reported in the log if the function returns without waiting again', () => {
+    const returns = durable('returns', (ctx) => loses(ctx))
+    return withHost([returns], async ({ app, cluster, hosts }) => {
+      const started = await app.start(returns)
+      await cluster.clock.sleep('5s')
+      await started.signal('go')
+      await started.result()
+      expect(hosts[0]!.logs).toContainEqual(expect.stringContaining('has returned, but the signal go went to'))
+    })
+  })
+
+  it('goes to the next wait if the loser has timed out', () =>
+    run(
+      thenSleep((ctx) => Promise.race([ctx.waitForSignal('go', { timeout: '2s' }), ctx.sleep('limit', '1s')])),
+      async (outcome) => expect(await outcome).toBe('first'),
+    ))
+})
+
+describe('a function that returns before its branch has ended', () => {
+  const branch: Part = async (ctx) => {
+    await ctx.run(echo, 1)
+    await ctx.run(echo, 2)
+    await ctx.run(echo, 3)
+  }
+
+  function run(body: Part, check: (outcome: Promise<unknown>, warnings: () => string[]) => Promise<void>) {
+    const returns = durable('returns', (ctx, _: unknown) => body(ctx))
+    return withHost([returns, echo], async ({ app, hosts }) => {
+      const warnings = () => hosts[0]!.logs.filter((line) => line.includes('a branch of it'))
+      await check(app.invoke(returns, null), warnings)
+    })
+  }
+
+  it.each<[string, Part]>([
+    // eslint-disable-next-line @typescript-eslint/no-misused-promises -- This is the mistake under test.
+    ['with a result', async (ctx) => [1, 2].forEach(async () => void (await branch(ctx)))],
+    ['with an array of promises that it has not awaited', async (ctx) => [1, 2].map(() => branch(ctx)).length],
+    [
+      'with continueAsNew',
+      async (ctx) => {
+        void branch(ctx)
+        return ctx.continueAsNew(null)
+      },
+    ],
+  ])('is stuck if it starts the branch and returns at once, %s', (_, body) =>
+    run(body, async (outcome) => expect(await errorOf(outcome)).toMatch(/^STUCK.*awaits the step echo.*Promise.all/)),
+  )
+
+  it('completes with a warning if the branch may have lost a race', () =>
+    run(
+      (ctx) => Promise.race([branch(ctx), ctx.run(echo, 'winner')]),
+      async (outcome, warnings) => {
+        expect(await outcome).toBe('winner')
+        expect(warnings()).toEqual([expect.stringMatching(/awaits the step echo#\d, and will not continue/)])
+      },
+    ))
+
+  it('completes, and shows the failure, if a step fails that nothing awaits', () => {
+    const returns = durable('returns', async (ctx) => void ctx.run(fail))
+    return withHost([returns, fail], async ({ app }) => {
+      const started = await app.start(returns)
+      await started.result()
+      expect(await stepsOf(started)).toContain('fail failed')
+    })
+  })
+
+  const sleepsFirst: Part = async (ctx) => {
+    await ctx.sleep('pause', '1h')
+    await branch(ctx)
+  }
+
+  it.each<[string, Part]>([
+    ['has just started to sleep', async (ctx) => void sleepsFirst(ctx)],
+    [
+      'is still sleeping',
+      async (ctx) => {
+        void sleepsFirst(ctx)
+        await ctx.run(echo, 1)
+      },
+    ],
+    ['continues in a callback', async (ctx) => void ctx.run(echo, 1).then(() => branch(ctx))],
+    ['waits for several steps', async (ctx) => void Promise.all([ctx.run(echo, 1)]).then(() => branch(ctx))],
+  ])('completes with a warning if the branch %s', (_, body) =>
+    run(body, async (outcome, warnings) => {
+      await outcome
+      expect(warnings()).toEqual([expect.stringContaining('and will not continue')])
+    }),
+  )
+
+  it.each<[string, Part]>([
+    ['a timer has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.sleep('limit', '1h').then(() => 0)])],
+    ['nothing awaits the step', async (ctx) => void ctx.run(echo, 1)],
+    ['the step itself has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.run(echo, 2)])],
+    [
+      'the branch only listens for a signal',
+      async (ctx) => void (async () => void (await ctx.waitForSignal('stop')))(),
+    ],
+  ])('completes without a warning if %s', (_, body) =>
+    run(body, async (outcome, warnings) => {
+      await outcome
+      expect(warnings()).toEqual([])
+    }),
+  )
+})

@@ -1,0 +1,163 @@
+import { describe, expect, it } from 'vitest'
+import { type App, type DurableContext, durable, NonRetryableError } from '../../../src/app/index.js'
+import { rollback } from '../../../src/platform/deploy/operations.js'
+import { REPLAY_TIME_MS_MAX, replayOpenRuns } from '../../../src/platform/deploy/replay-check.js'
+import { errorOf } from '../../app/runtime/entities/fixtures.js'
+import { SETTINGS } from '../../sim/serverless/model.js'
+import { type Platform, withRunner } from '../../sim/serverless/platform.js'
+
+type Part = (ctx: DurableContext<string>, id: string) => Promise<unknown>
+
+const charge: Part = (ctx) => ctx.step('charge', () => 'charged')
+const pay: Part = (ctx) => ctx.step('pay', () => 'paid')
+const payOnly =
+  (id: string): Part =>
+  (ctx, input) =>
+    (input === id ? pay : charge)(ctx, input)
+
+function release(part: Part, version = 1) {
+  const order = durable('order', { version, shards: 4 }, async (ctx, id: string) => {
+    const result = await part(ctx, id)
+    await ctx.waitForSignal('go')
+    return result
+  })
+  return { settings: SETTINGS, load: () => [order] }
+}
+
+interface Shop {
+  readonly platform: Platform
+  readonly app: Pick<App, 'getRun'>
+  /** Starts runs one after the other, each with its id as its input. */
+  start(...ids: string[]): Promise<void>
+  finish(id: string): Promise<unknown>
+}
+
+/** Deploys the first release, and starts the run `a`. */
+function withShop(first: Part, body: (shop: Shop) => Promise<void>): Promise<void> {
+  return withRunner(async (platform) => {
+    await platform.deploy(release(first))
+    const app = await platform.addCaller()
+    const start = async (...ids: string[]) => {
+      for (const id of ids) await app.start('order', id, { id })
+      await platform.sleep(3_000)
+    }
+    const finish = async (id: string) => {
+      await app.getRun('order', id).signal('go')
+      return app.getRun('order', id).result({ timeout: '5m' })
+    }
+    await start('a')
+    await body({ platform, app, start, finish })
+  })
+}
+
+describe('a release that would break an open run', () => {
+  it('is refused with the run, the difference and the repairs, and the run goes on', () =>
+    withShop(charge, async ({ platform, finish }) => {
+      const error = await errorOf(platform.deploy(release(pay)))
+      expect(error).toMatch(/^FAILED_PRECONDITION.*breaks 1 of the 1 runs that were replayed \(1 open\)/)
+      expect(error).toMatch(/order\/a: .*has the inline step charge, but the code asks for the inline step pay\n/)
+      expect(error).toMatch(/ctx.patched.*version.*--allow-divergence.*workflow retry.*restart/)
+      expect([(await platform.status()).release, await finish('a')]).toEqual([1, 'charged'])
+    }))
+
+  it('is refused before its migrate hook runs', () =>
+    withShop(charge, async ({ platform }) => {
+      expect(await errorOf(platform.deploy({ ...release(pay), migrateMs: 1_000 }))).toContain('breaks 1')
+      expect(platform.machines[0]!.migrations.started).toBe(0)
+    }))
+
+  it('is activated with a warning if that is allowed, and a restart repairs the run', () =>
+    withShop(charge, async ({ platform, app, finish }) => {
+      const { warnings } = await platform.deploy(release(pay), { allowDivergence: true })
+      expect(warnings).toEqual([expect.stringMatching(/breaks 1 .*order\/a: .*workflow retry.*restart/s)])
+      await app.getRun('order', 'a').restart()
+      expect(await finish('a')).toBe('paid')
+    }))
+
+  it('is found out by a large result', () => {
+    const large =
+      (offset: number): Part =>
+      async (ctx) => {
+        const { length } = await ctx.step('large', () => 'x'.repeat(400_000))
+        await ctx.sleep(`nap ${length + offset}`, 1)
+      }
+    return withShop(large(0), async ({ platform }) => {
+      expect((await platform.deploy(release(large(0)))).replayed).toEqual({ checked: 1, open: 1 })
+      expect(await errorOf(platform.deploy(release(large(1))))).toContain('asks for the timer nap 400001')
+    })
+  })
+
+  it('can be activated by a rollback, which says that it has not replayed', () =>
+    withShop(charge, async ({ platform, start, finish }) => {
+      await finish('a')
+      await platform.deploy(release(pay))
+      await start('b')
+      expect((await rollback(platform.context())).warnings).toEqual([
+        expect.stringContaining('the open runs of order were not replayed'),
+      ])
+    }))
+})
+
+describe('a release is activated', () => {
+  it('if it guards its change with patched', () =>
+    withShop(charge, async ({ platform, finish }) => {
+      const guarded: Part = (ctx, id) => (ctx.patched('pay') ? pay : charge)(ctx, id)
+      expect(await platform.deploy(release(guarded))).toMatchObject({ warnings: [], replayed: { checked: 1, open: 1 } })
+      expect(await finish('a')).toBe('charged')
+    }))
+
+  it('if it raises the version, and the open run continues on its own release', () =>
+    withShop(charge, async ({ platform, start, finish }) => {
+      expect((await platform.deploy(release(pay, 2))).warnings).toEqual([])
+      await start('b')
+      expect((await platform.deploy(release(pay, 2))).replayed).toEqual({ checked: 1, open: 1 })
+      expect([await finish('a'), await finish('b')]).toEqual(['charged', 'paid'])
+    }))
+
+  it('if the run has ended', () =>
+    withShop(charge, async ({ platform, finish }) => {
+      await finish('a')
+      expect((await platform.deploy(release(pay))).warnings).toEqual([])
+    }))
+
+  const unrepaired = [expect.stringMatching(/cannot replay 1 of the runs that were already stuck.*order\/a/s)]
+
+  it('if the run is stuck already', () =>
+    withShop(
+      (ctx) => ctx.step('charge', () => Promise.reject(new NonRetryableError('no'))),
+      async ({ platform }) => expect((await platform.deploy(release(pay))).warnings).toEqual(unrepaired),
+    ))
+
+  it('if the run diverges under the active release too, but has not noticed', () =>
+    withShop(charge, async ({ platform, start }) => {
+      await platform.deploy(release(pay), { allowDivergence: true })
+      await start('b')
+      expect((await platform.deploy(release(pay))).warnings).toEqual(unrepaired)
+      expect(await errorOf(platform.deploy(release(async () => {})))).toMatch(/breaks 1 of the 2 .*\n {2}order\/b/)
+    }))
+})
+
+describe('of many open runs', () => {
+  const ids = Array.from({ length: 119 }, (_, index) => `r${index}`)
+
+  it('the 50 oldest and the 50 newest are replayed', () =>
+    withShop(charge, async ({ platform, start }) => {
+      await start(...ids)
+      for (const id of ['a', 'r48', 'r69', 'r118'])
+        expect(await errorOf(platform.deploy(release(payOnly(id))))).toContain(`(120 open):\n  order/${id}:`)
+      expect((await platform.deploy(release(payOnly('r60')))).replayed).toEqual({ checked: 100, open: 120 })
+    }))
+
+  it('only those are replayed for which there is time', () =>
+    withShop(charge, async ({ platform, start }) => {
+      await start(...ids.slice(0, 29))
+      let offsetMs = 0
+      const clock = { defer: (action: () => void) => platform.clock.defer(action), monotonicMs: () => offsetMs }
+      const lengthy: Part = (ctx, id) => {
+        offsetMs += REPLAY_TIME_MS_MAX / 10
+        return charge(ctx, id)
+      }
+      const report = await replayOpenRuns({ ...platform.context(), clock }, release(lengthy).load(), 'sample')
+      expect(report).toEqual({ open: 30, checked: 10, diverged: [] })
+    }))
+})

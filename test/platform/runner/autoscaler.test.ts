@@ -1,0 +1,65 @@
+import { describe, expect, it } from 'vitest'
+import { task } from '../../../src/app/index.js'
+import { manifestOf } from '../../../src/platform/deploy/manifest.js'
+import { EMPTY_PLAN, type PlannedHost } from '../../../src/platform/deploy/rows.js'
+import { Autoscaler, reasonInUse } from '../../../src/platform/runner/demand.js'
+
+const settings = { minHosts: 0, maxHosts: 6, idleTimeoutMs: 1_000, memoryMb: 180 }
+const manifest = manifestOf([task('work', { concurrency: 10 }, () => {})], settings)
+
+/** Spreads a total load over hosts that start at once. Returns the number of hosts by the second in which it changes. */
+function scale(
+  loadAt: (second: number) => { queued?: number; cores?: number; sockets?: number },
+): Record<number, number> {
+  const autoscaler = new Autoscaler()
+  const changes: Record<number, number> = {}
+  for (let second = 0, count = 1; second < 300; second++) {
+    const { queued = 0, cores = 0, sockets = 0 } = loadAt(second)
+    const hosts = Array.from({ length: count }, (_, id) => ({ id, phase: 'ready', tasks: null }) as PlannedHost)
+    const load = { name: '', idleMs: 0, isDraining: false, running: {}, utilization: Math.min(1, cores / count) }
+    const loads = new Map(
+      hosts.map(({ id }) => [id, { ...load, sockets: sockets / count, queued: { 'work@1': id === 0 ? queued : 0 } }]),
+    )
+    const plan = { ...EMPTY_PLAN, hosts }
+    const next = autoscaler.update({
+      nowMs: second * 1_000,
+      plan,
+      release: 1,
+      manifest,
+      providers: new Map(),
+      loads,
+      wokenAt: 0,
+      predecessorUsedAt: 0,
+    })
+    if (next !== count) changes[second] = count = next
+  }
+  return changes
+}
+
+it.each([
+  [500, 'it was started or used within the last 1 s'],
+  [1_500, null],
+])('an idle host that replaces one which was used %i ms ago is needed because: %s', (agoMs, reason) => {
+  const plan = { ...EMPTY_PLAN, hosts: [{ id: 2, phase: 'ready', tasks: null } as PlannedHost] }
+  const load = { name: '', idleMs: 6_000, isDraining: false, running: {}, queued: {}, utilization: 0 }
+  const app = { plan, release: 2, manifest, providers: new Map(), loads: new Map([[2, load]]) }
+  expect(reasonInUse({ ...app, nowMs: 60_000, wokenAt: 0, predecessorUsedAt: 60_000 - agoMs })).toBe(reason)
+})
+
+describe('the autoscaler', () => {
+  it('doubles every five seconds up to maxHosts, and removes one host per minute of surplus', () => {
+    expect(scale((second) => ({ queued: second < 20 ? 500 : 31 }))).toEqual({ 0: 2, 5: 4, 10: 6, 80: 5, 140: 4 })
+  })
+
+  it('adds a host after ten seconds of high utilization, and keeps it while the others would be overloaded', () => {
+    expect(scale((second) => ({ cores: second < 200 ? 1.5 : 1 }))).toEqual({ 10: 2, 21: 3, 260: 2 })
+  })
+
+  it('gives a host ten idle sockets for each MiB beyond its first 100', () => {
+    expect(scale((second) => ({ sockets: second < 20 ? 2_000 : 900 }))).toEqual({ 0: 2, 5: 3, 80: 2 })
+  })
+
+  it('ignores short peaks of utilization', () => {
+    expect(scale((second) => ({ cores: second % 10 === 0 ? 0.5 : 1 }))).toEqual({})
+  })
+})

@@ -1,0 +1,35 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { expect, it, onTestFinished } from 'vitest'
+import { listenOn } from '../../../src/app/http/server.js'
+import { HttpProxy } from '../../../src/platform/runner/node/proxy.js'
+import type { Runner } from '../../../src/platform/runner/types.js'
+import { eventually } from '../../support/eventually.js'
+
+const ANY_PORT = { host: '127.0.0.1', port: 0 }
+
+async function startProxy(httpAddresses: Runner['httpAddresses'], waitMs: number) {
+  const proxy = new HttpProxy({ httpAddresses }, 'shop', { waitingMax: 1, waitMs, connectionsMax: 10 })
+  onTestFinished(() => proxy.close())
+  return { proxy, url: `http://${await proxy.listen(ANY_PORT)}` }
+}
+
+it('holds a bounded number of connections until a host is up, and skips a dead host', async () => {
+  const addresses = ['127.0.0.1:1']
+  const { proxy, url } = await startProxy(async () => addresses, 60_000)
+  const body = 'x'.repeat(200_000)
+  const held = fetch(url, { method: 'POST', body })
+  await eventually(() => proxy.waiting === 1)
+  expect((await fetch(url)).status).toBe(503)
+
+  const host = createServer((request, response) => request.pipe(response))
+  onTestFinished(() => void host.close())
+  addresses.push(await listenOn(host, ANY_PORT, 'a host'))
+  expect(await (await held).text()).toBe(body)
+})
+
+it('says where to look if no host comes up in time', async () => {
+  const { url } = await startProxy((_, signal) => once(signal, 'abort').then(() => []), 10)
+  const response = await fetch(url)
+  expect([response.status, await response.text()]).toEqual([503, expect.stringContaining('holdfast app status shop')])
+})
