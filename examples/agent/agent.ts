@@ -1,4 +1,4 @@
-import { durable, entity, limit, RejectedError } from 'holdfast/app'
+import { entity, limit, RejectedError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { type Message, model } from './model.js'
 import { needsApproval, tools } from './tools.js'
@@ -7,7 +7,7 @@ const provider = limit('provider', { rate: { count: 5, per: '1s' } })
 const perTenant = limit('per-tenant', { concurrency: 2, perKey: true })
 
 /** Answers one question: calls the model and runs its tools, until the model asks for no more. */
-export const turn = durable('turn', async (ctx, { user, messages }: { user: string; messages: Message[] }) => {
+export const turn = workflow('turn', async (ctx, { user, messages }: { user: string; messages: Message[] }) => {
   const conversation = ctx.call(Conversation, user)
   for (let n = 0; n < 20; n++) {
     const reply = await ctx.step(`reply ${n}`, { limit: [provider, perTenant] }, (step) => model.reply(messages, step))

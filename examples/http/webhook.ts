@@ -1,6 +1,6 @@
 // Receives signed webhooks in the format of standardwebhooks.com: `holdfast dev webhook.ts --env-file .env`.
 import { createHmac, timingSafeEqual } from 'node:crypto'
-import { defineApp, durable, entity, type FetchContext } from 'holdfast/app'
+import { defineApp, entity, type FetchContext, workflow } from 'holdfast/app'
 import { z } from 'zod'
 
 /** An older delivery is refused, so a recorded one cannot be replayed after its run has been deleted. */
@@ -15,7 +15,7 @@ export const Account = entity(
 const Payment = z.object({ account: z.string(), cents: z.int().positive() })
 
 // The retention must be longer than the time for which the sender retries.
-export const creditPayment = durable('credit-payment', { input: Payment, retention: '7d' }, async (ctx, payment) => {
+export const creditPayment = workflow('credit-payment', { input: Payment, retention: '7d' }, async (ctx, payment) => {
   await ctx.call(Account, payment.account).credit(payment.cents)
 })
 

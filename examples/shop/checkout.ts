@@ -1,4 +1,4 @@
-import { durable, NonRetryableError } from 'holdfast/app'
+import { NonRetryableError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { Account, REVENUE } from './account.js'
 import { Order, totalCents } from './catalog.js'
@@ -7,7 +7,7 @@ import { pack, recallParcel, shipParcel } from './shipping.js'
 import { Stock } from './stock.js'
 
 /** Returns the tracking numbers. An order that fails, is cancelled or is not confirmed in time is undone. */
-export const checkout = durable(
+export const checkout = workflow(
   'checkout',
   {
     input: Order,
@@ -56,6 +56,6 @@ export const checkout = durable(
 )
 
 /** Starts only if the order was placed, and only once no other transaction of its checkout can commit. */
-export const undoOrder = durable('undo-order', { shards: 4 }, (ctx, id: string) =>
+export const undoOrder = workflow('undo-order', { shards: 4 }, (ctx, id: string) =>
   ctx.transaction('mark-undone', (tx) => updateOrder(tx, id, { status: 'undone', trackingNumbers: [] })),
 )

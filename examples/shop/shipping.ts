@@ -1,4 +1,4 @@
-import { NonRetryableError, task, workflow } from 'holdfast/app'
+import { graph, NonRetryableError, task } from 'holdfast/app'
 import { carrier, type Parcel } from './carrier.js'
 import { CATALOG, type Order } from './catalog.js'
 
@@ -24,7 +24,7 @@ export const cancelLabel = task('cancel-label', { timeout: '5s' }, (ctx, parcel:
   return carrier.cancel(parcel.reference, ctx.signal)
 })
 
-export const shipParcel = workflow('ship-parcel', { onFailure: 'fail', shards: 4 }, (w, parcel: Parcel) => {
+export const shipParcel = graph('ship-parcel', { onFailure: 'fail', shards: 4 }, (w, parcel: Parcel) => {
   const label = w.run(bookLabel, parcel)
   // A booking that has timed out may still have reached the carrier.
   w.compensate(label).run(cancelLabel, parcel)
@@ -32,6 +32,6 @@ export const shipParcel = workflow('ship-parcel', { onFailure: 'fail', shards: 4
 })
 
 /** Undoes a `shipParcel` run that has completed. If this fails, the checkout is stuck until it is retried. */
-export const recallParcel = workflow('recall-parcel', { onFailure: 'fail', shards: 4 }, (w, parcel: Parcel) =>
+export const recallParcel = graph('recall-parcel', { onFailure: 'fail', shards: 4 }, (w, parcel: Parcel) =>
   w.run(cancelLabel, parcel),
 )

@@ -1,6 +1,6 @@
-import { durable } from 'holdfast/app'
+import { workflow } from 'holdfast/app'
 
-export const order = durable('order', async (ctx, product: string) => {
+export const order = workflow('order', async (ctx, product: string) => {
   const price = await ctx.step('look up the price', ({ db }) => db.get<number>(['price', product]))
   const receipt = await ctx.step('charge', async () => {
     // A real shop would call its payment provider here.

@@ -1,4 +1,4 @@
-import { durable, type Run } from 'holdfast/app'
+import { type Run, workflow } from 'holdfast/app'
 
 /** Stands for a language model, whose first connection breaks in mid-sentence. */
 const model = {
@@ -12,7 +12,7 @@ const model = {
   },
 }
 
-export const chat = durable('chat', (ctx, prompt: string) =>
+export const chat = workflow('chat', (ctx, prompt: string) =>
   ctx.step('answer', (step) => model.complete(prompt, { onToken: step.write })),
 )
 

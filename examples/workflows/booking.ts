@@ -1,4 +1,4 @@
-import { entity, fn, NonRetryableError, type StepOutcome, task, workflow } from 'holdfast/app'
+import { entity, fn, graph, NonRetryableError, type StepOutcome, task } from 'holdfast/app'
 
 export const Seats = entity(
   'seats',
@@ -27,7 +27,7 @@ export const refund = task('refund', (ctx, outcome: StepOutcome<void>) => {
   if (outcome.status !== 'failed') bank.reverse(ctx.compensates!) // by the charge's key, since it may have no result
 })
 
-export const booking = workflow('booking', { onFailure: 'fail', runTimeout: '1d' }, (w, cents: number) => {
+export const booking = graph('booking', { onFailure: 'fail', runTimeout: '1d' }, (w, cents: number) => {
   const booked = w.call(Seats, 'tonight').add(1)
   w.compensate(booked).call(Seats, 'tonight').add(-1)
   const paid = w.after(booked).run(charge, cents)
@@ -37,4 +37,4 @@ export const booking = workflow('booking', { onFailure: 'fail', runTimeout: '1d'
 
 export const split = task('split', (_, text: string) => text.split(' '))
 export const measure = fn('measure', (_, word: string) => word.length)
-export const lengths = workflow('lengths', (w, text: string) => w.map(measure, w.run(split, text), { concurrency: 10 }))
+export const lengths = graph('lengths', (w, text: string) => w.map(measure, w.run(split, text), { concurrency: 10 }))

@@ -1,7 +1,7 @@
 import { connect } from 'holdfast'
-import { createApp, durable } from 'holdfast/app'
+import { createApp, workflow } from 'holdfast/app'
 
-const quote = durable('quote', async (ctx, items: string[]) => {
+const quote = workflow('quote', async (ctx, items: string[]) => {
   let total = 0
   for (const item of items) {
     total += await ctx.step(`price ${item}`, async () => item.length) // may do any I/O, and is retried

@@ -1,10 +1,10 @@
 import { connect } from 'holdfast'
-import { createApp, task, workflow } from 'holdfast/app'
+import { createApp, graph, task } from 'holdfast/app'
 
 const price = task('price', async (_, item: string) => item.length) // may do any I/O
 const total = task('total', (_, ...prices: number[]) => prices.reduce((a, b) => a + b, 0))
 
-const quote = workflow('quote', (w, items: string[]) => {
+const quote = graph('quote', (w, items: string[]) => {
   const prices = items.map((item) => w.run(price, item)) // these tasks will run concurrently
   return w.run(total, ...prices) // and this one when they have all finished
 })

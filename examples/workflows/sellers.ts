@@ -1,4 +1,4 @@
-import { NonRetryableError, SkipBranch, task, workflow } from 'holdfast/app'
+import { graph, NonRetryableError, SkipBranch, task } from 'holdfast/app'
 
 interface Seller {
   name: string
@@ -23,7 +23,7 @@ export const notify = task('notify', { concurrency: 10 }, (_, seller: Seller, si
   return `to ${seller.email}: ${signed ?? 'sorry'}`
 })
 
-export const verifySeller = workflow('verify-seller', { retention: '30d' }, (w, name: string) => {
+export const verifySeller = graph('verify-seller', { retention: '30d' }, (w, name: string) => {
   const seller = w.run(fetchSeller, name)
   const verdict = w.waitForSignal<{ ok: boolean }>('verdict', { timeout: '3d' }) // skipped after 3 days
   const contract = w.run(makeContract, seller, w.rerunInput<string>('clause')) // the clause can be set later

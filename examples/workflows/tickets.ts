@@ -1,4 +1,4 @@
-import { durable, NonRetryableError } from 'holdfast/app'
+import { NonRetryableError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { charge, refund, Seats } from './booking.js'
 
@@ -7,7 +7,7 @@ export { charge, refund, Seats }
 /** Stands in for a mail server. */
 export const mail = { sent: [] as string[], send: async (text: string) => void mail.sent.push(text) }
 
-export const review = durable('review', { signals: { verdict: z.boolean() } }, async (ctx, title: string) => {
+export const review = workflow('review', { signals: { verdict: z.boolean() } }, async (ctx, title: string) => {
   for (let day = 1; day <= 3; day++) {
     await ctx.step('remind', () => mail.send(`Please review ${title}`))
     const verdict = await ctx.waitForSignal('verdict', { timeout: '1d' })
@@ -16,14 +16,14 @@ export const review = durable('review', { signals: { verdict: z.boolean() } }, a
   return false
 })
 
-export const ticket = durable('ticket', { onFailure: 'fail' }, async (ctx, cents: number) => {
+export const ticket = workflow('ticket', { onFailure: 'fail' }, async (ctx, cents: number) => {
   const seats = ctx.call(Seats, 'tonight')
   await seats.add(1).compensate((undo) => undo.call(Seats, 'tonight').add(-1))
   await ctx.run(charge, cents).compensate((undo) => undo.run(refund))
   if (ctx.patched('receipt')) await ctx.step('receipt', () => mail.send(`You paid ${cents}`))
 })
 
-export const tally = durable('tally', async (ctx, total: number) => {
+export const tally = workflow('tally', async (ctx, total: number) => {
   while (!ctx.shouldContinueAsNew) {
     const amount = await ctx.waitForSignal<number>('amount')
     if (amount === 0) return total
@@ -32,11 +32,11 @@ export const tally = durable('tally', async (ctx, total: number) => {
   return ctx.continueAsNew(total)
 })
 
-export const release = durable('release', (ctx, seats: number) =>
+export const release = workflow('release', (ctx, seats: number) =>
   ctx.transaction('release', (tx) => tx.increment('free seats', seats)),
 )
 
-export const reserve = durable('reserve', { onFailure: 'fail' }, async (ctx, seats: number) => {
+export const reserve = workflow('reserve', { onFailure: 'fail' }, async (ctx, seats: number) => {
   const reserved = ctx.transaction('reserve', async (tx) => {
     const free = (await tx.get<number>('free seats')) ?? 0
     if (free < seats) throw new NonRetryableError('sold out')

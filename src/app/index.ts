@@ -73,23 +73,24 @@ export type {
 } from './model/schedule/types.js'
 export type {
   CompensationBuilder,
+  GraphBuilder,
   MapRef,
   Ref,
   StepBuilder,
   WaitForSignalOptions,
-  WorkflowBuilder,
 } from './model/workflow/builder-types.js'
+export { graph } from './model/workflow/definition.js'
 export { toMermaid } from './model/workflow/diagram.js'
 export { type Fn, type FnOptions, fn } from './model/workflow/fn.js'
-export { durable } from './model/workflow/functions/durable.js'
 export { StepFailedError } from './model/workflow/functions/step-failed-error.js'
 export type {
-  DurableContext,
-  DurableOptions,
   Step,
   StepOptions,
   TransactionStepOptions,
+  WorkflowContext,
+  WorkflowOptions,
 } from './model/workflow/functions/types.js'
+export { workflow } from './model/workflow/functions/workflow.js'
 export type {
   InvokeOptions,
   OutputEvent,
@@ -107,6 +108,7 @@ export type { Task, TaskContext, TaskOptions } from './model/workflow/task-types
 export type {
   ChildRuns,
   GraphNode,
+  GraphOptions,
   HistoryEvent,
   Journal,
   RunGraph,
@@ -119,9 +121,7 @@ export type {
   TaskFailure,
   TaskStatus,
   Workflow,
-  WorkflowOptions,
 } from './model/workflow/types.js'
-export { workflow } from './model/workflow/workflow.js'
 export { type CreateAppOptions, createApp, type RunningApp } from './process/create-app.js'
 export { type AppConfig, defineApp } from './process/define-app.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './runtime/diagnostics/check.js'

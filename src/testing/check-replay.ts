@@ -1,7 +1,7 @@
+import { workflowOf } from '../app/model/workflow/definition.js'
 import { journalFrom } from '../app/model/workflow/functions/journal-file.js'
 import { isTask } from '../app/model/workflow/task.js'
 import type { Journal, Workflow } from '../app/model/workflow/types.js'
-import { workflowOf } from '../app/model/workflow/workflow.js'
 import { differenceIn } from '../app/runtime/worker/functions/divergence.js'
 import { faultError } from '../app/runtime/worker/functions/execution.js'
 import { replayJournal } from '../app/runtime/worker/functions/replay.js'
@@ -16,7 +16,7 @@ import { silentLogger } from '../common/base/ports.js'
  *
  * @example
  * ```ts
- * const remind = durable('remind', (ctx) => ctx.sleep('wait', '3d'))
+ * const remind = workflow('remind', (ctx) => ctx.sleep('wait', '3d'))
  * await checkReplay(remind, await readFile('test/fixtures/remind.json', 'utf8'))
  * ```
  * @throws Error with the name `DivergenceError` if the code asks for other steps than the journal has. The message shows

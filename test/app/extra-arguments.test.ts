@@ -4,16 +4,16 @@ import {
   type App,
   consumer,
   defineApp,
-  durable,
   entity,
   expose,
   fn,
+  graph,
   limit,
   schedule,
   task,
   workflow,
 } from '../../src/app/index.js'
-import { workflowOf } from '../../src/app/model/workflow/workflow.js'
+import { workflowOf } from '../../src/app/model/workflow/definition.js'
 import { connect } from '../../src/browser/index.js'
 import { useView } from '../../src/browser/react.js'
 import { table } from '../../src/client/tables/index.js'
@@ -43,7 +43,7 @@ const EXTRA = 'extra argument "two"'
 const ignore = () => {}
 
 const echo = task('echo', (_, ...values: unknown[]) => values)
-const greet = durable('greet', async (_, name: unknown) => name)
+const greet = workflow('greet', async (_, name: unknown) => name)
 const perTenant = limit('per-tenant', { concurrency: 1, perKey: true })
 const seats = table<{ id: number }>()('seats', { key: ['id'], indexes: { byId: { on: ['id'] } } })
 
@@ -178,7 +178,7 @@ describe('without a cluster, an extra argument fails', () => {
   })
 
   it.each(IN_GRAPHS)('w.%s', (_, make, message) => {
-    expect(() => workflowOf(workflow('graph', (w) => make(untyped(w)))).graphOf(undefined)).toThrow(message)
+    expect(() => workflowOf(graph('graph', (w) => make(untyped(w)))).graphOf(undefined)).toThrow(message)
   })
 
   it.each(IN_PAGES)("%s of a page's client", async (_, make, message) => {
@@ -194,7 +194,7 @@ describe('without a cluster, an extra argument fails', () => {
 
   it('the definition of a durable function that expects two inputs', () => {
     const add = async (_: unknown, sku: string, count: number) => [sku, count]
-    expect(() => untyped(durable)('add', add)).toThrow('expected ctx and one input')
+    expect(() => untyped(workflow)('add', add)).toThrow('expected ctx and one input')
   })
 })
 
@@ -225,8 +225,8 @@ it.each<[string, unknown, unknown[]]>([
   ['entity', entity, ['a', { initialState: () => ({}), events: {} }, { commands: {} }]],
   ['task', task, ['a', {}, ignore]],
   ['fn', fn, ['a', {}, ignore]],
+  ['graph', graph, ['a', {}, ignore]],
   ['workflow', workflow, ['a', {}, ignore]],
-  ['durable', durable, ['a', {}, ignore]],
   ['consumer', consumer, ['a', { source: Cart }, ignore]],
   ['schedule', schedule, ['a', { cron: '0 0 * * *' }, greet]],
   ['limit', limit, ['a', { concurrency: 1 }]],
@@ -243,8 +243,8 @@ describe('in a cluster', () => {
   const inFunctions = [...IN_FUNCTIONS, ...MISSING_IN_FUNCTIONS]
   const makeMistake = (mistakes: readonly Mistake[], call: string, subject: unknown) =>
     mistakes.find(([name]) => name === call)![1](untyped(subject))
-  const mistaken = durable('mistaken', async (ctx, call: string) => makeMistake(inFunctions, call, ctx))
-  const passes = durable('passes', async (ctx) => [await ctx.call(Cart, 'a').echo(1, 2), await ctx.run(echo, 1, 2)])
+  const mistaken = workflow('mistaken', async (ctx, call: string) => makeMistake(inFunctions, call, ctx))
+  const passes = workflow('passes', async (ctx) => [await ctx.call(Cart, 'a').echo(1, 2), await ctx.run(echo, 1, 2)])
   const indexer = consumer('indexer', { source: Cart, maxAttempts: 1 }, (batch, ctx) => {
     for (const { id, events } of batch) if (events?.length) makeMistake(IN_CONSUMERS, id, ctx)
   })

@@ -2,7 +2,7 @@ import { PassThrough } from 'node:stream'
 import { describe, expect, it, vi } from 'vitest'
 import { type ConflictPolicy, ConflictPrompt } from '../../cli/dev/conflict-prompt.js'
 import { type Conflict, deployWithStateChanges } from '../../cli/dev/state-changes.js'
-import { check, durable, entity, RejectedError } from '../../src/app/index.js'
+import { check, entity, RejectedError, workflow } from '../../src/app/index.js'
 import { setStopped } from '../../src/platform/deploy/operations.js'
 import { SETTINGS } from '../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../sim/serverless/platform.js'
@@ -247,7 +247,7 @@ describe('holdfast dev', () => {
     }))
 
   it('deploys a durable function that open runs do not fit, and says how to restart them', () => {
-    const wait = (step: string) => durable('wait', { shards: 1 }, (ctx) => ctx.sleep(step, '1d'))
+    const wait = (step: string) => workflow('wait', { shards: 1 }, (ctx) => ctx.sleep(step, '1d'))
     return inSession(
       async ({ app, platform, save }) => {
         await app.start('wait', undefined, { id: 'a' })

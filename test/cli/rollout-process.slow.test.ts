@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type App, createApp, durable } from '../../src/app/index.js'
+import { type App, createApp, workflow } from '../../src/app/index.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { checkReplay, startLocalCluster } from '../../src/testing/index.js'
 import { eventually } from '../support/eventually.js'
@@ -129,8 +129,8 @@ describe.sequential('an app on two runners', () => {
     const withStep = (name: string, defect = '') =>
       source(
         name,
-        `import { durable } from 'holdfast/app'
-        export const order = durable('order', { shards: 1 }, async (ctx) => {
+        `import { workflow } from 'holdfast/app'
+        export const order = workflow('order', { shards: 1 }, async (ctx) => {
           ${defect}
           await ctx.step('${name}', () => 1n)
           return '${name} ' + (await ctx.waitForSignal('go'))
@@ -147,7 +147,7 @@ describe.sequential('an app on two runners', () => {
 
     const difference = /order\/o-1: .*has the inline step charge, but the code asks for the inline step pay/
     expect(await deploy(withStep('pay'))).toMatchObject({ exit: 5, err: expect.stringMatching(difference) })
-    const changed = durable('order', (ctx) => ctx.step('pay', () => 1n))
+    const changed = workflow('order', (ctx) => ctx.step('pay', () => 1n))
     await expect(checkReplay(changed, (await cli('workflow journal order/o-1')).out)).rejects.toThrow(difference)
 
     expect(await deploy(withStep('pay'), ' --min-healthy-time 0 --allow-divergence')).toMatchObject({

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { createApp, fn, limit, type RunningApp, workflow } from '../../src/app/index.js'
+import { createApp, fn, graph, limit, type RunningApp } from '../../src/app/index.js'
 import { RunHandle } from '../../src/app/runtime/caller/run.js'
 import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
@@ -14,10 +14,10 @@ const streams = fn('streams', { shards: 1, maxAttempts: 2, backoff: { initial: 1
   if (attempt === 1) throw new Error('no')
   return 7
 })
-const waits = workflow('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
-const parent = workflow('parent', { shards: 1 }, (w) => w.child(waits, undefined))
+const waits = graph('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
+const parent = graph('parent', { shards: 1 }, (w) => w.child(waits, undefined))
 const perTenant = limit('per-tenant', { concurrency: 1, perKey: true })
-const serial = workflow('serial', { shards: 1, limit: perTenant }, (w) => w.waitForSignal('go'))
+const serial = graph('serial', { shards: 1, limit: perTenant }, (w) => w.waitForSignal('go'))
 
 let cluster: LocalCluster
 let app: RunningApp

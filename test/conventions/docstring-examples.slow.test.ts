@@ -9,10 +9,10 @@ const PRELUDE = `
 import express from 'express'
 import { expect } from 'vitest'
 import { connect, initCluster, outsideTransaction } from 'holdfast'
-import { check, cloneValue, consumer, createApp, entity, RejectedError, task, workflow } from 'holdfast/app'
+import { check, cloneValue, consumer, createApp, entity, RejectedError, task, graph } from 'holdfast/app'
 import { expose, fn, type Occurrence, schedule, defineApp, RetryAfter } from 'holdfast/app'
 import { fromNodeHandler, limit } from 'holdfast/app'
-import { durable, StepFailedError } from 'holdfast/app'
+import { workflow, StepFailedError } from 'holdfast/app'
 import { forkNode, rejoinNode, restoreNode, startNode } from 'holdfast-server'
 import session from 'express-session'
 import { Keyv } from 'keyv'
@@ -33,9 +33,9 @@ const cluster = simulate({ seed: 1 })
 const counter = app.entity(Counter, 'visits')
 const price = task('price', (_, item: string) => item.length)
 const total = task('total', (_, ...prices: number[]) => prices.length)
-const quote = workflow('quote', (w, items: string[]) => w.run(total, items.length))
+const quote = graph('quote', (w, items: string[]) => w.run(total, items.length))
 declare const ctx: import('holdfast/app').Context<{ balance: number }, {}>
-declare const w: import('holdfast/app').WorkflowBuilder
+declare const w: import('holdfast/app').GraphBuilder
 declare const mail: { send(user: string, text: string): void }
 declare const amount: number, seed: number, password: string
 declare const room: import('holdfast-server/testing').TestEntity<unknown, unknown, unknown, unknown>

@@ -24,9 +24,9 @@ async function cli(line: string) {
 
 function durableSource(pause: string): string {
   return `
-    import { durable } from 'holdfast/app'
-    export const nap = durable('nap', (ctx) => ${pause}.then(() => 'rested'))
-    export const pay = durable('pay', (ctx) => ctx.step('charge', { maxAttempts: 1 }, () => Promise.reject(new Error('no'))))`
+    import { workflow } from 'holdfast/app'
+    export const nap = workflow('nap', (ctx) => ${pause}.then(() => 'rested'))
+    export const pay = workflow('pay', (ctx) => ctx.step('charge', { maxAttempts: 1 }, () => Promise.reject(new Error('no'))))`
 }
 
 function noteSource(state: string): string {

@@ -1,7 +1,7 @@
 breaks: a child is refused if it would use another version of a task
 standsFor: the output of an old task that is passed to a new one
 edits:
-  - file: src/app/model/workflow/workflow.ts
+  - file: src/app/model/workflow/definition.ts
     text: |-
       expectPinnedVersions(graph.nodes, pins, hosted.versions)
     replacement: |-

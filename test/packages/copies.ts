@@ -148,7 +148,7 @@ function definitionTests(): void {
   it('workflow, whose task, child and entity come from both copies', async () => {
     const [Counter, double] = [counterOf(own), doubleOf(own)]
     const increment = other.task('increment', (_, n: number) => n + 1)
-    const order = other.workflow('order', ONE_SHARD, (w, n: number) => {
+    const order = other.graph('order', ONE_SHARD, (w, n: number) => {
       const doubled = w.child(double, w.run(increment, n))
       return w.call(Counter, 'a').add(doubled)
     })
@@ -259,7 +259,7 @@ function incompatibleTests(): void {
 
   it.each<[string, () => Promise<unknown>]>([
     ['an entity', () => host({ entities: [counterOf(newer)] })],
-    ['a workflow', () => host({ modules: [{ order: newer.workflow('order', () => {}) }] })],
+    ['a workflow', () => host({ modules: [{ order: newer.graph('order', () => {}) }] })],
     ['a task', () => host({ tasks: [newer.task('step', () => {})] })],
     ['a consumer', () => host({ consumers: [newer.consumer('all', { source: counterOf(newer) }, () => {})] })],
     ['a schedule', () => host({ schedules: [newer.schedule('s', { cron: '* * * * *', input: 1 }, doubleOf(newer))] })],

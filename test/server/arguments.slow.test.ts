@@ -1,6 +1,6 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
-import { durable } from '../../src/app/index.js'
+import { workflow } from '../../src/app/index.js'
 import { HoldfastClient } from '../../src/client/holdfast.js'
 import * as client from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -60,7 +60,7 @@ const functions: Record<string, CallCase> = {
   },
   checkReplay: {
     // A definition is opaque, so it is replaced only as a whole.
-    call: (journal: never, definition = durable('idle', async () => {})) => testing.checkReplay(definition, journal),
+    call: (journal: never, definition = workflow('idle', async () => {})) => testing.checkReplay(definition, journal),
     args: [
       { workflow: 'idle', id: 'a', version: 1, round: 0, turns: [{ at: 1, steps: [], ending: 'returned' }] },
       undefined,

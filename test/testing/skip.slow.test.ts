@@ -1,16 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { durable } from '../../src/app/index.js'
+import { workflow } from '../../src/app/index.js'
 import { type SimulatedCluster, simulate } from '../../src/testing/index.js'
 
 const DAY_MS = 86_400_000
 
 /** Counts the months until it gets the signal. */
-const subscription = durable('subscription', async (ctx, month: number) => {
+const subscription = workflow('subscription', async (ctx, month: number) => {
   const reason = await ctx.waitForSignal<string>('cancel', { timeout: '30d' })
   return reason === undefined ? ctx.continueAsNew(month + 1) : month
 })
 
-const nap = durable('nap', async (ctx, ms: number) => {
+const nap = workflow('nap', async (ctx, ms: number) => {
   const startMs = ctx.nowMs
   await ctx.sleep('nap', ms)
   return ctx.nowMs - startMs

@@ -2,7 +2,7 @@
 // from the input, so that results can be checked.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { crc32 } from 'node:zlib'
-import { type Ref, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import { graph, type Ref, type TaskContext, task } from '../../../src/app/index.js'
 
 type Operation = (...values: number[]) => number
 /** Describes a graph through `call`, so that the same code can build the workflow and compute its expected results. */
@@ -80,7 +80,7 @@ export function defineBenchmark(name: Benchmark, work: Work, { slowOneIn = 1_667
       },
     )
   const tasks = new Map(Object.keys(operations).map((operation) => [operation, defineTask(operation)]))
-  const definition = workflow(name, { shards }, (w, input: number) => {
+  const definition = graph(name, { shards }, (w, input: number) => {
     shape<Ref<number>>((operation, ...inputs) => w.run(tasks.get(operation)!, ...inputs), input)
   })
   return [definition, ...tasks.values()]

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
-import { entity, task, workflow } from '../../../src/app/index.js'
+import { entity, graph, task } from '../../../src/app/index.js'
 
 export const step = task('step', { concurrency: 1_000 }, (_, ...inputs: number[]) => inputs.reduce((a, b) => a + b, 1))
 
 /** Runs `steps` tasks in sequence, and returns that number. */
-export const chain = workflow('chain', (w, steps: number) => {
+export const chain = graph('chain', (w, steps: number) => {
   let last = w.run(step)
   for (let done = 1; done < steps; done++) last = w.run(step, last)
   return last
@@ -14,12 +14,12 @@ export const chain = workflow('chain', (w, steps: number) => {
 const MAP_CONCURRENCY = 256
 export const repeat = task('repeat', (_, count: number, steps: number) => Array<number>(count).fill(steps))
 /** Runs a three-step chain for each of `count` items. */
-export const fanOut = workflow('fan-out', (w, count: number) =>
+export const fanOut = graph('fan-out', (w, count: number) =>
   w.map(chain, w.run(repeat, count, 3), { concurrency: MAP_CONCURRENCY }),
 )
 
 /** Runs ten tasks: one, then four parallel chains of two, then one that joins them. Returns 13. */
-export const diamond = workflow('diamond', (w) => {
+export const diamond = graph('diamond', (w) => {
   const first = w.run(step)
   return w.run(step, ...[1, 2, 3, 4].map(() => w.run(step, w.run(step, first))))
 })
@@ -29,9 +29,7 @@ export const countedTask = task('counted', (_, input: number, signal: number) =>
   executions++
   return input + signal
 })
-export const waiting = workflow('waiting', (w, input: number) =>
-  w.run(countedTask, input, w.waitForSignal<number>('go')),
-)
+export const waiting = graph('waiting', (w, input: number) => w.run(countedTask, input, w.waitForSignal<number>('go')))
 /** Lets the benchmark ask the host process how often `countedTask` has run. */
 export const ExecutionCounter = entity(
   'calls',
@@ -41,4 +39,4 @@ export const ExecutionCounter = entity(
 
 /** A task with few slots, so that the fairness benchmark can build up a backlog. */
 export const slowTask = task('scarce', { concurrency: 4 }, () => sleep(100))
-export const queued = workflow('queued', (w) => w.run(slowTask))
+export const queued = graph('queued', (w) => w.run(slowTask))

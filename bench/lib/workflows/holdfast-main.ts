@@ -11,12 +11,12 @@ const build = new Build('driver', root)
 const [{ connect }, sdk] = await Promise.all([build.sdk(), build.app()])
 
 const increment = sdk.task('increment', { concurrency: 1_000 }, (_, count: number) => count + 1)
-const graph = sdk.workflow('graph', (w, steps: number) => {
+const graph = sdk.graph('graph', (w, steps: number) => {
   let count = w.run(increment, 0)
   for (let done = 1; done < steps; done++) count = w.run(increment, count)
   return count
 })
-const functions = sdk.durable === undefined ? undefined : defineFunctions()
+const functions = sdk.workflow === undefined ? undefined : defineFunctions()
 const modules = [increment, graph, ...Object.values(functions ?? {})]
 const app = await sdk.createApp(await connect({ endpoints }), { name: 'compared', modules, timeout: 60_000 })
 
@@ -32,17 +32,17 @@ serveDriver({
 
 function defineFunctions() {
   return {
-    inline: sdk.durable('inline', async (ctx, steps: number) => {
+    inline: sdk.workflow('inline', async (ctx, steps: number) => {
       let count = 0
       while (count < steps) count = await ctx.step('increment', () => count + 1)
       return count
     }),
-    tasks: sdk.durable('tasks', async (ctx, steps: number) => {
+    tasks: sdk.workflow('tasks', async (ctx, steps: number) => {
       let count = 0
       while (count < steps) count = await ctx.run(increment, count)
       return count
     }),
-    lastStepMs: sdk.durable('timed', async (ctx, steps: number) => {
+    lastStepMs: sdk.workflow('timed', async (ctx, steps: number) => {
       const times: number[] = []
       while (times.length < steps) times.push(await ctx.step('now', () => performance.now()))
       const last = times.slice(-TIMED_STEPS)

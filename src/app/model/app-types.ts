@@ -11,7 +11,7 @@ export interface AppDefinitions {
   /** Entity types, as returned by `entity()`. */
   readonly entities?: readonly Entity[] | undefined
   /**
-   * Whatever has runs: the results of `fn()`, `durable()` and `workflow()`. The tasks that they call are listed
+   * Whatever has runs: the results of `fn()`, `workflow()` and `graph()`. The tasks that they call are listed
    * separately, because other hosts may run them.
    */
   readonly workflows?: readonly Workflow[] | undefined

@@ -13,11 +13,11 @@ import {
   entity,
   expose,
   fn,
+  graph,
   type HttpHandler,
   type HttpHandlerOptions,
   type RunningApp,
   task,
-  workflow,
 } from '../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { Cart, eventsOf, openApp, post, STREAM } from './fixtures.js'
@@ -28,11 +28,11 @@ const double = fn('double', { input, output: z.number(), shards: 1 }, (_, { n })
   return 2 * n
 })
 const signals = { verdict: z.object({ ok: z.boolean() }) }
-const review = workflow('review', { signals, shards: 1 }, (w) => w.waitForSignal('verdict'))
+const review = graph('review', { signals, shards: 1 }, (w) => w.waitForSignal('verdict'))
 const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('the password is hunter2')))
-const broken = workflow('broken', { shards: 1 }, (w) => w.run(fail))
+const broken = graph('broken', { shards: 1 }, (w) => w.run(fail))
 const echo = task('echo', (_, text: string | undefined) => text ?? 'first')
-const echoing = workflow('echoing', { shards: 1 }, (w) => w.run(echo, w.rerunInput<string>('again')))
+const echoing = graph('echoing', { shards: 1 }, (w) => w.run(echo, w.rerunInput<string>('again')))
 const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })
 
 let cluster: LocalCluster
@@ -370,7 +370,7 @@ describe('schemas', () => {
 
   it('keep valid references in OpenAPI if they are recursive', () => {
     const tree: z.ZodType = z.array(z.lazy(() => tree))
-    const api = app.httpHandler({ expose: [expose(workflow('tree', { input: tree }, () => {}))] })
+    const api = app.httpHandler({ expose: [expose(graph('tree', { input: tree }, () => {}))] })
     const items = { $ref: '#/components/schemas/tree.start.input' }
     expect(api.openapi()).toMatchObject({ components: { schemas: { 'tree.start.input': { items } } } })
   })

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
-import { expose, type HttpHandlerOptions, type RunningApp, task, workflow } from '../../../src/app/index.js'
+import { expose, graph, type HttpHandlerOptions, type RunningApp, task } from '../../../src/app/index.js'
 import { RunHandle } from '../../../src/app/runtime/caller/run.js'
 import { HoldfastError } from '../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
@@ -10,13 +10,13 @@ const say = task('say', { backoff: { initial: 1 } }, ({ write, attempt }, attemp
   for (const chunk of attempts[attempt - 1]!) write(chunk)
   if (attempt < attempts.length) throw new Error('no')
 })
-const chat = workflow('chat', { shards: 1 }, (w, attempts: unknown[][]) => w.run(say, attempts))
-const waiting = workflow('waiting', { shards: 1 }, (w) => {
+const chat = graph('chat', { shards: 1 }, (w, attempts: unknown[][]) => w.run(say, attempts))
+const waiting = graph('waiting', { shards: 1 }, (w) => {
   w.run(say, [['live']])
   return w.waitForSignal('go')
 })
-const parent = workflow('parent', { shards: 1 }, (w) => w.child(chat, [['from the child']]))
-const grandparent = workflow('grandparent', { shards: 1 }, (w) => w.child(parent, undefined))
+const parent = graph('parent', { shards: 1 }, (w) => w.child(chat, [['from the child']]))
+const grandparent = graph('grandparent', { shards: 1 }, (w) => w.child(parent, undefined))
 
 let cluster: LocalCluster
 let app: RunningApp

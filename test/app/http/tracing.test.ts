@@ -2,7 +2,7 @@ import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api'
 import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-base'
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
-import { type CreateAppOptions, durable, entity, expose, RetryAfter, task, workflow } from '../../../src/app/index.js'
+import { type CreateAppOptions, entity, expose, graph, RetryAfter, task, workflow } from '../../../src/app/index.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { Cart, openApp, post } from './fixtures.js'
@@ -11,8 +11,8 @@ const pack = task('pack', async (ctx) => {
   if (ctx.attempt === 1) throw new RetryAfter(1)
   await ctx.app.entity(Cart, 'a').whoAmI()
 })
-const ship = workflow('ship', { shards: 1 }, (w, _: unknown) => w.run(pack))
-const checkout = workflow('checkout', { shards: 1 }, (w) => w.child(ship, w.waitForSignal('paid')))
+const ship = graph('ship', { shards: 1 }, (w, _: unknown) => w.run(pack))
+const checkout = graph('checkout', { shards: 1 }, (w) => w.child(ship, w.waitForSignal('paid')))
 const Order = entity(
   'order',
   { initialState: () => ({}), events: {}, shards: 1 },
@@ -81,7 +81,7 @@ it('one trace covers request, command, message, child run and task, across hosts
 })
 
 it('a durable function has one span per attempt of a step, however often it is replayed', async () => {
-  const order = durable('order', { shards: 1 }, async (ctx) => {
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
     for (let item = 0; item < 2; item++) await ctx.step('price', () => inSpan('own', async () => 1))
     await ctx.waitForSignal('paid')
     await ctx.run(pack)

@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import inspector from 'node:inspector'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { consumer, createApp, entity, task, workflow } from '../../../src/app/index.js'
+import { consumer, createApp, entity, graph, task } from '../../../src/app/index.js'
 import { connect } from '../../../src/client/index.js'
 import { List } from '../runtime/entities/fixtures.js'
 
@@ -32,11 +32,11 @@ const misbehave = async (_: unknown, how: Misbehavior) => {
 }
 const brief = task('brief', { timeout: '2s', maxAttempts: 1 }, misbehave)
 const long = task('long', { maxAttempts: 1 }, misbehave)
-const bad = workflow('bad', { shards: 1 }, (w, how: Misbehavior) => w.run(how === 'loop' ? brief : long, how))
+const bad = graph('bad', { shards: 1 }, (w, how: Misbehavior) => w.run(how === 'loop' ? brief : long, how))
 const careless = consumer('careless', { source: List, partitions: 1 }, () => void Promise.reject(new Error('stray')))
 
 const hasWatchdog = () => watchdogTimeout !== '0'
-const endless = workflow('endless', { shards: 1 }, () => void (hasWatchdog() && block(600_000)))
+const endless = graph('endless', { shards: 1 }, () => void (hasWatchdog() && block(600_000)))
 const Spinner = entity(
   'spinner',
   { shards: 1, initialState: (id) => ({ waited: id === 'unloadable' && hasWatchdog() && block(600_000) }), events: {} },

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { context, type Span, trace } from '@opentelemetry/api'
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node'
-import { fn, NonRetryableError, RetryAfter, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import { fn, graph, NonRetryableError, RetryAfter, type TaskContext, task } from '../../../src/app/index.js'
 
 new NodeTracerProvider().register()
 export const tracer = trace.getTracer('test')
@@ -56,6 +56,6 @@ export const spin = fn('spin', { shards: 1, isolated: true, timeout: 3_000, hear
 })
 
 export const poison = task('poison', ({ db }) => db.put('poison', process.pid).then(() => block(600_000)))
-export const poisoned = workflow('poisoned', { shards: 1 }, (w) => w.run(poison))
+export const poisoned = graph('poisoned', { shards: 1 }, (w) => w.run(poison))
 
 export const double = fn('double', { shards: 1, isolated: true }, (_, text: string) => text + text)

@@ -1,6 +1,6 @@
 // The table has one cell for each place that mutates a module constant. These are the variations of that mistake.
 import { describe, expect, it } from 'vitest'
-import { cloneValue, consumer, fn, RejectedError, task, workflow } from '../../../src/app/index.js'
+import { cloneValue, consumer, fn, graph, RejectedError, task } from '../../../src/app/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { errorOf, List, scenario } from '../runtime/entities/fixtures.js'
 import { type Input, inputOf, type Output } from './misbehaviours.js'
@@ -96,7 +96,7 @@ describe('on a host', () => {
   it('the tasks of one run may change and return the same object', () => {
     const order = { steps: 0 }
     const advance = task('advance', () => Object.assign(order, { steps: order.steps + 1 }))
-    const twice = workflow('twice', { shards: 1 }, (w) => w.after(w.run(advance)).run(advance))
+    const twice = graph('twice', { shards: 1 }, (w) => w.after(w.run(advance)).run(advance))
     return scenario({ modules: [advance, twice] }, async ({ app }) => {
       expect(await app.invoke(twice)).toEqual({ steps: 2 })
     })
@@ -105,7 +105,7 @@ describe('on a host', () => {
   it('each step gets a value as it was when the workflow function passed it', () => {
     const count = task('count', (_, items: string[]) => items.length)
     const list = task('list', (_, ...counts: number[]) => counts)
-    const growing = workflow('growing', { shards: 1 }, (w) => {
+    const growing = graph('growing', { shards: 1 }, (w) => {
       const items = ['pen']
       const before = w.run(count, items)
       items.push('ink')
@@ -118,7 +118,7 @@ describe('on a host', () => {
 
   it("a caller cannot start a run whose graph has another user's data", () => {
     const withTag = carelessCopier()
-    const careless = workflow('careless', { shards: 1 }, (_, user: string) => withTag(user))
+    const careless = graph('careless', { shards: 1 }, (_, user: string) => withTag(user))
     return scenario({ modules: [careless] }, async ({ app }) => {
       expect(await app.invoke(careless, 'ann')).toEqual({ tags: ['ann'] })
       expect(await errorOf(app.start(careless, 'bob'))).toMatch(SEES.sharedObject)

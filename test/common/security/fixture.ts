@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { expose, RUN_PERMISSIONS, type RunOperation } from '../../../src/app/http/expose.js'
-import { type CreateAppOptions, createApp, entity, NonRetryableError, task, workflow } from '../../../src/app/index.js'
+import { type CreateAppOptions, createApp, entity, graph, NonRetryableError, task } from '../../../src/app/index.js'
 import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
@@ -31,7 +31,7 @@ export const Box = entity(
 export const fails = task('fails', () => {
   throw new NonRetryableError('as it should')
 })
-export const waiting = workflow('waiting', (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.waitForSignal('go')))
+export const waiting = graph('waiting', (w, isStuck: boolean) => (isStuck ? w.run(fails) : w.waitForSignal('go')))
 
 const EXPOSED = [
   expose(Box, { commands: ['add'], views: ['n'] }),

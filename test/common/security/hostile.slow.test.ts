@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers'
 import tls from 'node:tls'
 import { Packr } from 'msgpackr'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
-import { task, workflow } from '../../../src/app/index.js'
+import { graph, task } from '../../../src/app/index.js'
 import { encode } from '../../../src/app/model/entity/values.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
@@ -17,7 +17,7 @@ const fixture = new TlsFixture()
 const ran: string[] = []
 const greet = task('greet', (_, name: string) => ran.push(`greet ${name}`))
 const payOut = task('payOut', (_, name: string) => ran.push(`pay ${name}`))
-const greeting = workflow('greeting', (w, name: string) => w.run(greet, name))
+const greeting = graph('greeting', (w, name: string) => w.run(greet, name))
 let host: Awaited<ReturnType<TlsFixture['open']>>
 let address: string
 let eve: Dialer
@@ -87,16 +87,16 @@ it.each<[string, () => Buffer]>([
 
 it("a run uses the host's workflow graph, not one supplied by the caller", async () => {
   const app = await fixture.open(await fixture.as('user-eve'))
-  const forged = workflow('greeting', (w, name: string) => w.run(payOut, name))
+  const forged = graph('greeting', (w, name: string) => w.run(payOut, name))
   await host.getRun(greeting, (await app.start(forged, 'eve')).id).result()
   expect(ran).toEqual(['greet eve'])
 })
 
 it('a rejected start or signal does not reveal the data of the run', async () => {
   const app = await fixture.open(await fixture.as('user-eve'))
-  const open = workflow('waiting', (w, _: string) => w.waitForSignal('go'))
+  const open = graph('waiting', (w, _: string) => w.waitForSignal('go'))
   await host.start(open, 'hush', { id: 'private' })
-  const both = workflow('waiting', (w) => w.optional(w.waitForSignal('first')) && w.waitForSignal('second'))
+  const both = graph('waiting', (w) => w.optional(w.waitForSignal('first')) && w.waitForSignal('second'))
   await (await host.start(both, undefined, { id: 'posted' })).signal('first', 'hush')
   const results = await Promise.allSettled([
     app.start(open, 'guess', { id: 'private' }),

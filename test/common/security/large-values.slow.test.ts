@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { expose, fn, workflow } from '../../../src/app/index.js'
+import { expose, fn, graph } from '../../../src/app/index.js'
 import { digest, digestOf, KiB, MiB, produce, textOf } from '../../app/runtime/graphs/large-fixtures.js'
 import { TlsFixture } from './fixture.js'
 
 const INPUTS = '[["$app","app",null,"values","size",*]]'
 const fixture = new TlsFixture()
-const report = workflow('report', { shards: 1 }, (w, length: number) => {
+const report = graph('report', { shards: 1 }, (w, length: number) => {
   const text = w.run(produce, length)
   w.run(digest, text)
   return text

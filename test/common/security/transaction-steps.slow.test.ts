@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { durable, type StepFailedError } from '../../../src/app/index.js'
+import { type StepFailedError, workflow } from '../../../src/app/index.js'
 import { TlsFixture } from './fixture.js'
 
 const fixture = new TlsFixture()
-const count = durable('count', { shards: 1 }, (ctx, prefix: string) =>
+const count = workflow('count', { shards: 1 }, (ctx, prefix: string) =>
   ctx
     .transaction('count', { maxAttempts: 1 }, (tx) => tx.increment([prefix, 'n']))
     .catch(({ code, mayHaveBeenApplied }: StepFailedError) => ({ code, mayHaveBeenApplied })),

@@ -2,7 +2,7 @@
 import { argv } from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Duration } from 'holdfast'
-import { consumer, createApp, entity, expose, fn, task, workflow } from 'holdfast/app'
+import { consumer, createApp, entity, expose, fn, graph, task } from 'holdfast/app'
 import { table } from 'holdfast/tables'
 import { square } from './isolated.js'
 
@@ -47,7 +47,7 @@ async function tables() {
 
 async function apps() {
   const double = task('double', (_, n: number) => 2 * n)
-  const order = workflow('order', { shards: 2 }, (w, n: number) => w.run(double, n))
+  const order = graph('order', { shards: 2 }, (w, n: number) => w.run(double, n))
   const mirror = consumer('mirror', { source: Counter }, (batch, ctx) => {
     for (const { events } of batch) for (const [, by] of events) ctx.send(Mirror, 'm').note(by)
   })

@@ -3,11 +3,11 @@ import {
   type App,
   consumer,
   entity,
+  graph,
   NonRetryableError,
   RejectedError,
   schedule,
   task,
-  workflow,
 } from '../../../src/app/index.js'
 
 /** Stands for the state of the code: a test clears it instead of deploying a fix. */
@@ -63,9 +63,9 @@ export const search = consumer('search', { source: Room, partitions: 1, maxAttem
 export const upload = task('upload', (_, room: string) => {
   if (!bugs.isFixed && room === 'lobby') throw new NonRetryableError('the bucket does not exist')
 })
-export const exportRoom = workflow('export-room', (w, room: string) => w.run(upload, room))
-export const exportAll = workflow('export-all', (w, rooms: string[]) => w.map(exportRoom, rooms))
-export const backup = workflow('backup', { onFailure: 'fail' }, (w, room: string) => w.run(upload, room))
+export const exportRoom = graph('export-room', (w, room: string) => w.run(upload, room))
+export const exportAll = graph('export-all', (w, rooms: string[]) => w.map(exportRoom, rooms))
+export const backup = graph('backup', { onFailure: 'fail' }, (w, room: string) => w.run(upload, room))
 export const nightly = schedule('nightly', { cron: '0 3 2 1 *', input: 'lobby' }, backup)
 
 export const modules = [Room, Inbox, search, upload, exportRoom, exportAll, backup, nightly]

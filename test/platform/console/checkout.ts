@@ -1,6 +1,6 @@
 /** An order workflow that pauses halfway, with steps in most statuses. The README shows its graph. */
 import { once } from 'node:events'
-import { SkipBranch, task, workflow } from '../../../src/app/index.js'
+import { graph, SkipBranch, task } from '../../../src/app/index.js'
 
 const stub = (name: string, result: unknown) => task(name, (_, ..._inputs: unknown[]) => result)
 
@@ -19,7 +19,7 @@ export const sendInvoice = task('send-invoice', { maxAttempts: 100 }, () => {
   throw new Error('the mail server is unavailable')
 })
 
-export const checkout = workflow('checkout', (w, order: { customer: string; items: string[] }) => {
+export const checkout = graph('checkout', (w, order: { customer: string; items: string[] }) => {
   const priced = w.run(priceOrder, order)
   const stock = w.run(reserveStock, priced)
   const wrapping = w.after(priced).run(giftWrap)

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { createApp, durable, limit, type RunningApp } from '../../../src/app/index.js'
+import { createApp, limit, type RunningApp, workflow } from '../../../src/app/index.js'
 import { type RunningConsole, startConsole } from '../../../src/platform/console/console.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { openApp } from '../../app/http/fixtures.js'
@@ -16,7 +16,7 @@ const executablePath = process.env.PATH?.split(delimiter)
 
 let finishAnswer = () => {}
 const model = limit('model', { rate: { count: 1, per: '1d' } })
-const support = durable('support', { shards: 1 }, async (ctx, _question: string) => {
+const support = workflow('support', { shards: 1 }, async (ctx, _question: string) => {
   await ctx.step('fetch manual', () => 'x'.repeat(2 * 1024 * 1024))
   await ctx.step('answer', { limit: model }, async ({ write }) => {
     write('Your order <b>was charged</b> twice.')
@@ -27,12 +27,12 @@ const support = durable('support', { shards: 1 }, async (ctx, _question: string)
   void ctx.sleep('escalate', '1h')
   return [await ctx.waitForSignal('approval'), await ctx.waitForSignal('approval', { timeout: '1d' })]
 })
-const batch = durable('batch', { shards: 1 }, async (ctx, count: number) => {
+const batch = workflow('batch', { shards: 1 }, async (ctx, count: number) => {
   for (let done = 0; done < count; done += 50)
     await Promise.all(Array.from({ length: 50 }, (_, index) => ctx.step(`item ${done + index + 1}`, () => index)))
 })
 const orderWith = (step: string) =>
-  durable('order', { shards: 1 }, async (ctx) => {
+  workflow('order', { shards: 1 }, async (ctx) => {
     await ctx.step('reserve', () => 'seat 7')
     await ctx.step(step, () => `${step} 12.50`)
     await ctx.waitForSignal('shipped')

@@ -1,7 +1,7 @@
 /** A saga with an entity command, child runs and a compensation. It fails if the visa is refused. */
 import { setTimeout } from 'node:timers/promises'
 import { Counter } from '../../../examples/entities/counter.js'
-import { NonRetryableError, task, workflow } from '../../../src/app/index.js'
+import { graph, NonRetryableError, task } from '../../../src/app/index.js'
 
 const slow = (name: string, ms: number) => task(name, (_, ..._inputs: unknown[]) => setTimeout(ms, 'ok'))
 
@@ -12,8 +12,8 @@ export const issueTickets = task('issue-tickets', (_, hasVisa: unknown) => {
   if (!hasVisa) throw new NonRetryableError('the visa was refused')
 })
 
-export const hotel = workflow('hotel', (w, city: string) => w.run(reserveRoom, city))
-export const trip = workflow('trip', { onFailure: 'fail' }, (w, cities: string[]) => {
+export const hotel = graph('hotel', (w, city: string) => w.run(reserveRoom, city))
+export const trip = graph('trip', { onFailure: 'fail' }, (w, cities: string[]) => {
   const flight = w.run(bookFlight, cities)
   w.compensate(flight).run(refundFlight)
   const hotels = w.after(flight).map(hotel, cities)

@@ -1,6 +1,6 @@
 // The simulator has no async context, so these tests need a real host.
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { createApp, durable, fn, type RunningApp, workflow } from '../../../src/app/index.js'
+import { createApp, fn, graph, type RunningApp, workflow } from '../../../src/app/index.js'
 import { currentHandlerScope } from '../../../src/app/process/async-context.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
@@ -12,14 +12,14 @@ const fail = (): never => {
   throw new Error('on purpose')
 }
 const inTask = fn('in-task', options, logFields)
-const inStep = durable('in-step', options, (ctx) => ctx.step('read', logFields))
-const middle = durable('middle', options, async (ctx) => [
+const inStep = workflow('in-step', options, (ctx) => ctx.step('read', logFields))
+const middle = workflow('middle', options, async (ctx) => [
   await ctx.child(inTask, undefined),
   await ctx.child(inStep, undefined),
 ])
-const top = workflow('top', options, (w) => w.child(middle, undefined))
+const top = graph('top', options, (w) => w.child(middle, undefined))
 const failingTask = fn('failing-task', options, fail)
-const failingFunction = durable('failing-function', options, async () => fail())
+const failingFunction = workflow('failing-function', options, async () => fail())
 
 const failedRuns: (string | undefined)[] = []
 let cluster: LocalCluster

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { entity, fn, task, workflow } from '../../../src/app/index.js'
+import { entity, fn, graph, task } from '../../../src/app/index.js'
 import { manifestOf } from '../../../src/platform/deploy/manifest.js'
 import { deploy, rollback, setStopped, updateEnv } from '../../../src/platform/deploy/operations.js'
 import { deleteRelease, listReleases, releasesToKeep } from '../../../src/platform/deploy/releases.js'
@@ -20,7 +20,7 @@ describe('a deploy', () => {
         [{ settings: SETTINGS, load: () => JSON.parse('{') }, 'failed to load'],
         [exporting(), 'exports no function'],
         [exporting(task('other', () => {})), 'pass --drop cart'],
-        [exporting(workflow('cart', () => {})), 'stored as entity, not as workflow'],
+        [exporting(graph('cart', () => {})), 'stored as entity, not as workflow'],
         [exporting(cart({ version: 2, shards: 2 })), 'set shards: 1'],
         [exporting(cart({ version: 2, events: { added() {} } })), 'new event added, but is still version 2'],
         [exporting(cart({ version: 3 })), 'pass --raise-version'],
@@ -54,7 +54,7 @@ describe('a deploy', () => {
   it('that drops a type makes calls to it say so', () =>
     withRunner(async (platform) => {
       await platform.deploy(exporting(cart()))
-      await platform.deploy(exporting(workflow('other', { shards: 1 }, () => {})), { drop: ['cart'] })
+      await platform.deploy(exporting(graph('other', { shards: 1 }, () => {})), { drop: ['cart'] })
       const dropped = (await platform.addCaller()).entity('cart', 'a').withOptions({ timeout: '3s' })
       await expect(dropped.ping!()).rejects.toThrow('the running release of shop does not export it')
     }))
@@ -65,7 +65,7 @@ describe('a deploy', () => {
         const vote = fn('vote', { shards: 1, version }, () => version)
         return exporting(
           vote,
-          workflow('approval', { shards: 1 }, (w) => w.after(w.waitForSignal('go')).child(vote, undefined)),
+          graph('approval', { shards: 1 }, (w) => w.after(w.waitForSignal('go')).child(vote, undefined)),
         )
       }
       await platform.deploy(release(1))
@@ -83,10 +83,8 @@ describe('a deploy', () => {
     withRunner(async (platform) => {
       const release = (version: number) => {
         const vote = fn('vote', { shards: 1, version }, () => version)
-        const panel = workflow('panel', { shards: 1 }, (w) => w.child(vote, undefined))
-        const approval = workflow('approval', { shards: 1 }, (w) =>
-          w.after(w.waitForSignal('go')).child(panel, undefined),
-        )
+        const panel = graph('panel', { shards: 1 }, (w) => w.child(vote, undefined))
+        const approval = graph('approval', { shards: 1 }, (w) => w.after(w.waitForSignal('go')).child(panel, undefined))
         return exporting(vote, panel, approval)
       }
       await platform.deploy(release(1))

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { type App, type DurableContext, durable, NonRetryableError } from '../../../src/app/index.js'
+import { type App, NonRetryableError, type WorkflowContext, workflow } from '../../../src/app/index.js'
 import { rollback } from '../../../src/platform/deploy/operations.js'
 import { REPLAY_TIME_MS_MAX, replayOpenRuns } from '../../../src/platform/deploy/replay-check.js'
 import { errorOf } from '../../app/runtime/entities/fixtures.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { type Platform, withRunner } from '../../sim/serverless/platform.js'
 
-type Part = (ctx: DurableContext<string>, id: string) => Promise<unknown>
+type Part = (ctx: WorkflowContext<string>, id: string) => Promise<unknown>
 
 const charge: Part = (ctx) => ctx.step('charge', () => 'charged')
 const pay: Part = (ctx) => ctx.step('pay', () => 'paid')
@@ -16,7 +16,7 @@ const payOnly =
     (input === id ? pay : charge)(ctx, input)
 
 function release(part: Part, version = 1) {
-  const order = durable('order', { version, shards: 4 }, async (ctx, id: string) => {
+  const order = workflow('order', { version, shards: 4 }, async (ctx, id: string) => {
     const result = await part(ctx, id)
     await ctx.waitForSignal('go')
     return result

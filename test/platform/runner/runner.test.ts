@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { consumer, entity, fn, limit, task, workflow } from '../../../src/app/index.js'
+import { consumer, entity, fn, graph, limit, task } from '../../../src/app/index.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
 import { readRegistry } from '../../../src/app/runtime/routing/registry.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
@@ -39,7 +39,7 @@ describe('a sleeping app', () => {
   it('stays asleep while a run that waits for a signal holds a limit, and others wait for it', () =>
     withRunner(async (platform) => {
       const options = { shards: 1, limit: limit('one', { concurrency: 1 }) }
-      await platform.deploy(exporting(workflow('review', options, (w) => w.waitForSignal('verdict'))))
+      await platform.deploy(exporting(graph('review', options, (w) => w.waitForSignal('verdict'))))
       const app = await platform.addCaller()
       const [first, second] = [await app.start('review'), await app.start('review')]
       await second.signal('verdict', 'yes')

@@ -1,6 +1,5 @@
 import {
   type App,
-  durable,
   entity,
   limit,
   NonRetryableError,
@@ -8,6 +7,7 @@ import {
   type StepOutcome,
   type TaskContext,
   task,
+  workflow,
 } from '../../../src/app/index.js'
 import type { Holdfast, Transaction } from '../../../src/client/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -48,7 +48,7 @@ export class Bank {
     if (status !== 'failed') this.#voided.add(compensates!)
   })
 
-  readonly release = durable('release', { shards: 1 }, (ctx, item: string) =>
+  readonly release = workflow('release', { shards: 1 }, (ctx, item: string) =>
     ctx.transaction('release', RETRIES, (tx) => tx.increment([ITEMS, item], -1)),
   )
 

@@ -1,4 +1,4 @@
-import { type App, durable } from '../../../src/app/index.js'
+import { type App, workflow } from '../../../src/app/index.js'
 import { keys, type RowKey } from '../../../src/app/model/entity/rows.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { APP } from '../entities/model.js'
@@ -10,7 +10,7 @@ const SHARD = [APP, 'brief', 0] as const
 
 /** A function with several rounds and a retention of one second. It must not accumulate rows, or leave any behind. */
 export class CleanupWorkload {
-  readonly definition = durable('brief', { shards: 1, retention: '1s' }, async (ctx, round: number): Promise<void> => {
+  readonly definition = workflow('brief', { shards: 1, retention: '1s' }, async (ctx, round: number): Promise<void> => {
     await ctx.step('tick', () => round)
     if (round < ROUNDS) return ctx.continueAsNew(round + 1)
     await ctx.waitForSignal('end', { timeout: ctx.runId === 'calm' ? '1h' : 1 })

@@ -1,4 +1,4 @@
-import { type DurableContext, durable, type Workflow } from '../../../src/app/index.js'
+import { type Workflow, type WorkflowContext, workflow } from '../../../src/app/index.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import type { World } from '../entities/world.js'
 import { type Bank, IMPATIENT, itemOf, RETRIES } from './bank.js'
@@ -40,14 +40,14 @@ export class Code {
       checkRatio: random.pick([0, 0.1, 0.8]),
       hasLimits,
     }
-    this.#child = durable('child', { shards: 1, onFailure: 'fail' }, (ctx, input: Input) =>
+    this.#child = workflow('child', { shards: 1, onFailure: 'fail' }, (ctx, input: Input) =>
       this.run(this.#stepsOf(ctx), input, 1),
     )
   }
 
   definitions(version: Version): object[] {
     const options = { shards: this.#world.plan.shards, onFailure: this.failsOnUncaught ? 'fail' : 'wait' } as const
-    const main = durable('main', options, (ctx, input: Input) => this.run(this.#stepsOf(ctx), input, version))
+    const main = workflow('main', options, (ctx, input: Input) => this.run(this.#stepsOf(ctx), input, version))
     const { charge, refund, release, stock, pool } = this.#bank
     return [main, this.#child, charge, refund, release, stock, ...(this.#features.hasLimits ? [pool] : [])]
   }
@@ -80,7 +80,7 @@ export class Code {
     return new SeededRandom(`${this.#seed} ${name}`)
   }
 
-  #stepsOf(ctx: DurableContext<Input>): Steps {
+  #stepsOf(ctx: WorkflowContext<Input>): Steps {
     return {
       runId: ctx.runId,
       nowMs: () => ctx.nowMs,
@@ -95,7 +95,7 @@ export class Code {
     }
   }
 
-  #work(ctx: DurableContext<Input>, name: string, request: Request): Promise<Receipt> {
+  #work(ctx: WorkflowContext<Input>, name: string, request: Request): Promise<Receipt> {
     const bank = this.#bank
     const { charge, refund, stock, pool } = bank
     const options = { ...RETRIES, ...(request.isLimited && { limit: pool }) }

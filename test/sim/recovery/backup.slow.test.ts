@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { consumer, task, workflow } from '../../../src/app/index.js'
+import { consumer, graph, task } from '../../../src/app/index.js'
 import { keys, shardNumber } from '../../../src/app/model/entity/rows.js'
 import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
@@ -334,7 +334,7 @@ describe('an app', () => {
     const done: unknown[] = []
     let isRestored = false
     const slow = task('slow', () => (isRestored ? done.push('task') : new Promise<number>(() => {})))
-    const flow = workflow('flow', (w) => w.run(slow))
+    const flow = graph('flow', (w) => w.run(slow))
     const notes = consumer(
       'notes',
       { partitions: 1, source: List },

@@ -1,4 +1,4 @@
-import { type App, consumer, type Entity, entity, fn, task, workflow } from '../../../src/app/index.js'
+import { type App, consumer, type Entity, entity, fn, graph, task } from '../../../src/app/index.js'
 import type { ScalingSettings } from '../../../src/app/process/define-app.js'
 import type { Program, Runtime } from './machine.js'
 import { MAX_HOSTS } from './platform.js'
@@ -96,13 +96,13 @@ export class Model {
       await runtime.sleep(this.taskMs)
       this.#record(runtime, 'finished', id)
     })
-    const job = workflow('job', { shards: 2 }, (w, input: { id: string; delayMs: number; failures: number }) =>
+    const job = graph('job', { shards: 2 }, (w, input: { id: string; delayMs: number; failures: number }) =>
       (input.delayMs > 0 ? w.after(w.sleep(input.delayMs)) : w).run(work, input.id, input.failures),
     )
     const approve = task('approve', { version }, () => version)
     // A release exports the earlier versions of a child workflow too.
     const votes = Array.from({ length: version }, (_, at) => fn('vote', { shards: 1, version: at + 1 }, () => at + 1))
-    const approval = workflow('approval', { shards: 1 }, (w) => {
+    const approval = graph('approval', { shards: 1 }, (w) => {
       const signaled = w.after(w.waitForSignal('go'))
       signaled.child(votes.at(-1)!, undefined)
       return signaled.run(approve)

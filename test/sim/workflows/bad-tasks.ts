@@ -1,4 +1,4 @@
-import { type App, task, workflow } from '../../../src/app/index.js'
+import { type App, graph, task } from '../../../src/app/index.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { APP } from '../entities/model.js'
 import type { World } from '../entities/world.js'
@@ -13,7 +13,7 @@ type Behavior = (typeof BEHAVIORS)[number]
  */
 export class BadTaskWorkload {
   readonly #task = task('rogue', { maxAttempts: 1 }, (_, behavior: Behavior) => this.#work(behavior))
-  readonly workflow = workflow('rogues', { shards: 1 }, (w) => {
+  readonly workflow = graph('rogues', { shards: 1 }, (w) => {
     for (const behavior of BEHAVIORS) w.run(this.#task, behavior)
   })
   readonly #world: World

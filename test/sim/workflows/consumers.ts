@@ -1,5 +1,5 @@
 import { isDeepStrictEqual as isEqual } from 'node:util'
-import { type App, consumer, entity, task, workflow } from '../../../src/app/index.js'
+import { type App, consumer, entity, graph, task } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
@@ -56,7 +56,7 @@ export class ConsumerWorkload {
       List,
       Copy,
       note,
-      shortLived: workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)),
+      shortLived: graph('brief', { shards: 1, retention: '1s' }, (w) => w.run(note)),
     }
     this.consumer = consumer('copier', options, async (commits, ctx) => {
       if (commits.length > batch.maxSize) world.report([`a batch has ${commits.length} commits`])

@@ -1,4 +1,4 @@
-import { type App, task, type WorkflowBuilder, workflow } from '../../../src/app/index.js'
+import { type App, type GraphBuilder, graph, task } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { loop } from '../../app/runtime/graphs/earlier-builder.js'
 import type { World } from '../entities/world.js'
@@ -78,15 +78,15 @@ export class DeployWorkload {
       if (format === 1 && this.#world.counts.deploys) this.#world.count('old children after a deploy')
       return before.n === ROUNDS ? { done: before.n } : { next: { format, n: before.n + 1 } }
     })
-    const round = workflow('round', { shards: 1, version }, (w, before: Count) => w.run(count, before))
+    const round = graph('round', { shards: 1, version }, (w, before: Count) => w.run(count, before))
     const delay = Math.ceil(this.#world.plan.store.healedMs / ROUNDS)
     const first = { format, n: 1 }
-    const steps: Record<Kind, (w: WorkflowBuilder) => unknown> = {
+    const steps: Record<Kind, (w: GraphBuilder) => unknown> = {
       loop: (w) => loop(w, round, first, { delay }),
       map: (w) => w.after(w.sleep(delay)).map(round, [first, first], { concurrency: 1 }),
       child: (w) => w.after(w.sleep(2 * delay)).child(round, first),
     }
-    const tally = workflow('tally', { shards: 1 }, (w, kind: Kind) => steps[kind](w))
+    const tally = graph('tally', { shards: 1 }, (w, kind: Kind) => steps[kind](w))
     return { count, round, tally }
   }
 }

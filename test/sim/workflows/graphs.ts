@@ -1,6 +1,7 @@
 import { isDeepStrictEqual as isEqual } from 'node:util'
 import {
   type App,
+  graph,
   type HistoryEvent,
   NonRetryableError,
   type Ref,
@@ -10,7 +11,6 @@ import {
   SkipBranch,
   type TaskContext,
   task,
-  workflow,
 } from '../../../src/app/index.js'
 import { stepKeyOf } from '../../../src/app/runtime/base/step-key.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
@@ -51,7 +51,7 @@ export class GraphWorkload {
         task(`${type}${node}`, options, (context, ...args: unknown[]) => this.#work(context, node, args)),
       )
     this.tasks = { near: tasksOf('near'), far: tasksOf('far') }
-    this.workflow = workflow('graph', { shards: world.plan.shards }, (w, graph: readonly NodeModel[]) => {
+    this.workflow = graph('graph', { shards: world.plan.shards }, (w, graph: readonly NodeModel[]) => {
       const refs: Ref<unknown>[] = []
       for (const [at, { type, inputs }] of graph.entries()) {
         const args = inputs.map(({ from, isOptional }) => (isOptional ? w.optional(refs[from]!) : refs[from]!))

@@ -1,4 +1,4 @@
-import { type App, durable, type RejectedError, task, workflow } from '../../../src/app/index.js'
+import { type App, graph, type RejectedError, task, workflow } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { digestOf, KiB, textOf, valueRows } from '../../app/runtime/graphs/large-fixtures.js'
@@ -33,9 +33,9 @@ export class LargeValueWorkload {
       this.#verified.add(id)
       world.count('large values compared')
     })
-    const chapter = workflow('chapter', { shards: 1, retention: '1s' }, (w, length: number) => w.run(write, length))
-    const copy = workflow('copy', { shards: 1, retention: '1s' }, (_, texts: string[]) => texts)
-    const archive = workflow(
+    const chapter = graph('chapter', { shards: 1, retention: '1s' }, (w, length: number) => w.run(write, length))
+    const copy = graph('copy', { shards: 1, retention: '1s' }, (_, texts: string[]) => texts)
+    const archive = graph(
       'archive',
       { shards: 2, retention: '2s' },
       (w, { id, lengths }: { id: string; lengths: number[] }) => {
@@ -46,7 +46,7 @@ export class LargeValueWorkload {
     )
     // The function carries its texts through three rounds, so that the rounds that made them are dropped.
     type Round = { id: string; lengths: number[]; texts?: string[]; round?: number }
-    const anthology = durable('anthology', { shards: 2, retention: '2s' }, async (ctx, input: Round) => {
+    const anthology = workflow('anthology', { shards: 2, retention: '2s' }, async (ctx, input: Round) => {
       const { id, lengths, round = 0 } = input
       const [first, second, third] = lengths as [number, number, number]
       const texts =

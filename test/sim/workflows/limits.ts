@@ -1,6 +1,6 @@
 import {
   type App,
-  durable,
+  graph,
   type HistoryEvent,
   limit,
   type Priority,
@@ -57,16 +57,16 @@ export class LimitWorkload {
     const serial = limit('serial', { concurrency: 1, perKey: true })
     const options = { maxAttempts: 100, backoff: { initial: 20, max: 100 } }
     const use = task('use', options, (ctx, limits: string[]) => this.#use(ctx, limits))
-    const limited = workflow('limited', { shards: 2 }, (w, key: string) => {
+    const limited = graph('limited', { shards: 2 }, (w, key: string) => {
       // The steps list their limits in opposite orders.
       w.run(use.withLimit([pool, tenant]), ['pool', `tenant/${key}`])
       w.run(use.withLimit([tenant, pace, pool]), ['pool', 'pace', `tenant/${key}`])
       w.run(use.withLimit(pace), ['pace'])
     })
-    const exclusive = workflow('exclusive', { shards: 2, limit: serial }, (w, key: string) => {
+    const exclusive = graph('exclusive', { shards: 2, limit: serial }, (w, key: string) => {
       w.after(w.run(use, [`serial/${key}`])).run(use.withLimit(pool), ['pool', `serial/${key}`])
     })
-    const inline = durable('inline', { shards: 2, limit: serial }, async (ctx, key: string) => {
+    const inline = workflow('inline', { shards: 2, limit: serial }, async (ctx, key: string) => {
       const own = { ...options, limit: [pace, pool] }
       const [name, round] = key.split(' ') as [string, string?]
       await Promise.all([

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import {
   type App,
-  durable,
+  graph,
   type OutputEvent,
   type Run,
   type TaskContext,
@@ -44,10 +44,10 @@ export class OutputWorkload {
     this.#world = world
     this.#random = world.cluster.random.fork('output')
     this.#task = task('speak', RETRIES, (ctx) => this.#speak(ctx))
-    const speech = workflow('speech', { shards: 1 }, (w, steps: number) => {
+    const speech = graph('speech', { shards: 1 }, (w, steps: number) => {
       for (let step = 0; step < steps; step++) w.run(this.#task)
     })
-    const talk = durable('talk', { shards: 1 }, async (ctx, earlier: Record<string, Chunk> | null) => {
+    const talk = workflow('talk', { shards: 1 }, async (ctx, earlier: Record<string, Chunk> | null) => {
       const inline = ctx.step('inline', RETRIES, (step) => this.#speak(step))
       if (earlier !== null) return { ...earlier, 'inline@1': await inline }
       const [first, second] = await Promise.all([inline, ctx.run(this.#task)])

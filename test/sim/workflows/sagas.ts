@@ -2,6 +2,8 @@ import { isDeepStrictEqual as isEqual } from 'node:util'
 import {
   type App,
   entity,
+  type GraphBuilder,
+  graph,
   NonRetryableError,
   type Ref,
   RejectedError,
@@ -10,8 +12,6 @@ import {
   type StepOutcome,
   type TaskContext,
   task,
-  type WorkflowBuilder,
-  workflow,
 } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { loop } from '../../app/runtime/graphs/earlier-builder.js'
@@ -105,7 +105,7 @@ export class SagaWorkload {
     ),
   }
 
-  readonly #parcel = workflow('parcel', { shards: 1, retention: '1s', onFailure: 'fail' }, (w, parcel: Parcel) => {
+  readonly #parcel = graph('parcel', { shards: 1, retention: '1s', onFailure: 'fail' }, (w, parcel: Parcel) => {
     if (typeof parcel === 'number') return parcel === ROUNDS ? { done: parcel } : { next: parcel + 1 }
     this.#onChildStart()
     w.sleep(this.#random.below(300))
@@ -118,11 +118,9 @@ export class SagaWorkload {
   })
 
   /** A grandchild of a saga, which is stuck until the saga is retried or stopped. */
-  readonly #inspection = workflow('inspection', { shards: 1 }, (w, key: string) =>
-    w.call(this.#stock, 'all').inspect(key),
-  )
+  readonly #inspection = graph('inspection', { shards: 1 }, (w, key: string) => w.call(this.#stock, 'all').inspect(key))
 
-  readonly #unpack = workflow('unpack', { shards: 1 }, (w, parcel: Parcel) => {
+  readonly #unpack = graph('unpack', { shards: 1 }, (w, parcel: Parcel) => {
     if (typeof parcel !== 'number') w.call(this.#stock, 'all').give(parcel.item.key)
   })
 
@@ -135,7 +133,7 @@ export class SagaWorkload {
       onFailure: this.#mayFail ? 'fail' : 'wait',
       runTimeout: this.#random.pick(['1s', '1h', '1h'] as const),
     } as const
-    const saga = workflow('saga', options, (w, steps: readonly SagaStep[]) => {
+    const saga = graph('saga', options, (w, steps: readonly SagaStep[]) => {
       const refs: Ref<unknown>[] = []
       for (const step of steps) {
         refs.push(
@@ -168,7 +166,7 @@ export class SagaWorkload {
   async verifyOutage(app: App): Promise<void> {
     const world = this.#world
     if (world.plan.limits.timerIndexPeriodMs === undefined || this.#random.chance(0.5)) return
-    const absentee = workflow('absentee', { shards: 1 }, (w) => {
+    const absentee = graph('absentee', { shards: 1 }, (w) => {
       w.child(this.#parcel, { item: { key: OUTAGE_KEYS[0], declines: 'never' }, args: [] })
       this.#take(w, { key: OUTAGE_KEYS[1], declines: 'never' }, [])
     })
@@ -251,7 +249,7 @@ export class SagaWorkload {
   }
 
   #addStep(
-    w: WorkflowBuilder,
+    w: GraphBuilder,
     { type, items, onTimeout, inputs: [previous] }: SagaStep,
     inputs: readonly Ref<unknown>[],
   ): Ref<unknown> {
@@ -275,7 +273,7 @@ export class SagaWorkload {
     return map
   }
 
-  #take(w: WorkflowBuilder, item: Item, inputs: readonly unknown[]): Ref<number> {
+  #take(w: GraphBuilder, item: Item, inputs: readonly unknown[]): Ref<number> {
     const taken = w.call(this.#stock, 'all').take(item, ...inputs)
     w.compensate(taken).call(this.#stock, 'all').give(item.key)
     return taken

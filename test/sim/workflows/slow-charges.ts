@@ -1,4 +1,4 @@
-import { type App, type TaskContext, task, workflow } from '../../../src/app/index.js'
+import { type App, graph, type TaskContext, task } from '../../../src/app/index.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'
@@ -38,7 +38,7 @@ export class SlowChargeWorkload {
       const account = this.#accountOf(runId)
       account.hasOverlap ||= account.charging > 0
     })
-    const payment = workflow('payment', { shards: 1, onFailure: 'fail' }, (w) => {
+    const payment = graph('payment', { shards: 1, onFailure: 'fail' }, (w) => {
       w.compensate(w.run(this.#task)).run(refund)
     })
     this.definitions = [payment, refund]

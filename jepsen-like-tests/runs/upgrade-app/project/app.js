@@ -7,11 +7,11 @@ import {
   entity,
   expose,
   fn,
+  graph,
   NonRetryableError,
   RejectedError,
   schedule,
   task,
-  workflow,
 } from 'holdfast/app'
 import { table } from 'holdfast/tables'
 
@@ -119,44 +119,42 @@ export const count = task('count', (_, { gate, round }) =>
   round < 3 ? { next: { gate, round: round + 1 } } : { done: round },
 )
 
-export const approval = workflow('approval', FEW_SHARDS, (w, id) => {
+export const approval = graph('approval', FEW_SHARDS, (w, id) => {
   const before = w.run(join, id, w.replay('clause'))
   return w.run(join, before, w.waitForSignal('verdict', { timeout: '1d' }))
 })
 
 /** The new release stores a result of this size apart from its run. */
-export const report = workflow('report', FEW_SHARDS, (w) => w.run(repeat, w.waitForSignal('letter'), 270_000))
+export const report = graph('report', FEW_SHARDS, (w) => w.run(repeat, w.waitForSignal('letter'), 270_000))
 
-export const nap = workflow('nap', FEW_SHARDS, (w, { id, delay }) =>
-  w.after(w.sleep(delay)).call(Account, id).deposit(1),
-)
-export const retrying = workflow('retrying', FEW_SHARDS, (w, gate) => w.run(retryUntilOpen, gate))
-export const running = workflow('running', FEW_SHARDS, (w, gate) => w.run(runUntilOpen, gate))
-export const fragile = workflow('fragile', FEW_SHARDS, (w, gate) => w.run(failUnlessOpen, gate))
-export const parent = workflow('parent', FEW_SHARDS, (w, gate) => w.run(join, 'child', w.child(retrying, gate)))
-export const fragileParent = workflow('fragile-parent', FEW_SHARDS, (w, gate) => w.child(fragile, gate))
-export const fanOut = workflow('fan-out', FEW_SHARDS, (w, gates) => w.map(retrying, gates, { concurrency: 2 }))
+export const nap = graph('nap', FEW_SHARDS, (w, { id, delay }) => w.after(w.sleep(delay)).call(Account, id).deposit(1))
+export const retrying = graph('retrying', FEW_SHARDS, (w, gate) => w.run(retryUntilOpen, gate))
+export const running = graph('running', FEW_SHARDS, (w, gate) => w.run(runUntilOpen, gate))
+export const fragile = graph('fragile', FEW_SHARDS, (w, gate) => w.run(failUnlessOpen, gate))
+export const parent = graph('parent', FEW_SHARDS, (w, gate) => w.run(join, 'child', w.child(retrying, gate)))
+export const fragileParent = graph('fragile-parent', FEW_SHARDS, (w, gate) => w.child(fragile, gate))
+export const fanOut = graph('fan-out', FEW_SHARDS, (w, gates) => w.map(retrying, gates, { concurrency: 2 }))
 
-export const round = workflow('round', FEW_SHARDS, (w, input) =>
+export const round = graph('round', FEW_SHARDS, (w, input) =>
   input.round === 2 ? w.after(w.run(retryUntilOpen, input.gate)).run(count, input) : w.run(count, input),
 )
-export const rounds = workflow('rounds', FEW_SHARDS, (w, gate) => w.loop(round, { gate, round: 1 }))
+export const rounds = graph('rounds', FEW_SHARDS, (w, gate) => w.loop(round, { gate, round: 1 }))
 
-export const booking = workflow('booking', { ...FEW_SHARDS, onFailure: 'fail' }, (w, id) => {
+export const booking = graph('booking', { ...FEW_SHARDS, onFailure: 'fail' }, (w, id) => {
   const booked = w.call(Account, id).deposit(5)
   w.compensate(booked).call(Account, id).deposit(-5)
   const paid = w.after(booked).run(charge, id)
   w.compensate(paid).run(refund, id)
   return w.after(paid).waitForSignal('checked-in')
 })
-export const trip = workflow('trip', FEW_SHARDS, (w, id) => w.child(booking, id))
+export const trip = graph('trip', FEW_SHARDS, (w, id) => w.child(booking, id))
 
-export const order = workflow('order', FEW_SHARDS, (w, id) => w.after(w.run(join, id)).call(Account, id).deposit(1))
+export const order = graph('order', FEW_SHARDS, (w, id) => w.after(w.run(join, id)).call(Account, id).deposit(1))
 
 export const reveal = fn('reveal', FEW_SHARDS, () => [...process.env.API_KEY].reverse().join(''))
 export const square = fn('square', { ...FEW_SHARDS, isolated: true, concurrency: 1 }, (_, n) => n * n)
 
-export const tick = workflow('tick', FEW_SHARDS, (w, { scheduledAt }) =>
+export const tick = graph('tick', FEW_SHARDS, (w, { scheduledAt }) =>
   w.call(Account, 'ticks').deposit(1, `${scheduledAt}`),
 )
 export const often = schedule('often', { cron: '*/10 * * * * *', overlap: 'allow' }, tick)

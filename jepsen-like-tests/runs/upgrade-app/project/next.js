@@ -1,5 +1,5 @@
 // The app's first release after the upgrade. It fixes a bug, hosts one more type, and uses new features.
-import { durable } from 'holdfast/app'
+import { workflow } from 'holdfast/app'
 import { Account, bugs, fragile, unhosted } from './app.js'
 
 export * from './app.js'
@@ -9,7 +9,7 @@ bugs.areFixed = true
 
 export const { Archive } = unhosted
 
-export const checkout = durable('checkout', { shards: 2 }, async (ctx, id) => {
+export const checkout = workflow('checkout', { shards: 2 }, async (ctx, id) => {
   const invoice = await ctx.step('invoice', async () => 'x'.repeat(2_000_000))
   await ctx.call(Account, id).deposit(1)
   await ctx.waitForSignal('paid')

@@ -9,7 +9,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, expectId } from '../../model/entity/definition.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
 import { sizeOf } from '../../model/entity/patch/diff.js'
-import { type WorkflowDefinition, workflowOf } from '../../model/workflow/workflow.js'
+import { type WorkflowDefinition, workflowOf } from '../../model/workflow/definition.js'
 import { DEFAULT_OPERATIONS, type ExposeOptions, type Exposure, RUN_PERMISSIONS } from '../expose.js'
 import {
   openOutput,

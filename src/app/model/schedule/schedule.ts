@@ -11,8 +11,8 @@ import { appLimits } from '../entity/limits.js'
 import { validate } from '../entity/schema.js'
 import { cloneValue, encodeChecked } from '../entity/values.js'
 import { expectPriority } from '../limit/priority.js'
+import { workflowOf } from '../workflow/definition.js'
 import type { Workflow } from '../workflow/types.js'
-import { workflowOf } from '../workflow/workflow.js'
 import { expectTiming } from './cron.js'
 import { expectScheduleCount, INPUT_BYTES_MAX } from './state.js'
 import type { Occurrence, Schedule, ScheduleOptions } from './types.js'
@@ -59,7 +59,7 @@ export function schedule(
   if (!['latest', 'all', 'none'].includes(catchUp))
     throw invalidArgument('catchUp', catchUp, "'latest', 'all' or 'none'")
   if ((workflow as EntityDefinition | null)?.category !== 'workflow')
-    throw invalidArgument(`the workflow of ${name}`, workflow, 'the result of workflow() or fn()')
+    throw invalidArgument(`the workflow of ${name}`, workflow, 'the result of workflow(), graph() or fn()')
   const { type, runSchemas } = workflowOf(workflow)
   if (input !== undefined) {
     if (encodeChecked('the input', input, appLimits).length > INPUT_BYTES_MAX)

@@ -133,7 +133,7 @@ export interface StepBuilder<Signals = AnySignals> {
 }
 
 /** Builds the graph of a run, which can have up to 1,000 steps. */
-export interface WorkflowBuilder<Signals = AnySignals> extends StepBuilder<Signals> {
+export interface GraphBuilder<Signals = AnySignals> extends StepBuilder<Signals> {
   /**
    * Adds a rerun input, to be passed to exactly one task. It is undefined until `run.rerun` sets it, which reruns
    * that task and everything downstream.

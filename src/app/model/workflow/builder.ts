@@ -49,7 +49,7 @@ class Ref {
 }
 
 /**
- * Calls a workflow function with a `WorkflowBuilder`, and returns the graph that the function described.
+ * Calls a workflow function with a `GraphBuilder`, and returns the graph that the function described.
  *
  * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
  */
@@ -213,7 +213,7 @@ export function compensationBuilder(
 function childWorkflow(value: unknown): Pick<NodeSpec, 'target' | 'version'> {
   const definition = value as EntityDefinition | null
   if (definition?.category === 'workflow') return { target: definition.type, version: definition.workflowVersion! }
-  throw invalidArgument('the child workflow', value, 'the result of durable(), workflow() or fn()')
+  throw invalidArgument('the child workflow', value, 'the result of workflow(), graph() or fn()')
 }
 
 /**

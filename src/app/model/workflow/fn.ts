@@ -1,14 +1,14 @@
 import { expectArgument } from '../../../common/base/arguments.js'
+import { graph } from './definition.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, task } from './task.js'
 import type { Task, TaskContext, TaskOptions } from './task-types.js'
-import type { Workflow, WorkflowOptions } from './types.js'
-import { workflow } from './workflow.js'
+import type { GraphOptions, Workflow } from './types.js'
 
 /**
  * The options of {@link fn}: those of a task and those of a workflow. Three defaults differ: `maxAttempts` is 1,
  * `onFailure` is `'fail'`, and `retention` is `'1d'`.
  */
-export interface FnOptions<Input = unknown> extends TaskOptions, Omit<WorkflowOptions<Input>, 'signals' | 'limit'> {}
+export interface FnOptions<Input = unknown> extends TaskOptions, Omit<GraphOptions<Input>, 'signals' | 'limit'> {}
 
 /** A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can. */
 export interface Fn<Input = never, Result = unknown> extends Task<[Input], Result>, Workflow<Input, Result> {}
@@ -16,7 +16,7 @@ export interface Fn<Input = never, Result = unknown> extends Task<[Input], Resul
 /**
  * Defines a function: a task, and a workflow of the same name whose only step is that task. Call it with
  * `app.invoke`, or asynchronously with `app.start`. Like any task, it runs again from the start if its
- * host crashes. For code that resumes, use `durable`.
+ * host crashes. For code that resumes, use `workflow`.
  *
  * @example
  * ```ts
@@ -42,6 +42,6 @@ export function fn(name: string, ...rest: unknown[]): Fn {
   const taskOptions = Object.fromEntries(given.filter(([option]) => option in TASK_OPTION_TYPES))
   const workflowOptions = Object.fromEntries(given.filter(([option]) => !(option in TASK_OPTION_TYPES)))
   const step = task<[unknown], unknown>(name, { maxAttempts: 1, ...taskOptions }, handler)
-  const defaults: WorkflowOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
-  return { ...workflow(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input)), ...step }
+  const defaults: GraphOptions = { version: step.version, onFailure: 'fail', retention: '1d' }
+  return { ...graph(name, { ...defaults, ...workflowOptions }, (w, input: unknown) => w.run(step, input)), ...step }
 }

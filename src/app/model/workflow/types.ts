@@ -17,8 +17,8 @@ export interface AnyTask {
 /** The signals of a workflow that does not declare them: any name, with any data. */
 export type AnySignals = Record<string, unknown>
 
-/** The options of {@link workflow}. */
-export interface WorkflowOptions<Input = unknown, Signals = AnySignals> {
+/** The options of {@link graph}. */
+export interface GraphOptions<Input = unknown, Signals = AnySignals> {
   /** Validates the input of each run. The workflow function gets the parsed value, and always runs on a host. */
   readonly input?: Schema<Input>
   /** Describes the result in the OpenAPI document. Results are not validated. */
@@ -90,7 +90,7 @@ export interface RunCommands<Input> {
   terminate(ctx: never): void
 }
 
-/** A workflow definition, as returned by {@link workflow}. */
+/** A workflow definition, as returned by {@link graph}. */
 export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
   extends Entity<unknown, unknown, RunCommands<Input>> {
   /** Carries the types for the compiler. It does not exist at run time. */

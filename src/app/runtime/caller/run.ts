@@ -12,6 +12,7 @@ import { expectId } from '../../model/entity/definition.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'
 import { expectPriority } from '../../model/limit/priority.js'
+import { workflowOf } from '../../model/workflow/definition.js'
 import { isStalePlan } from '../../model/workflow/functions/restart.js'
 import { checkGraph, RERUN_COMMAND } from '../../model/workflow/graph.js'
 import type {
@@ -23,7 +24,6 @@ import type {
   StartOptions,
 } from '../../model/workflow/run-types.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../model/workflow/types.js'
-import { workflowOf } from '../../model/workflow/workflow.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
 import { readGraph, readHistory, readJournal, readRun, readWithRun } from '../storage/inspect/runs.js'
 import { onceStarted } from './await-start.js'

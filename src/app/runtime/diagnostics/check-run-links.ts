@@ -3,9 +3,9 @@ import { appLimits } from '../../model/entity/limits.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../model/entity/rows.js'
 import { childId } from '../../model/workflow/children.js'
+import { genericWorkflow } from '../../model/workflow/definition.js'
 import { nextSender } from '../../model/workflow/outgoing.js'
 import { isFinished, nodesOf, numberOf, type RunEntityState, type RunState } from '../../model/workflow/run.js'
-import { genericWorkflow } from '../../model/workflow/workflow.js'
 import { readEntity } from '../base/log.js'
 
 /** A run with its outbox. `name` is `workflow/id`. */

@@ -3,13 +3,13 @@ import { type GatewayLimits, gatewayLimits } from '../../../../src/app/http/limi
 import { type HttpDeps, HttpService } from '../../../../src/app/http/service.js'
 import {
   defineApp,
-  durable,
   entity,
   expose,
   fn,
   type HttpAccess,
   type HttpHandlerOptions,
   RejectedError,
+  workflow,
 } from '../../../../src/app/index.js'
 import { createClient } from '../../../../src/browser/client.js'
 import type { Client, ClientError, ClientOptions } from '../../../../src/browser/index.js'
@@ -66,7 +66,7 @@ const count = fn('count', { shards: 1 }, async (ctx, upTo: number) => {
   return new Date(upTo)
 })
 
-const votes = durable('votes', { shards: 1, signals: { vote: z.string() } }, async (ctx) => [
+const votes = workflow('votes', { shards: 1, signals: { vote: z.string() } }, async (ctx) => [
   await ctx.waitForSignal('vote'),
   await ctx.waitForSignal('vote'),
 ])

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { limit, type Priority, task, workflow } from '../../../../src/app/index.js'
+import { graph, limit, type Priority, task } from '../../../../src/app/index.js'
 import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
 import { EntityMachine, type Step } from '../../../../src/app/model/entity/machine.js'
@@ -132,7 +132,7 @@ describe('a limiter', () => {
 
 describe('a run', () => {
   const work = task('work', { limit: limit('one', { concurrency: 1 }) }, () => {})
-  const job = definitionOf(workflow('job', (w) => w.run(work)))
+  const job = definitionOf(graph('job', (w) => w.run(work)))
   const position: Position = [3, 1, 0, 0]
 
   /** Starts a run, which requests a permit, and terminates it before the response if `isTerminated`. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type App, consumer, entity, workflow } from '../../../../src/app/index.js'
+import { type App, consumer, entity, graph } from '../../../../src/app/index.js'
 import { errorOf, type Fixture, scenario, suspend, take, upTo } from './fixtures.js'
 
 const TEXT = 'x'.repeat(400)
@@ -123,7 +123,7 @@ describe('a blocked receiver', () => {
     }))
 
   it('delays only the steps of a run that send to it', () => {
-    const flow = workflow('flow', { shards: 1 }, (w) => {
+    const flow = graph('flow', { shards: 1 }, (w) => {
       const text = w.call(Source, 'a').text()
       for (const item of upTo(3)) w.call(sinks.analytics, 'a').add(item, text)
       w.call(sinks.billing, 'ok').add(1, text)

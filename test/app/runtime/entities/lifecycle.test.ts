@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { check, consumer, type EntityModel, entity, RejectedError, workflow } from '../../../../src/app/index.js'
+import { check, consumer, type EntityModel, entity, graph, RejectedError } from '../../../../src/app/index.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { Directory, readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../../../src/client/index.js'
@@ -243,7 +243,7 @@ describe('retention', () => {
     }))
 
   it('does not trim the history of a workflow run that is still open', () => {
-    const slow = workflow('slow', { retention: '1s', shards: 1 }, (w) => void upTo(9).map((n) => w.sleep(n * 1_000)))
+    const slow = graph('slow', { retention: '1s', shards: 1 }, (w) => void upTo(9).map((n) => w.sleep(n * 1_000)))
     return scenario({ modules: [slow], limits: { ...limits, snapshotAfterBytes: 1 } }, async ({ app, cluster }) => {
       const { id } = await app.start(slow)
       await cluster.clock.sleep(8_500)

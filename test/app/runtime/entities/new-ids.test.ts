@@ -1,12 +1,12 @@
 import { describe, expect, it, vi } from 'vitest'
-import { type App, task, workflow } from '../../../../src/app/index.js'
+import { type App, graph, task } from '../../../../src/app/index.js'
 import { BloomFilter } from '../../../../src/app/runtime/owner/bloom-filter.js'
 import { HoldfastError } from '../../../../src/common/base/errors.js'
 import { errorOf, listEntity, scenario, suspend, take, upTo } from './fixtures.js'
 
 const List = listEntity({ shards: 1 })
 const double = task('double', (_, value: number) => 2 * value)
-const doubling = workflow('doubling', { shards: 1 }, (w, value: number) => w.run(double, value))
+const doubling = graph('doubling', { shards: 1 }, (w, value: number) => w.run(double, value))
 const modules = [List, doubling, double]
 
 async function addToEach(app: App, prefix: string, count: number): Promise<number[]> {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { entity, task, workflow } from '../../../../src/app/index.js'
+import { entity, graph, task } from '../../../../src/app/index.js'
 import { testEntity } from '../../../../src/testing/index.js'
 import { errorOf, List, scenario } from './fixtures.js'
 
 const double = task('double', {}, (_, n: number) => 2 * n)
-const doubling = workflow('doubling', { shards: 1 }, (w, n: number) => w.run(double, n))
+const doubling = graph('doubling', { shards: 1 }, (w, n: number) => w.run(double, n))
 
 describe('an app', () => {
   it('hosts the entities, workflows and tasks that its options list', () =>

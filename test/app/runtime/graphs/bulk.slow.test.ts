@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { NonRetryableError, task, workflow } from '../../../../src/app/index.js'
+import { graph, NonRetryableError, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 
 const RUNS = isFullVolume ? 1_500 : 400
-const waits = workflow('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
+const waits = graph('waits', { shards: 1 }, (w) => w.waitForSignal('go'))
 
 describe('terminating runs in bulk', () => {
   it.each([undefined, 'running'] as const)('includes runs that get stuck meanwhile (status: %s)', (status) => {
@@ -19,7 +19,7 @@ describe('terminating runs in bulk', () => {
       await outage
       throw new NonRetryableError('the service is down')
     })
-    const job = workflow('job', { shards: 1 }, (w) => w.run(doomed))
+    const job = graph('job', { shards: 1 }, (w) => w.run(doomed))
     return scenario({ modules: [job, doomed] }, async ({ app, cluster }) => {
       await Promise.all([...upTo(RUNS).map(() => app.start(job)), cluster.clock.sleep(1_000)])
       const runs = app.listRuns({ workflow: job, status })

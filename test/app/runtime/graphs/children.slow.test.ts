@@ -1,5 +1,5 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
-import { check, fn, type Workflow, workflow } from '../../../../src/app/index.js'
+import { check, fn, graph, type Workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
@@ -8,14 +8,14 @@ import { Account, balanceOf } from './fixtures.js'
 
 const shards = 1
 const range = fn('range', { shards }, (_, count: number) => upTo(count))
-const nap = workflow('nap', { shards, retention: '1s' }, (w, ms: number) => {
+const nap = graph('nap', { shards, retention: '1s' }, (w, ms: number) => {
   w.sleep(ms)
   return ms
 })
-const naps = workflow('naps', { shards }, (w, times: number[]) => w.map(nap, times, { concurrency: 2 }))
-const pick = workflow('pick', { shards, onFailure: 'fail' }, (w, id: string) => w.call(Account, id).add(-1))
-const putBack = workflow('put-back', { shards }, (w, id: string) => w.call(Account, id).add(1))
-const picks = workflow('picks', { shards }, (w, ids: string[]) => {
+const naps = graph('naps', { shards }, (w, times: number[]) => w.map(nap, times, { concurrency: 2 }))
+const pick = graph('pick', { shards, onFailure: 'fail' }, (w, id: string) => w.call(Account, id).add(-1))
+const putBack = graph('put-back', { shards }, (w, id: string) => w.call(Account, id).add(1))
+const picks = graph('picks', { shards }, (w, ids: string[]) => {
   const picked = w.map(pick, ids, { concurrency: 2 })
   w.compensate(picked).each(putBack)
   return picked
@@ -23,7 +23,7 @@ const picks = workflow('picks', { shards }, (w, ids: string[]) => {
 
 describe('a child run', () => {
   it('links to its parent, inherits its fairness key, and fails its step if someone cancels it', () => {
-    const parent = workflow('parent', { shards }, (w) => w.child(nap, 1_000))
+    const parent = graph('parent', { shards }, (w) => w.child(nap, 1_000))
     return scenario({ modules: [parent, nap] }, async ({ app }) => {
       const run = await app.start(parent, undefined, { id: 'p', fairnessKey: 'k' })
       const child = app.getRun(nap, (await run.graph()).nodes[0]!.children!.open[0]!)
@@ -79,7 +79,7 @@ describe('a child run', () => {
   )
 
   it('cannot recurse without end', () => {
-    const again: Workflow<void> = workflow('again', { shards, onFailure: 'fail' }, (w) => w.child(again, undefined))
+    const again: Workflow<void> = graph('again', { shards, onFailure: 'fail' }, (w) => w.child(again, undefined))
     return scenario({ modules: [again] }, async ({ app }) => {
       await expect(app.invoke(again)).rejects.toMatchObject({ code: 'FAILED', details: { code: 'TOO_DEEP' } })
       expect(await app.listRuns({ workflow: again }).counts()).toMatchObject({ failed: 17 })
@@ -114,9 +114,9 @@ describe('a map', () => {
   )
 
   it('paces large inputs, and fails if the results do not fit', () => {
-    const twice = workflow('twice', { shards }, (_, text: string) => text + text)
+    const twice = graph('twice', { shards }, (_, text: string) => text + text)
     const texts = upTo(4).map(() => 'x'.repeat(100_000))
-    const flow = workflow(
+    const flow = graph(
       'flow',
       { shards },
       (w, collect: boolean) => void (collect ? w.map(twice, texts) : w.map(twice, texts, { collect })),
@@ -130,8 +130,8 @@ describe('a map', () => {
   })
 
   it('writes no more rows and bytes per item for a long list than for a short one', () => {
-    const echo = workflow('echo', { shards }, (_, n: number) => n)
-    const flow = workflow('flow', { shards }, (w, count: number) => w.map(echo, w.run(range, count)))
+    const echo = graph('echo', { shards }, (_, n: number) => n)
+    const flow = graph('flow', { shards }, (w, count: number) => w.map(echo, w.run(range, count)))
     return scenario({ modules: [flow, echo, range] }, async ({ app, cluster }) => {
       const costPerItem = async (count: number) => {
         const run = await app.start(flow, count)
@@ -150,9 +150,7 @@ describe('a map', () => {
 describe('a loop', () => {
   it('waits between rounds, fails at maxRounds, and continues from there when retried', () => {
     const round = fn('round', { shards }, (_, n: number) => (n === 0 ? { done: 'liftoff' } : { next: n - 1 }))
-    const flow = workflow('flow', { shards }, (w, n: number) =>
-      loop<string>(w, round, n, { delay: '1s', maxRounds: 3 }),
-    )
+    const flow = graph('flow', { shards }, (w, n: number) => loop<string>(w, round, n, { delay: '1s', maxRounds: 3 }))
     return scenario({ modules: [flow, round] }, async ({ app }) => {
       const run = await app.start(flow, 4)
       expect(await errorOf(run.result())).toMatch(/not done after 3 rounds/)

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
-import { type App, consumer, entity, type Run, task, workflow } from '../../../../src/app/index.js'
+import { type App, consumer, entity, graph, type Run, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { recordBlockedJob } from '../../../../src/app/runtime/drivers/runs/blocked-jobs.js'
 import { readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
@@ -9,7 +9,7 @@ import { errorOf, List, scenario, upTo } from '../entities/fixtures.js'
 
 /** How long the task sleeps, or that it kills its process. */
 type Work = number | 'crash'
-const jobs = workflow('jobs', { shards: 1 }, (w, work: Work) =>
+const jobs = graph('jobs', { shards: 1 }, (w, work: Work) =>
   w.run(
     task('work', (_, _work: Work) => {}),
     work,
@@ -294,7 +294,7 @@ describe('the record of a failed task', () => {
     }))
 
   it('is only in the history once the run holds too many', () => {
-    const wide = workflow('wide', { shards: 1 }, (w) => void upTo(40).map(() => w.run(failing)))
+    const wide = graph('wide', { shards: 1 }, (w) => void upTo(40).map(() => w.run(failing)))
     return scenario({ modules: [wide, failing] }, async ({ app, cluster }) => {
       const run = await app.start(wide)
       await cluster.clock.sleep(1_000)

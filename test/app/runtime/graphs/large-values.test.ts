@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { check, fn, NonRetryableError, type StepOutcome, task, workflow } from '../../../../src/app/index.js'
+import { check, fn, graph, NonRetryableError, type StepOutcome, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 import { Account } from './fixtures.js'
@@ -8,14 +8,14 @@ import { digest, digestOf, KiB, MiB, produce, textOf, valueRows } from './large-
 
 const LARGE = 300 * KiB
 const limits = { timerIndexPeriodMs: 1_000 }
-const make = workflow('make', { shards: 1 }, (w, length: number) => w.run(produce, length, length))
-const measure = workflow('measure', { shards: 1 }, (w, input: unknown) => w.run(digest, input))
+const make = graph('make', { shards: 1 }, (w, length: number) => w.run(produce, length, length))
+const measure = graph('measure', { shards: 1 }, (w, input: unknown) => w.run(digest, input))
 
 describe('a large result', () => {
   it.each([256 * KiB - 22, 256 * KiB - 21, 256 * KiB, 2 * MiB])(
     'of %i characters passes through a child to a task',
     (length) => {
-      const parent = workflow('parent', (w) => w.run(digest, 'first', w.child(make, length)))
+      const parent = graph('parent', (w) => w.run(digest, 'first', w.child(make, length)))
       return scenario({ modules: [parent, make, produce, digest] }, async ({ app }) => {
         expect(await app.invoke(parent)).toBe(digestOf(['first', textOf(length, length)]))
       })
@@ -34,7 +34,7 @@ describe('a large result', () => {
   })
 
   it('can be the input of a child', () => {
-    const parent = workflow('parent', (w) => w.child(measure, w.run(produce, LARGE)))
+    const parent = graph('parent', (w) => w.child(measure, w.run(produce, LARGE)))
     return scenario({ modules: [parent, measure, produce, digest] }, async ({ app }) => {
       expect(await app.invoke(parent)).toBe(digestOf([textOf(LARGE)]))
     })
@@ -43,7 +43,7 @@ describe('a large result', () => {
   it('can be the list of a map', () => {
     const items = [textOf(LARGE), null, ...upTo(3).map((at) => textOf(50 * KiB, at))]
     const list = task('list', () => items)
-    const parent = workflow('parent', (w) => w.map(measure, w.run(list)))
+    const parent = graph('parent', (w) => w.map(measure, w.run(list)))
     return scenario({ modules: [parent, measure, list, digest] }, async ({ app }) => {
       expect(await app.invoke(parent)).toEqual(items.map((item) => digestOf([item])))
     })
@@ -53,7 +53,7 @@ describe('a large result', () => {
     const undone: string[] = []
     const undo = task('undo', (_, outcome: StepOutcome<string>) => void undone.push(digestOf(outcome)))
     const fail = task('fail', (_, _text: string) => Promise.reject(new NonRetryableError('no')))
-    const saga = workflow('saga', { onFailure: 'fail' }, (w) => {
+    const saga = graph('saga', { onFailure: 'fail' }, (w) => {
       const text = w.run(produce, LARGE)
       w.compensate(text).run(undo)
       w.run(fail, text)
@@ -65,7 +65,7 @@ describe('a large result', () => {
   })
 
   it('fails a command that would have to carry it', () => {
-    const paying = workflow('paying', (w) => w.call(Account, 'a').add(w.run(produce, LARGE) as never))
+    const paying = graph('paying', (w) => w.call(Account, 'a').add(w.run(produce, LARGE) as never))
     return scenario({ modules: [paying, produce, Account] }, async ({ app }) => {
       expect(await errorOf(app.invoke(paying))).toMatch(/TOO_LARGE: an argument of account.add takes 307205 bytes/)
     })
@@ -83,7 +83,7 @@ describe('results that are too large together', () => {
     ['children', 'child'],
   ])('can come from %s', (_, kind) => {
     const lengths = upTo(6).map((at) => 200 * KiB + at)
-    const wide = workflow('wide', (w) =>
+    const wide = graph('wide', (w) =>
       w.run(
         digest,
         ...lengths.map((length) => (kind === 'run' ? w.run(produce, length, length) : w.child(make, length))),
@@ -99,8 +99,8 @@ describe('results that are too large together', () => {
     ['two that exceed a message', [150 * KiB, 151 * KiB]],
     ['small and large ones', [10, LARGE, 20, MiB]],
   ])('are collected by the map of a child: %s', (_, lengths) => {
-    const all = workflow('all', (w) => w.map(make, lengths))
-    const parent = workflow('parent', (w) => w.child(all, undefined))
+    const all = graph('all', (w) => w.map(make, lengths))
+    const parent = graph('parent', (w) => w.child(all, undefined))
     return scenario({ modules: [parent, all, make, produce] }, async ({ app }) => {
       expect(digestOf(await app.invoke(parent))).toBe(digestOf(lengths.map((length) => textOf(length, length))))
     })
@@ -108,7 +108,7 @@ describe('results that are too large together', () => {
 
   it('can go from one map to the next', () => {
     const lengths = [10, LARGE, 200 * KiB]
-    const parent = workflow('parent', (w) => w.map(measure, w.map(make, lengths)))
+    const parent = graph('parent', (w) => w.map(measure, w.map(make, lengths)))
     return scenario({ modules: [parent, make, measure, produce, digest] }, async ({ app }) => {
       expect(await app.invoke(parent)).toEqual(lengths.map((length) => digestOf([textOf(length, length)])))
     })
@@ -117,7 +117,7 @@ describe('results that are too large together', () => {
 
 describe('a large input', () => {
   const input = z.object({ text: z.string(), copies: z.number().default(2) })
-  const split = workflow('split', { input }, (w, { text, copies }) =>
+  const split = graph('split', { input }, (w, { text, copies }) =>
     w.run(digest, ...upTo(copies).map((at) => text.slice(at))),
   )
   const modules = [split, digest]
@@ -139,7 +139,7 @@ describe('a large input', () => {
 
 describe('data that looks like a reference', () => {
   const echo = fn('echo', (_, value: unknown) => value)
-  const waiting = workflow('waiting', (w) => w.waitForSignal('data'))
+  const waiting = graph('waiting', (w) => w.waitForSignal('data'))
 
   it('is returned unchanged as an input or result', () =>
     scenario({ modules: [echo, make, produce] }, async ({ app }) => {
@@ -160,8 +160,8 @@ describe('data that looks like a reference', () => {
 })
 
 describe('the large values of a run', () => {
-  const brief = workflow('brief', { shards: 1, retention: '1s' }, (w) => w.run(produce, LARGE))
-  const parent = workflow('parent', { shards: 2, retention: '2s' }, (w) =>
+  const brief = graph('brief', { shards: 1, retention: '1s' }, (w) => w.run(produce, LARGE))
+  const parent = graph('parent', { shards: 2, retention: '2s' }, (w) =>
     w.run(digest, w.child(brief, undefined), w.waitForSignal('go')),
   )
   const modules = [parent, brief, produce, digest]

@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest'
 import {
   type App,
   fn,
+  type GraphBuilder,
+  type GraphOptions,
+  graph,
   NonRetryableError,
   type StepOutcome,
   type TaskContext,
   type TaskOptions,
   task,
-  type WorkflowBuilder,
-  type WorkflowOptions,
-  workflow,
 } from '../../../../src/app/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
@@ -32,13 +32,13 @@ interface Bank {
 interface Script {
   readonly charge?: TaskOptions
   readonly refund?: TaskOptions
-  readonly flow?: WorkflowOptions
+  readonly flow?: GraphOptions
   /** What the charge does before it takes effect. By default, it takes six seconds. */
   readonly before?: (ctx: TaskContext, sleep: (ms: number) => Promise<void>) => Promise<unknown>
   readonly after?: () => void
   readonly refundMs?: number
   /** Adds a step beside the charge. */
-  readonly sibling?: (w: WorkflowBuilder) => void
+  readonly sibling?: (w: GraphBuilder) => void
 }
 
 const decline = task('decline', () => Promise.reject(new NonRetryableError('declined')))
@@ -61,30 +61,28 @@ function withBank(script: Script, body: (bank: Bank) => Promise<void>) {
     ledger.push(`refund ${status}`)
     refundKeys.push(ctx.idempotencyKey)
   })
-  const checkout = workflow('checkout', { shards, onFailure: 'fail', ...script.flow }, (w) => {
+  const checkout = graph('checkout', { shards, onFailure: 'fail', ...script.flow }, (w) => {
     const paid = w.run(charge)
     w.compensate(paid).run(refund)
     sibling?.(w)
     return paid
   })
-  const order = workflow('order', { shards, onFailure: 'fail' }, (w) => {
+  const order = graph('order', { shards, onFailure: 'fail' }, (w) => {
     const reserved = w.call(Account, 'stock').add(1)
     w.compensate(reserved).call(Account, 'stock').add(-1)
     return w.after(reserved).child(checkout, undefined)
   })
   // In these workflows, the refund is up to a run above the one that charges.
-  const pay = workflow('pay', { shards }, (w) => w.run(charge))
-  const nested = workflow('nested', { shards }, (w) => w.child(pay, undefined))
-  const round = workflow('round', { shards }, (w) => w.run(finish, w.run(charge)))
-  const item = workflow('item', { shards }, (w, id: string) => void (id === 'late' && w.run(charge)))
-  const undo = workflow('undo', { shards }, (w, id: string) => w.call(Account, id).add(1))
+  const pay = graph('pay', { shards }, (w) => w.run(charge))
+  const nested = graph('nested', { shards }, (w) => w.child(pay, undefined))
+  const round = graph('round', { shards }, (w) => w.run(finish, w.run(charge)))
+  const item = graph('item', { shards }, (w, id: string) => void (id === 'late' && w.run(charge)))
+  const undo = graph('undo', { shards }, (w, id: string) => w.call(Account, id).add(1))
   const parents = [
-    workflow('of-child', { shards }, (w) => w.compensate(w.child(pay, undefined)).run(refund)),
-    workflow('of-grandchild', { shards }, (w) => w.compensate(w.child(nested, undefined)).run(refund)),
-    workflow('of-loop', { shards }, (w) => w.compensate(loop<string>(w, round, undefined)).run(refund)),
-    workflow('of-map', { shards }, (w) =>
-      w.compensate(w.map(item, ['early', 'late']), { onUnknown: 'run' }).each(undo),
-    ),
+    graph('of-child', { shards }, (w) => w.compensate(w.child(pay, undefined)).run(refund)),
+    graph('of-grandchild', { shards }, (w) => w.compensate(w.child(nested, undefined)).run(refund)),
+    graph('of-loop', { shards }, (w) => w.compensate(loop<string>(w, round, undefined)).run(refund)),
+    graph('of-map', { shards }, (w) => w.compensate(w.map(item, ['early', 'late']), { onUnknown: 'run' }).each(undo)),
   ]
   const modules = [checkout, order, refund, decline, finish, Account, pay, nested, round, item, undo, ...parents]
   return scenario({ modules }, ({ app, cluster, hosts }) => {
@@ -103,7 +101,7 @@ describe('a handler that is still running', () => {
   const reset = () => {
     throw new Error('connection reset')
   }
-  const failLater = (w: WorkflowBuilder) => void w.after(w.sleep('1s')).run(decline)
+  const failLater = (w: GraphBuilder) => void w.after(w.sleep('1s')).run(decline)
 
   it.each<[string, Script, string, string]>([
     ['its timeout', { charge: timeout }, 'no error', 'charge'],

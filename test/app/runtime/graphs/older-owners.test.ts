@@ -1,13 +1,13 @@
 // A host of release 0.2.0 takes a shard back if no newer host is alive. It must refuse the runs that one has written.
 import { describe, expect, it } from 'vitest'
-import { workflow } from '../../../../src/app/index.js'
+import { graph } from '../../../../src/app/index.js'
 import type { Snapshot } from '../../../../src/app/model/entity/rows.js'
 import { decode } from '../../../../src/app/model/entity/values.js'
 import { rowsNewestFirst } from '../../../../src/app/runtime/base/log.js'
 import { type Fixture, scenario } from '../entities/fixtures.js'
 
 const OLD_VERSION = 2
-const flow = workflow('flow', { shards: 1 }, (w) => w.waitForSignal('go'))
+const flow = graph('flow', { shards: 1 }, (w) => w.waitForSignal('go'))
 const oldFlow = { ...flow, schemaVersion: OLD_VERSION }
 
 /** Returns the versions of the run's stored snapshots, newest first. Release 0.2.0 refuses it if the first is above 2. */

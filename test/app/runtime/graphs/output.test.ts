@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { check, type OutputEvent, type Run, type TaskContext, task, workflow } from '../../../../src/app/index.js'
+import { check, graph, type OutputEvent, type Run, type TaskContext, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
@@ -14,9 +14,9 @@ function withChat(handler: Handler, body: (fixture: ChatFixture) => Promise<void
   let clock: SimulatedCluster['clock']
   const options = { maxAttempts: 2, backoff: { initial: 100 } }
   const answer = task('answer', options, (ctx, _?: unknown) => handler(ctx, (ms) => clock.sleep(ms)))
-  const chat = workflow('chat', { shards: 1, retention: '1m' }, (w) => w.run(answer, w.rerunInput('again')))
-  const team = workflow('team', { shards: 1 }, (w) => w.map(chat, [undefined, undefined]))
-  const lead = workflow('lead', { shards: 1 }, (w) => w.child(team, undefined))
+  const chat = graph('chat', { shards: 1, retention: '1m' }, (w) => w.run(answer, w.rerunInput('again')))
+  const team = graph('team', { shards: 1 }, (w) => w.map(chat, [undefined, undefined]))
+  const lead = graph('lead', { shards: 1 }, (w) => w.child(team, undefined))
   return scenario({ modules: [chat, team, lead], limits }, async (fixture) => {
     const { cluster, app } = fixture
     clock = cluster.clock

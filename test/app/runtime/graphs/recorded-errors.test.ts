@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { consumer, entity, fn, task, workflow } from '../../../../src/app/index.js'
+import { consumer, entity, fn, graph, task } from '../../../../src/app/index.js'
 import { messageOf } from '../../../../src/app/model/entity/outcome.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
 import { describeFailure, failureLines } from '../../../../src/app/model/workflow/failure.js'
@@ -57,7 +57,7 @@ describe.each<[string, () => unknown, string]>([
 describe('the members of an AggregateError', () => {
   it('are kept for a task, its catch and a function', () => {
     const any = task('any', { maxAttempts: 1 }, fail)
-    const flow = workflow('flow', { shards }, (w) => w.catch(w.run(any)))
+    const flow = graph('flow', { shards }, (w) => w.catch(w.run(any)))
     const failing = fn('failing', { shards }, fail)
     return scenario({ modules: [any, flow, failing] }, async ({ app }) => {
       const run = await app.start(flow)
@@ -98,7 +98,7 @@ it.each(['status', 'statusCode'])('w.catch gets the %s of an HTTP error, also fr
   const request = fn('request', { shards, maxAttempts: 1 }, () => {
     throw Object.assign(new Error('Request failed'), { [property]: 429 })
   })
-  const parent = workflow('parent', { shards }, (w) => w.catch(w.child(request, undefined)))
+  const parent = graph('parent', { shards }, (w) => w.catch(w.child(request, undefined)))
   return scenario({ modules: [request, parent] }, async ({ app }) => {
     expect(await app.invoke(parent)).toMatchObject({ message: 'Request failed', status: 429 })
   })

@@ -1,15 +1,15 @@
 /** Minimal regression tests for bugs in starting runs and in queuing their tasks. */
 import { describe, expect, it } from 'vitest'
-import { entity, task, workflow } from '../../../../src/app/index.js'
+import { entity, graph, task } from '../../../../src/app/index.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 
 const text = task('text', (_, length: number) => 'x'.repeat(length))
 const count = task('count', (_, ...texts: string[]) => texts.length)
-const one = workflow('one', { shards: 1 }, (w, length: number) => w.run(text, length))
+const one = graph('one', { shards: 1 }, (w, length: number) => w.run(text, length))
 
 describe('starting a run', () => {
   it('stores the original input even if the workflow function mutates it', () => {
-    const drains = workflow('drains', { shards: 1 }, (w, texts: string[]) => w.run(count, ...texts.splice(0)))
+    const drains = graph('drains', { shards: 1 }, (w, texts: string[]) => w.run(count, ...texts.splice(0)))
     return scenario({ modules: [drains, count] }, async ({ app }) => {
       const run = await app.start(drains, ['x'], { id: 'a' })
       expect(await errorOf(app.start(drains, ['y', 'z'], { id: 'a' }))).toMatch(/^ALREADY_STARTED/)
@@ -32,7 +32,7 @@ describe('starting a run', () => {
   })
 
   it('is rejected if a task takes one result more often than fits into a message', () => {
-    const repeats = workflow('repeats', { shards: 1 }, (w, times: number) =>
+    const repeats = graph('repeats', { shards: 1 }, (w, times: number) =>
       w.run(count, ...Array(times).fill(w.run(text, 500_000))),
     )
     return scenario({ modules: [repeats, text] }, async ({ app, cluster }) => {
@@ -61,7 +61,7 @@ describe('a task queue', () => {
     }))
 
   it('yields to the event loop while encoding a large value for many tasks', () => {
-    const fans = workflow('fans', { shards: 1 }, (w) => {
+    const fans = graph('fans', { shards: 1 }, (w) => {
       // A larger value would be stored apart, and the jobs would carry only a reference.
       const large = w.run(text, 150_000)
       for (const _ of upTo(48)) w.run(count, large)

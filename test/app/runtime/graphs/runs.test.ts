@@ -2,14 +2,14 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it } from 'vitest'
 import {
   type App,
   entity,
+  type GraphBuilder,
+  graph,
   NonRetryableError,
   type Ref,
   type Run,
   SkipBranch,
   task,
   toMermaid,
-  type WorkflowBuilder,
-  workflow,
 } from '../../../../src/app/index.js'
 import { checkGraph, type NodeSpec } from '../../../../src/app/model/workflow/graph.js'
 import { toSvg } from '../../../../src/platform/console/drawing.js'
@@ -23,9 +23,9 @@ const positive = task('positive', (_, n: number) => {
   if (n < 0) throw new NonRetryableError(`${n} is negative`)
   return n
 })
-const chain = workflow('chain', { shards: 2 }, (w, n: number) => w.run(double, w.run(positive, w.run(double, n))))
-const waits = workflow('waits', { shards: 2 }, (w) => w.run(positive, w.waitForSignal<number>('n', { timeout: '20s' })))
-const texts = workflow('texts', { shards: 1 }, (w, lengths: number[]) => void lengths.map((n) => w.run(text, n)))
+const chain = graph('chain', { shards: 2 }, (w, n: number) => w.run(double, w.run(positive, w.run(double, n))))
+const waits = graph('waits', { shards: 2 }, (w) => w.run(positive, w.waitForSignal<number>('n', { timeout: '20s' })))
+const texts = graph('texts', { shards: 1 }, (w, lengths: number[]) => void lengths.map((n) => w.run(text, n)))
 const runs = [double, text, positive, chain, waits, texts]
 
 const all = <T>(items: AsyncIterable<T>) => take(Number.POSITIVE_INFINITY, items)
@@ -34,7 +34,7 @@ const statuses = async (run: Run) => (await run.graph()).nodes.map(({ name, stat
 describe('a run', () => {
   it('accepts durations in milliseconds or as strings, and never takes its input for options', () => {
     const echo = task('echo', { timeout: 1_000 }, (_, input: { id: string }) => input)
-    const flow = workflow('flow', { retention: 60_000 }, (w, input: { id: string }) =>
+    const flow = graph('flow', { retention: 60_000 }, (w, input: { id: string }) =>
       w.after(w.sleep(500), w.optional(w.waitForSignal('never', { timeout: 200 }))).run(echo, input),
     )
     return scenario({ modules: [flow, echo] }, async ({ app }) => {
@@ -65,7 +65,7 @@ describe('a run', () => {
     }))
 
   it('type-checks the values passed between tasks', () => {
-    const typed = workflow('typed', (w, n: number) => {
+    const typed = graph('typed', (w, n: number) => {
       // @ts-expect-error a string is not a number
       w.run(double, w.run(text, n))
       // @ts-expect-error it may be undefined
@@ -84,7 +84,7 @@ describe('a run', () => {
     const flaky = task('flaky', { maxAttempts: 4 }, ({ idempotencyKey, attempt }) => {
       if (keys.push(idempotencyKey) < 5) throw new Error(`down at attempt ${attempt}`, { cause: { status: 503 } })
     })
-    const flow = workflow('flow', (w) => w.run(flaky))
+    const flow = graph('flow', (w) => w.run(flaky))
     return scenario({ modules: [flaky, flow] }, async ({ app }) => {
       const run = await app.start(flow)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky .* down at attempt 4 \({"status":503}\)/)
@@ -146,7 +146,7 @@ describe('a run', () => {
     }))
 
   it('starts a timer when its dependencies have finished', () => {
-    const flow = workflow('flow', (w) => w.after(w.after(w.waitForSignal('go')).sleep('3s')).run(double, 1))
+    const flow = graph('flow', (w) => w.after(w.after(w.waitForSignal('go')).sleep('3s')).run(double, 1))
     return scenario({ modules: [flow, double] }, async ({ app, cluster }) => {
       const run = await app.start(flow)
       await cluster.clock.sleep(4_000)
@@ -174,7 +174,7 @@ describe('a run', () => {
   })
 
   it('is deleted after its retention even if it is evicted immediately', () => {
-    const flow = workflow('flow', { retention: '1s', shards: 1 }, (w) => w.run(text, 5_000))
+    const flow = graph('flow', { retention: '1s', shards: 1 }, (w) => w.run(text, 5_000))
     return scenario(
       { modules: [flow, text], limits: { timerIndexPeriodMs: 1_000, recentCallsMs: 0.2 } },
       async ({ app, cluster }) => {
@@ -186,7 +186,7 @@ describe('a run', () => {
   })
 
   it('is deleted after its retention however long its history, which frees its id', () => {
-    const flow = workflow('flow', { retention: '5s', shards: 1 }, (w, n: number) => w.run(double, n))
+    const flow = graph('flow', { retention: '5s', shards: 1 }, (w, n: number) => w.run(double, n))
     return scenario({ modules: [flow, double], limits: { timerIndexPeriodMs: 1_000 } }, async ({ app, cluster }) => {
       const [short, long] = [await app.start(flow, 1, { id: 'short' }), await app.start(flow, 1, { id: 'long' })]
       await Promise.all([...upTo(1_000).map(() => long.retry()), errorOf(app.getRun(flow, 'absent').retry())])
@@ -278,14 +278,14 @@ describe('many runs', () => {
 describe('bad input', () => {
   it('names an unknown option and lists the valid ones', () => {
     expect(() => task('t', { retries: 1 } as never, () => {})).toThrow(/"retries".*timeout, maxAttempts, concurrency/)
-    expect(() => workflow('w', { ttl: '1d' } as never, () => {})).toThrow(/"ttl".*retention/)
+    expect(() => graph('w', { ttl: '1d' } as never, () => {})).toThrow(/"ttl".*retention/)
   })
 
   it('rejects an invalid graph with a specific message, and stores nothing', () =>
     scenario({ modules: runs }, async ({ app }) => {
       const any = task('any', (_, ..._args: unknown[]) => {})
       let foreign: unknown
-      const cases: [(w: WorkflowBuilder) => unknown, RegExp][] = [
+      const cases: [(w: GraphBuilder) => unknown, RegExp][] = [
         [
           (w) => {
             foreign = w.rerunInput('fix')
@@ -301,7 +301,7 @@ describe('bad input', () => {
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
         [(w) => w.sleep('soon' as never), /w.sleep is "soon"/],
       ]
-      for (const [build, message] of cases) expect(await errorOf(app.start(workflow('chain', build)))).toMatch(message)
+      for (const [build, message] of cases) expect(await errorOf(app.start(graph('chain', build)))).toMatch(message)
       expect(await all(app.listRuns({ workflow: chain }))).toEqual([])
     }))
 

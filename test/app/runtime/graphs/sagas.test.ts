@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { NonRetryableError, type StepError, type StepOutcome, task, workflow } from '../../../../src/app/index.js'
+import { graph, NonRetryableError, type StepError, type StepOutcome, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, scenario, suspend, take } from '../entities/fixtures.js'
@@ -21,7 +21,7 @@ function checkoutFixture() {
   const refund = task('refund', (ctx, label: string, outcome: StepOutcome<string>) => {
     if (ctx.compensates === world.key) world.log.push(`${label} ${outcome.status}`)
   })
-  const checkout = workflow('checkout', { shards: 1, onFailure: 'fail', runTimeout: '8s' }, (w, script: string) => {
+  const checkout = graph('checkout', { shards: 1, onFailure: 'fail', runTimeout: '8s' }, (w, script: string) => {
     const paid = w.run(charge, script)
     w.compensate(paid).run(refund, 'refund')
     return w.after(paid).waitForSignal('shipped')
@@ -30,7 +30,7 @@ function checkoutFixture() {
 }
 
 describe('a signal that times out after a step with a compensation', () => {
-  const flow = workflow('flow', { shards: 1 }, (w, options: object) => {
+  const flow = graph('flow', { shards: 1 }, (w, options: object) => {
     const paid = w.call(Account, 'a').add(5)
     w.compensate(paid).call(Account, 'a').add(-5)
     w.after(paid).waitForSignal('confirm', options)
@@ -96,7 +96,7 @@ describe('a compensation', () => {
   })
 
   it('runs in reverse order, skips a rejected command, and makes the run stuck if it fails', () => {
-    const flow = workflow('flow', { shards: 1 }, (w) => {
+    const flow = graph('flow', { shards: 1 }, (w) => {
       for (const [id, amount] of [
         ['a', 1],
         ['b', 2],
@@ -119,7 +119,7 @@ describe('a compensation', () => {
   })
 
   it('keeps the amount that its step has used from being overridden', () => {
-    const flow = workflow('flow', { shards: 1 }, (w) => {
+    const flow = graph('flow', { shards: 1 }, (w) => {
       const amount = w.waitForSignal<number>('amount')
       const paid = w.call(Account, 'charged').add(amount)
       w.compensate(paid).call(Account, 'refunded').add(amount)
@@ -136,8 +136,8 @@ describe('a compensation', () => {
   })
 
   it('keeps the completed items of its map from being overridden', () => {
-    const add = workflow('add', { shards: 1, onFailure: 'fail' }, (w, n: number) => w.call(Account, 'a').add(n))
-    const flow = workflow('flow', { shards: 1 }, (w) =>
+    const add = graph('add', { shards: 1, onFailure: 'fail' }, (w, n: number) => w.call(Account, 'a').add(n))
+    const flow = graph('flow', { shards: 1 }, (w) =>
       w.compensate(w.map(add, w.waitForSignal<number[]>('list'))).each(add),
     )
     return scenario({ modules: [flow, add, Account] }, async ({ app }) => {
@@ -152,7 +152,7 @@ describe('a compensation', () => {
   })
 
   it('needs no room in the run for its result', () => {
-    const flow = workflow('flow', { shards: 1, onFailure: 'fail' }, (w) => {
+    const flow = graph('flow', { shards: 1, onFailure: 'fail' }, (w) => {
       const large = w.call(Account, 'a').statement(520_000)
       w.compensate(large).call(Account, 'a').statement(5_000)
       w.after(large).call(Account, 'a').statement(5_000)
@@ -164,7 +164,7 @@ describe('a compensation', () => {
 
   it.each(['retry', 'complete'] as const)('leaves a failed run, which rejects %s as finished', (repair) => {
     const step = task('step', { maxAttempts: 1 }, () => Promise.reject(new Error('declined')))
-    const flow = workflow('flow', { shards: 1, onFailure: 'fail' }, (w) => w.run(step))
+    const flow = graph('flow', { shards: 1, onFailure: 'fail' }, (w) => w.run(step))
     return scenario({ modules: [flow, step] }, async ({ app }) => {
       const run = await app.start(flow)
       expect(await errorOf(run.result())).toMatch(/^FAILED/)
@@ -174,7 +174,7 @@ describe('a compensation', () => {
 
   it('keeps its step from being rerun', () => {
     const step = task('step', (_, _input: unknown) => {})
-    const flow = workflow('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.rerunInput('again'))).run(step))
+    const flow = graph('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.rerunInput('again'))).run(step))
     return scenario({ modules: [flow, step] }, async ({ app }) => {
       const run = await app.start(flow)
       await run.result()
@@ -185,7 +185,7 @@ describe('a compensation', () => {
 })
 
 describe('a command step', () => {
-  const pay = workflow('pay', { shards: 1, retention: '1s' }, (w, amount: number) => w.call(Account, 'a').add(amount))
+  const pay = graph('pay', { shards: 1, retention: '1s' }, (w, amount: number) => w.call(Account, 'a').add(amount))
   const limits = { timerIndexPeriodMs: 1_000 }
   const receipts = ({ db }: SimulatedCluster) =>
     take(9, db.scan({ prefix: keys.index(['test', 'account', 0], 'receipts') }))
@@ -242,7 +242,7 @@ describe('a command step', () => {
     }))
 
   it('is not repeated if its reply is too large', () => {
-    const flow = workflow('flow', { shards: 1 }, (w) => w.call(Account, 'a').statement(600_000))
+    const flow = graph('flow', { shards: 1 }, (w) => w.call(Account, 'a').statement(600_000))
     return scenario({ modules: [flow, Account] }, async ({ app }) => {
       const run = await app.start(flow)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE/)
@@ -257,7 +257,7 @@ describe('a command step', () => {
       'explain',
       (_, balance?: number, error?: StepError) => balance ?? `${error?.step} ${error?.code}`,
     )
-    const flow = workflow('flow', { shards: 1, onFailure: 'fail' }, (w, amount: number) => {
+    const flow = graph('flow', { shards: 1, onFailure: 'fail' }, (w, amount: number) => {
       const paid = w.call(Account, 'a').add(amount)
       return w.run(explain, w.optional(paid), w.optional(w.catch(paid)))
     })

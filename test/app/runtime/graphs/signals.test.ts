@@ -1,10 +1,10 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { entity, workflow } from '../../../../src/app/index.js'
+import { entity, graph } from '../../../../src/app/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 import { statusesOf } from './fixtures.js'
 
-const review = workflow('review', { shards: 1, signals: { stars: z.number() } }, (w) =>
+const review = graph('review', { shards: 1, signals: { stars: z.number() } }, (w) =>
   w.after(w.sleep('2s')).waitForSignal('stars', { timeout: '1s' }),
 )
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fn, task, workflow } from '../../../../src/app/index.js'
+import { fn, graph, task } from '../../../../src/app/index.js'
 import { type Commit, keys as rowKeys } from '../../../../src/app/model/entity/rows.js'
 import type { Holdfast } from '../../../../src/client/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
@@ -11,7 +11,7 @@ describe('ctx.idempotencyKey', () => {
   const keys: string[] = []
   const charge = task('charge', ({ idempotencyKey }) => keys.push(idempotencyKey))
   const refund = task('refund', ({ idempotencyKey, compensates }) => keys.push(compensates!, idempotencyKey))
-  const flow = workflow('flow', { shards }, (w) => {
+  const flow = graph('flow', { shards }, (w) => {
     w.compensate(w.run(charge)).run(refund)
     return w.waitForSignal('never')
   })
@@ -40,7 +40,7 @@ describe('ctx.idempotencyKey', () => {
     const pay = fn('pay', { shards }, ({ idempotencyKey }) => {
       if (keys.push(idempotencyKey) < 3) throw new Error('connection reset')
     })
-    const payAll = workflow('pay-all', { shards }, (w) => w.map(pay, [undefined]))
+    const payAll = graph('pay-all', { shards }, (w) => w.map(pay, [undefined]))
     return scenario({ modules: [pay, payAll] }, async ({ app }) => {
       const run = await app.start(payAll)
       while ((await errorOf(run.result())).startsWith('STUCK')) await run.retry()

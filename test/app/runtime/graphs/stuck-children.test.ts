@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import {
-  durable,
+  graph,
   NonRetryableError,
   type Run,
   type RunStatus,
@@ -26,21 +26,21 @@ function fixture() {
   const doomed = task('doomed', () => {
     throw new NonRetryableError('declined')
   })
-  const leaf = workflow('leaf', ONE_SHARD, (w, _: unknown) => w.run(fragile))
-  const badUndo = workflow('bad-undo', { ...ONE_SHARD, onFailure: 'fail' }, (w, _: unknown) => {
+  const leaf = graph('leaf', ONE_SHARD, (w, _: unknown) => w.run(fragile))
+  const badUndo = graph('bad-undo', { ...ONE_SHARD, onFailure: 'fail' }, (w, _: unknown) => {
     const booked = w.call(Account, 'seats').add(1)
     w.compensate(booked).run(fragile)
     return w.after(booked).run(doomed)
   })
-  const unsure = workflow('unsure', { ...ONE_SHARD, onFailure: 'fail' }, (w, _: unknown) => {
+  const unsure = graph('unsure', { ...ONE_SHARD, onFailure: 'fail' }, (w, _: unknown) => {
     w.compensate(w.run(flaky)).call(Account, 'seats').add(1)
   })
   const flaky = task('flaky', { maxAttempts: 1 }, () => {
     throw new Error('connection reset')
   })
   const leaves: Record<string, Workflow<unknown>> = { leaf, badUndo, unsure }
-  const middle = workflow('middle', ONE_SHARD, (w, name: string) => w.child(leaves[name]!, 0))
-  const top = workflow('top', { ...ONE_SHARD, runTimeout: '60s' }, (w, [shape, name]: [string, string]) => {
+  const middle = graph('middle', ONE_SHARD, (w, name: string) => w.child(leaves[name]!, 0))
+  const top = graph('top', { ...ONE_SHARD, runTimeout: '60s' }, (w, [shape, name]: [string, string]) => {
     const paid = w.call(Account, 'paid').add(5)
     w.compensate(paid).call(Account, 'paid').add(-5)
     const [next, child] = [w.after(paid), leaves[name]!]
@@ -136,7 +136,7 @@ describe('a run with a stuck descendant', () => {
 
   it('behaves the same if it is a durable function', () => {
     const { world, badUndo, modules } = fixture()
-    const order = durable('order', ONE_SHARD, async (ctx) => {
+    const order = workflow('order', ONE_SHARD, async (ctx) => {
       await ctx
         .call(Account, 'paid')
         .add(5)
@@ -156,8 +156,8 @@ describe('a run with a stuck descendant', () => {
   })
 
   it('can be cancelled before its child has started, and leaves no child running', () => {
-    const waiting = workflow('waiting', ONE_SHARD, (w, _: unknown) => w.waitForSignal('never'))
-    const parent = workflow('parent', ONE_SHARD, (w) => w.child(waiting, 0))
+    const waiting = graph('waiting', ONE_SHARD, (w, _: unknown) => w.waitForSignal('never'))
+    const parent = graph('parent', ONE_SHARD, (w) => w.child(waiting, 0))
     return scenario({ modules: [parent] }, async ({ app, cluster }) => {
       const run = await app.start(parent)
       await cluster.clock.sleep(1_000)

@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest'
 import {
   type App,
   fn,
+  type GraphBuilder,
+  graph,
   NonRetryableError,
   type Ref,
   type Run,
   task,
-  type WorkflowBuilder,
-  workflow,
 } from '../../../../src/app/index.js'
 import type { CompensationOptions } from '../../../../src/app/model/workflow/builder-types.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
@@ -18,7 +18,7 @@ const UNDECIDED = /^STUCK.*may have taken effect/
 const charge = task('charge', { maxAttempts: 1 }, () => Promise.reject(new Error('connection reset')))
 
 describe('a command that compensates', () => {
-  const flow = workflow('flow', { shards, onFailure: 'fail' }, (w, options: CompensationOptions | null) =>
+  const flow = graph('flow', { shards, onFailure: 'fail' }, (w, options: CompensationOptions | null) =>
     (options ? w.compensate(w.run(charge), options) : w.compensate(w.run(charge))).call(Account, 'a').add(5),
   )
 
@@ -66,7 +66,7 @@ describe('a command that compensates', () => {
     }))
 
   it('does not refund a rejected command that was completed manually', () => {
-    const pay = workflow('pay', { shards }, (w) => {
+    const pay = graph('pay', { shards }, (w) => {
       w.compensate(w.call(Account, 'a').add(-5)).call(Account, 'a').add(5)
       return w.waitForSignal('never')
     })
@@ -85,10 +85,10 @@ describe('unfinished work of children that have no compensations', () => {
     await app.entity(Account, id).add(1)
     if (id === 'b') throw new Error('connection reset')
   })
-  const undo = workflow('undo', { shards }, (w, id: string) => w.call(Account, id).add(-1))
+  const undo = graph('undo', { shards }, (w, id: string) => w.call(Account, id).add(-1))
 
   it('is not forgotten by the parent', () => {
-    const flow = workflow('flow', { shards, onFailure: 'fail' }, (w) =>
+    const flow = graph('flow', { shards, onFailure: 'fail' }, (w) =>
       w.compensate(w.child(credit, 'b')).child(undo, 'b'),
     )
     return scenario({ modules: [flow, credit, undo, Account] }, async ({ app }) => {
@@ -101,7 +101,7 @@ describe('unfinished work of children that have no compensations', () => {
   })
 
   it.each(['wait', 'run', 'skip'] as const)('is handled after the completed items of a map (%s)', (onUnknown) => {
-    const flow = workflow('flow', { shards, onFailure: 'fail' }, (w) =>
+    const flow = graph('flow', { shards, onFailure: 'fail' }, (w) =>
       w.compensate(w.map(credit, [...'abc'], { concurrency: 1 }), { onUnknown }).each(undo),
     )
     return scenario({ modules: [flow, credit, undo, Account] }, async ({ app }) => {
@@ -120,18 +120,18 @@ describe('unfinished work of children that have no compensations', () => {
 
 describe('a retry of a failed child', () => {
   const refuse = task('refuse', () => Promise.reject(new NonRetryableError('refused')))
-  const deposit = workflow('deposit', { shards }, (w) => w.call(Account, 'a').add(1))
+  const deposit = graph('deposit', { shards }, (w) => w.call(Account, 'a').add(1))
   const depositByTask = task('deposit-by-task', ({ app }) => app.entity(Account, 'a').add(1))
-  const undone = (w: WorkflowBuilder) => {
+  const undone = (w: GraphBuilder) => {
     const added = w.call(Account, 'b').add(1)
     w.compensate(added).call(Account, 'b').add(-1)
     return added
   }
 
   /** Starts a run whose child fails after the given step, and waits until it is stuck. */
-  function afterFailure(step: (w: WorkflowBuilder) => Ref<unknown>, body: (run: Run, app: App) => Promise<void>) {
-    const child = workflow('child', { shards, onFailure: 'fail' }, (w) => w.after(step(w)).run(refuse))
-    const parent = workflow('parent', { shards }, (w) => w.child(child, undefined))
+  function afterFailure(step: (w: GraphBuilder) => Ref<unknown>, body: (run: Run, app: App) => Promise<void>) {
+    const child = graph('child', { shards, onFailure: 'fail' }, (w) => w.after(step(w)).run(refuse))
+    const parent = graph('parent', { shards }, (w) => w.child(child, undefined))
     return scenario({ modules: [parent, child, deposit, depositByTask, refuse, Account] }, async ({ app }) => {
       const run = await app.start(parent)
       expect(await errorOf(run.result())).toMatch(/^STUCK/)
@@ -139,7 +139,7 @@ describe('a retry of a failed child', () => {
     })
   }
 
-  it.each<[string, string, (w: WorkflowBuilder) => Ref<unknown>]>([
+  it.each<[string, string, (w: GraphBuilder) => Ref<unknown>]>([
     ['a command', 'account.add', (w) => w.call(Account, 'a').add(1)],
     ['a grandchild', 'deposit', (w) => w.child(deposit, undefined)],
     ['a task under a new key', 'deposit-by-task', (w) => w.after(undone(w)).run(depositByTask)],

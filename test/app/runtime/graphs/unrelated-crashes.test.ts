@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { consumer, task, workflow } from '../../../../src/app/index.js'
+import { consumer, graph, task } from '../../../../src/app/index.js'
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
 import { List, scenario, upTo } from '../entities/fixtures.js'
 
@@ -50,7 +50,7 @@ describe('a consumer that is 1,600 commits behind', () => {
 it('runs long tasks side by side again after two unrelated crashes', () =>
   scenario({}, async ({ app, cluster }) => {
     const slow = task('slow', { concurrency: 100 }, () => cluster.clock.sleep(5_000))
-    const flow = workflow('flow', { shards: 1 }, (w) => void upTo(60).map(() => w.run(slow)))
+    const flow = graph('flow', { shards: 1 }, (w) => void upTo(60).map(() => w.run(slow)))
     const host = await cluster.host({ name: 'test', modules: [flow, slow] })
     const run = await app.start(flow)
     for (const _ of upTo(2)) await cluster.clock.sleep(3_000).then(() => restart(cluster, host))

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fn, type Run, task, type WorkflowBuilder, workflow } from '../../../../src/app/index.js'
+import { fn, type GraphBuilder, graph, type Run, task } from '../../../../src/app/index.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 import { loop } from './earlier-builder.js'
@@ -16,10 +16,10 @@ function release(taskVersion: number, workflowVersion: number, used: number[]) {
     if (n < 0 && used.length === 1) throw new Error('down')
     return n === 1 ? { next: 2 } : { done: n }
   })
-  const round = workflow('round', options, (w, n: number) => w.run(count, n))
-  const middle = workflow('middle', options, (w) => w.child(round, 2))
-  const idle = workflow('idle', { shards }, (_, n: number) => n)
-  const steps: Record<Kind, (w: WorkflowBuilder) => unknown> = {
+  const round = graph('round', options, (w, n: number) => w.run(count, n))
+  const middle = graph('middle', options, (w) => w.child(round, 2))
+  const idle = graph('idle', { shards }, (_, n: number) => n)
+  const steps: Record<Kind, (w: GraphBuilder) => unknown> = {
     loop: (w) => loop(w, round, 1, { delay: '5s' }),
     map: (w) => w.after(w.sleep('5s')).map(round, [2, 3]),
     child: (w) => w.after(w.sleep('5s')).child(round, 2),
@@ -28,7 +28,7 @@ function release(taskVersion: number, workflowVersion: number, used: number[]) {
     each: (w) => w.compensate(w.map(idle, [2])).each(round),
     retry: (w) => w.child(round, -1),
   }
-  const parent = workflow('parent', { shards }, (w, kind: Kind) => {
+  const parent = graph('parent', { shards }, (w, kind: Kind) => {
     steps[kind](w)
     return kind === 'compensation' || kind === 'each' ? w.waitForSignal('never') : undefined
   })
@@ -146,7 +146,7 @@ describe('several versions of a function', () => {
     const [old, current] = [1, 2].map((version) =>
       fn('tag', { shards, version }, (_, n: number) => `${n}: v${version}`),
     )
-    const tags = workflow('tags', { shards }, (w) => w.map(old!, [1]))
+    const tags = graph('tags', { shards }, (w) => w.map(old!, [1]))
     return scenario({ modules: [current!, old!, tags] }, async ({ app }) => {
       expect(await app.invoke('tag', 1)).toBe('1: v2')
       expect(await app.invoke(tags)).toEqual(['1: v1'])

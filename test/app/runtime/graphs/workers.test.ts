@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { type App, type Run, type TaskContext, type TaskOptions, task, workflow } from '../../../../src/app/index.js'
+import { type App, graph, type Run, type TaskContext, type TaskOptions, task } from '../../../../src/app/index.js'
 import type { SimulatedAppOptions, SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 
 const declared = (version: number) => task('nap', { version }, (_, _ms: number) => '')
-const naps = workflow('naps', { shards: 4 }, (w, { ms, version = 1 }: { ms: number; version?: number }) =>
+const naps = graph('naps', { shards: 4 }, (w, { ms, version = 1 }: { ms: number; version?: number }) =>
   w.run(declared(version), ms),
 )
 

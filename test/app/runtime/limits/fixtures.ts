@@ -1,11 +1,11 @@
 import {
+  graph,
   type Limits,
   limit,
   type Run,
   type StartOptions,
   type TaskOptions,
   task,
-  workflow,
 } from '../../../../src/app/index.js'
 import { type LimitStatus, readLimits } from '../../../../src/app/runtime/storage/inspect/limits.js'
 import type { Holdfast } from '../../../../src/client/index.js'
@@ -53,7 +53,7 @@ export class Calls {
 export function limitedApp(limit: Limits, options: TaskOptions = {}) {
   const calls = new Calls()
   const work = task('work', { limit, ...options }, (_, input: Work) => calls.record(input))
-  const job = workflow('job', { shards: 4 }, (w, input: Work) => w.run(work, input))
+  const job = graph('job', { shards: 4 }, (w, input: Work) => w.run(work, input))
   return { calls, work, job, modules: [work, job] }
 }
 

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { durable, type Limits, limit, StepFailedError } from '../../../../src/app/index.js'
+import { type Limits, limit, StepFailedError, workflow } from '../../../../src/app/index.js'
 import { upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
 /** Defines a durable function whose only step is an inline one with these limits. */
 function inlineApp(limit: Limits, options: { concurrency?: number } = {}) {
   const calls = new Calls()
-  const job = durable('job', options, (ctx, input: Work) => ctx.step('work', { limit }, () => calls.record(input)))
+  const job = workflow('job', options, (ctx, input: Work) => ctx.step('work', { limit }, () => calls.record(input)))
   return { calls, modules: [job] }
 }
 
@@ -21,7 +21,7 @@ describe('a limit on an inline step', () => {
 
   it('is shared with tasks, and by the parallel steps of one function', () => {
     const { calls, work } = limitedApp(limit('pool', { concurrency: 2 }))
-    const job = durable('job', async (ctx, input: Work) => {
+    const job = workflow('job', async (ctx, input: Work) => {
       const options = { limit: limit('pool', { concurrency: 2 }) }
       const inline = upTo(4).map((at) => ctx.step(`work ${at}`, options, () => calls.record(input)))
       await Promise.all([...inline, ctx.run(work, input), ctx.run(work, input)])
@@ -64,7 +64,7 @@ describe('a limit on an inline step', () => {
     const calls = new Calls()
     const scarce = limit('scarce', { concurrency: 1, rate: { count: 3, per: '1d' } })
     let isBroken = false
-    const job = durable('job', async (ctx, input: Work) => {
+    const job = workflow('job', async (ctx, input: Work) => {
       if (isBroken && input.label === 'broken') throw new Error('a bad deploy')
       await ctx.step('work', { limit: scarce }, () => calls.record(input))
     })
@@ -83,7 +83,7 @@ describe('a limit on an inline step', () => {
   })
 
   it('fails a step whose own run holds it with an error that the function can catch', () => {
-    const job = durable('job', { limit: one }, (ctx) =>
+    const job = workflow('job', { limit: one }, (ctx) =>
       ctx.step('work', { limit: one }, () => 'ran').catch((error) => error instanceof StepFailedError && error.code),
     )
     return withApp({ calls: new Calls(), modules: [job] }, async ({ app }) => {
@@ -95,7 +95,7 @@ describe('a limit on an inline step', () => {
 describe('a limit on the runs of a function', () => {
   it('is held across continueAsNew, and released at the end', () => {
     const calls = new Calls()
-    const job = durable('job', { limit: one }, async (ctx, { label, ms }: Work) => {
+    const job = workflow('job', { limit: one }, async (ctx, { label, ms }: Work) => {
       await ctx.step('work', { limit: perKey }, () => calls.record({ label, ms }))
       return ms > 1 ? ctx.continueAsNew({ label, ms: ms - 1 }) : undefined
     })
@@ -107,7 +107,7 @@ describe('a limit on the runs of a function', () => {
   })
 
   it('keeps the signals of a run that is waiting for it', () => {
-    const job = durable('job', { limit: one }, (ctx) => ctx.waitForSignal<string>('go'))
+    const job = workflow('job', { limit: one }, (ctx) => ctx.waitForSignal<string>('go'))
     return withApp({ calls: new Calls(), modules: [job] }, async ({ app }) => {
       const [first, second] = [await app.start(job), await app.start(job)]
       await second.signal('go', 'second')

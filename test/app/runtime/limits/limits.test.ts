@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { fn, limit, type Priority, task, workflow } from '../../../../src/app/index.js'
+import { fn, graph, limit, type Priority, task } from '../../../../src/app/index.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
 describe('a limit on whole runs', () => {
   const serialApp = () => {
     const { calls, work } = limitedApp([])
-    const job = workflow('job', { limit: ({ label }: Work) => perKey.key(label[0]!) }, (w, input: Work) => {
+    const job = graph('job', { limit: ({ label }: Work) => perKey.key(label[0]!) }, (w, input: Work) => {
       const first = w.run(work, input)
       return w.after(w.after(first).sleep('1s')).run(work, input)
     })
@@ -25,7 +25,7 @@ describe('a limit on whole runs', () => {
   it('paces the starts of runs', () => {
     const { calls, work } = limitedApp([])
     const pace = limit('pace', { rate: { count: 2, per: '1s' } })
-    const job = workflow('job', { limit: pace }, (w, input: Work) => w.run(work, input))
+    const job = graph('job', { limit: pace }, (w, input: Work) => w.run(work, input))
     return withApp({ calls, modules: [work, job] }, async ({ start }) => {
       await resultsOf(upTo(6).map(() => start('run', 10_000)))
       expect([calls.startsPer(900), calls.peak()]).toEqual([2, 6])
@@ -35,7 +35,7 @@ describe('a limit on whole runs', () => {
   it('is acquired again by a rerun', () => {
     const calls = new Calls()
     const work = task('work', (_, input: Work, _again: unknown) => calls.record(input))
-    const job = workflow('job', { limit: one }, (w, input: Work) => w.run(work, input, w.rerunInput('again')))
+    const job = graph('job', { limit: one }, (w, input: Work) => w.run(work, input, w.rerunInput('again')))
     return withApp({ calls, modules: [work, job] }, async ({ start }) => {
       const first = await start('first', 500)
       await first.result()
@@ -47,12 +47,12 @@ describe('a limit on whole runs', () => {
   })
 
   const step = fn('step', { limit: one }, () => {})
-  const nested = workflow('nested', { limit: one }, () => {})
-  const between = workflow('between', { onFailure: 'fail' }, (w) => w.child(nested, undefined))
+  const nested = graph('nested', { limit: one }, () => {})
+  const between = graph('between', { onFailure: 'fail' }, (w) => w.child(nested, undefined))
   it.each([
-    ['its own step', workflow('job', { limit: one, onFailure: 'fail' }, (w) => w.run(step, undefined))],
-    ["a child's step", workflow('job', { limit: one, onFailure: 'fail' }, (w) => w.child(step, undefined))],
-    ['a grandchild', workflow('job', { limit: one, onFailure: 'fail' }, (w) => w.child(between, undefined))],
+    ['its own step', graph('job', { limit: one, onFailure: 'fail' }, (w) => w.run(step, undefined))],
+    ["a child's step", graph('job', { limit: one, onFailure: 'fail' }, (w) => w.child(step, undefined))],
+    ['a grandchild', graph('job', { limit: one, onFailure: 'fail' }, (w) => w.child(between, undefined))],
   ])('fails %s that needs it too, instead of waiting for ever', (_, job) =>
     scenario({ modules: [step, nested, between, job] }, async ({ app }) => {
       await expect(app.invoke(job)).rejects.toMatchObject({ code: 'FAILED', details: { code: 'LIMIT_DEADLOCK' } })
@@ -98,7 +98,7 @@ describe('the numbers of a limit', () => {
   const pool = (concurrency: number) => limit('pool', { concurrency })
 
   it('change with a deploy, even for a limit that nobody calls', () => {
-    const jobOf = (concurrency: number) => workflow('job', { limit: pool(concurrency) }, (w) => w.sleep('1d'))
+    const jobOf = (concurrency: number) => graph('job', { limit: pool(concurrency) }, (w) => w.sleep('1d'))
     return scenario({ modules: [jobOf(1)] }, async ({ app, cluster, hosts }) => {
       await Promise.all(upTo(5).map(() => app.start('job')))
       await cluster.clock.sleep(70_000)
@@ -111,7 +111,7 @@ describe('the numbers of a limit', () => {
 
   it('are those of the newest run if no host can see the limit', () => {
     const { calls, work } = limitedApp([])
-    const job = workflow('job', (w, input: Work) =>
+    const job = graph('job', (w, input: Work) =>
       w.after(w.sleep(input.ms)).run(work.withLimit(pool(input.ms)), { label: '', ms: 9_000 }),
     )
     return withApp({ calls, modules: [work, job] }, async ({ cluster, start, sleep }) => {

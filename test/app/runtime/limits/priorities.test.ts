@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type App, entity, fn, schedule, workflow } from '../../../../src/app/index.js'
+import { type App, entity, fn, graph, schedule } from '../../../../src/app/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 import { limitedApp, resultsOf, withApp } from './fixtures.js'
 
@@ -13,7 +13,7 @@ describe('a priority', () => {
     }))
 
   const child = fn('child', () => {})
-  const parent = workflow('parent', (w) => w.child(child, undefined))
+  const parent = graph('parent', (w) => w.child(child, undefined))
   const Starter = entity(
     'starter',
     { initialState: () => ({}), events: {} },

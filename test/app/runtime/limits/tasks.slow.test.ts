@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, fn, limit, task, workflow } from '../../../../src/app/index.js'
+import { check, fn, graph, limit, task } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { LIMITER } from '../../../../src/app/model/limit/protocol.js'
 import { shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
@@ -68,7 +68,7 @@ describe('a limit on a task', () => {
       await calls.record(input)
       if (input.label === 'flaky' && ctx.attempt === 1) throw new Error('on purpose')
     })
-    const job = workflow('job', (w, input: Work) => w.run(work, input))
+    const job = graph('job', (w, input: Work) => w.run(work, input))
     return withApp({ calls, modules: [work, job] }, async ({ start }) => {
       await resultsOf([await start('flaky', 100), await start('other', 100)])
       expect(calls.labels).toEqual(['flaky', 'other', 'flaky'])
@@ -88,7 +88,7 @@ describe('a limit on a task', () => {
     const calls = new Calls()
     const item = fn('item', { limit: one }, (_, input: Work) => calls.record(input))
     const undo = task('undo', { limit: one }, () => calls.record({ label: 'undo', ms: 100 }))
-    const job = workflow('job', { runTimeout: '10s' }, (w, input: Work) => {
+    const job = graph('job', { runTimeout: '10s' }, (w, input: Work) => {
       w.compensate(w.map(item, [input, input, input])).run(undo)
       return w.waitForSignal('never')
     })
@@ -101,7 +101,7 @@ describe('a limit on a task', () => {
 
   it('serves a graph with more limited steps than one commit can ask for', () => {
     const { calls, work } = limitedApp(limit('pool', { concurrency: 200 }))
-    const job = workflow('job', (w, input: Work) => void upTo(300).map(() => w.run(work, input)))
+    const job = graph('job', (w, input: Work) => void upTo(300).map(() => w.run(work, input)))
     return withApp({ calls, modules: [work, job] }, async ({ start }) => {
       await resultsOf([start('step', 10)])
       expect(calls.all.length).toBe(300)
@@ -112,7 +112,7 @@ describe('a limit on a task', () => {
     const scarce = limit('scarce', { concurrency: 1, rate: { count: 2, per: '1d' } })
     const { calls, modules } = limitedApp(scarce)
     const missing = task('missing', { limit: scarce }, () => 'found')
-    const broken = workflow('broken', (w) => w.run(missing))
+    const broken = graph('broken', (w) => w.run(missing))
     return withApp({ calls, modules: [...modules, broken] }, async ({ app, cluster, start }) => {
       const stuck = await app.start(broken)
       expect(await resultsOf([start('other', 1)])).toEqual(['other'])
@@ -137,7 +137,7 @@ describe('several limits on one step', () => {
 
   it('do not deadlock steps that name them in opposite orders', () => {
     const { calls, work } = limitedApp([])
-    const job = workflow('job', (w, input: Work) => {
+    const job = graph('job', (w, input: Work) => {
       const accounts = [...input.label].map((account) => perKey.key(account))
       return w.run(work.withLimit(accounts), input)
     })

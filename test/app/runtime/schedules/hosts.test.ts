@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { fn, type Occurrence, schedule, workflow } from '../../../../src/app/index.js'
+import { fn, graph, type Occurrence, schedule } from '../../../../src/app/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 
 it('self-managed hosts share a schedule, and miss no occurrence when they crash', () => {
@@ -26,7 +26,7 @@ it('self-managed hosts share a schedule, and miss no occurrence when they crash'
 })
 
 describe('a schedule whose run stays open', () => {
-  const waits = workflow('waits', { shards: 1 }, (w, signal: string) => w.waitForSignal(signal))
+  const waits = graph('waits', { shards: 1 }, (w, signal: string) => w.waitForSignal(signal))
   const often = schedule('often', { cron: '*/2 * * * * *', input: 'go' }, waits)
   const modules = [waits, often]
 

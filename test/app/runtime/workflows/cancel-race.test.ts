@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
-import { durable, task } from '../../../../src/app/index.js'
+import { task, workflow } from '../../../../src/app/index.js'
 import { withHost } from './fixtures.js'
 
 it('a function takes no turn after its cancellation, even if a step ends at the same moment', async () => {
   let onStep = (): Promise<void> => Promise.resolve()
   const undoFirst = task('undo-first', () => {})
-  const racing = durable('racing', { shards: 1 }, async (ctx) => {
+  const racing = workflow('racing', { shards: 1 }, async (ctx) => {
     // A run waits for its running steps only if it has something to undo.
     await ctx.step('first', () => onStep()).compensate((undo) => undo.run(undoFirst))
     await ctx.sleep('next', '1h')

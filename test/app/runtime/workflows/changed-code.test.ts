@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, fn, task } from '../../../../src/app/index.js'
+import { fn, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { errorOf } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: unknown) => value)
 
-type Part = (ctx: DurableContext<void>) => Promise<unknown>
+type Part = (ctx: WorkflowContext<void>) => Promise<unknown>
 
 /** A function that runs `before`, waits for a signal, and runs `after`. */
 function orderOf(before: Part, after: Part = async () => 'done', version = 1) {
-  return durable('order', { version }, async (ctx) => {
+  return workflow('order', { version }, async (ctx) => {
     await before(ctx)
     await ctx.waitForSignal('go')
     return after(ctx)
@@ -85,7 +85,7 @@ describe('ctx.patched', () => {
 })
 
 describe('an open run is stuck and shows the difference, until a rollback, after a deploy that', () => {
-  const both = (ctx: DurableContext<void>) => [ctx.run(echo, { a: 1, b: 2 }), ctx.step('charge', () => 1)] as const
+  const both = (ctx: WorkflowContext<void>) => [ctx.run(echo, { a: 1, b: 2 }), ctx.step('charge', () => 1)] as const
   const breaking: [string, Part, RegExp][] = [
     [
       'renames a step',
@@ -183,7 +183,7 @@ describe('raising the version of a function', () => {
 describe('the tasks that open runs require', () => {
   it('are the function, its open tasks and its compensations', () => {
     const missing = task('missing', () => {})
-    const order = durable('order', async (ctx) => {
+    const order = workflow('order', async (ctx) => {
       await ctx.run(echo, 1)
       await ctx.step('charge', () => 1).compensate((undo) => undo.run(task('refund', () => {})))
       await ctx.run(missing)

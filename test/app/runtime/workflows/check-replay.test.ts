@@ -1,10 +1,10 @@
 import { beforeAll, describe, expect, it } from 'vitest'
 import {
-  type DurableContext,
-  durable,
+  graph,
   type Journal,
   NonRetryableError,
   task,
+  type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
 import { journalToJson } from '../../../../src/app/model/workflow/functions/journal-file.js'
@@ -22,13 +22,13 @@ const echo = task('echo', (_, value: unknown) => value)
 const bodies: string[] = []
 
 /** Every value comes back as an argument, whose hash a replay compares. */
-async function original(ctx: DurableContext<unknown>, input: unknown) {
+async function original(ctx: WorkflowContext<unknown>, input: unknown) {
   await ctx.run(echo, input)
   for (const value of VALUES) await ctx.run(echo, await ctx.step('value', () => bodies.push('value') && value))
   await ctx.run(echo, await ctx.step('fail', () => Promise.reject(new NonRetryableError('no'))).catch(String))
 }
 
-const order = durable('order', original)
+const order = workflow('order', original)
 let journal: Journal
 
 beforeAll(() =>
@@ -51,7 +51,7 @@ describe.each<[string, () => Parameters<typeof checkReplay>[1]]>([
   })
 
   it('shows the difference of changed code', async () => {
-    const changed = durable('order', (ctx, input: unknown) => ctx.sleep('nap', 1).then(() => original(ctx, input)))
+    const changed = workflow('order', (ctx, input: unknown) => ctx.sleep('nap', 1).then(() => original(ctx, input)))
     await expect(checkReplay(changed, recorded())).rejects.toMatchObject({
       name: 'DivergenceError',
       message: expect.stringMatching(/^order\/o-1: .*has the task echo, but the code asks for the timer nap; guard/),
@@ -60,13 +60,13 @@ describe.each<[string, () => Parameters<typeof checkReplay>[1]]>([
 })
 
 it.each<[string, () => Promise<void>, RegExp]>([
-  ['another function', () => checkReplay(durable('other', original), journal), /version 1 of order.*of other/],
-  ['another version', () => checkReplay(durable('order', { version: 2 }, original), journal), /is version 2/],
+  ['another function', () => checkReplay(workflow('other', original), journal), /version 1 of order.*of other/],
+  ['another version', () => checkReplay(workflow('order', { version: 2 }, original), journal), /is version 2/],
   [
     'a graph',
     () =>
       checkReplay(
-        workflow('order', () => {}),
+        graph('order', () => {}),
         journal,
       ),
     /a durable function/,

@@ -1,14 +1,14 @@
 /** Scenarios in which several features of durable functions meet. */
 import { describe, expect, it } from 'vitest'
 import {
-  type DurableContext,
-  durable,
   limit,
   NonRetryableError,
   type StepFailedError,
   type StepOutcome,
   type TaskContext,
   task,
+  type WorkflowContext,
+  workflow,
 } from '../../../../src/app/index.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { KiB, textOf, valueRows } from '../graphs/large-fixtures.js'
@@ -33,7 +33,7 @@ describe.each([
       if (signal.aborted) aborted++
     }
     const work = task('work', limited, body)
-    const busy = durable('busy', ONE_SHARD, async (ctx) => {
+    const busy = workflow('busy', ONE_SHARD, async (ctx) => {
       const total = await ctx.step('plan', () => rounds)
       for (const _ of upTo(total)) await (kind === 'tasks' ? ctx.run(work) : ctx.step('work', limited, body))
       return total
@@ -63,7 +63,7 @@ describe.each([
 
   it.each(['before', 'after'])('lets a running transaction %s its step write only once', (place) => {
     let sleep: Sleep
-    const job = durable('job', ONE_SHARD, async (ctx) => {
+    const job = workflow('job', ONE_SHARD, async (ctx) => {
       const pay = () => ctx.transaction('pay', (tx) => sleep(5_000).then(() => transfer(tx)))
       const earlier = place === 'before' ? pay() : undefined
       await ctx.sleep('pause', 10)
@@ -86,13 +86,13 @@ describe.each([
 
 describe('runs that nest two limits', () => {
   const [a, b] = [limit('a', { concurrency: 1 }), limit('b', { concurrency: 1 })]
-  const needing = (name: string, needed: typeof a) => durable(name, { shards: 1, limit: needed }, async () => {})
+  const needing = (name: string, needed: typeof a) => workflow(name, { shards: 1, limit: needed }, async () => {})
   const [needsA, needsB] = [needing('needsA', a), needing('needsB', b)]
-  type Inner = (ctx: DurableContext<void>, needed: typeof a) => Promise<unknown>
+  type Inner = (ctx: WorkflowContext<void>, needed: typeof a) => Promise<unknown>
   const inStep: Inner = (ctx, needed) => ctx.step('inner', { limit: needed }, () => {})
   const inChild: Inner = (ctx, needed) => ctx.child(needed === a ? needsA : needsB, undefined)
-  const nesting = (name: string, outer: typeof a, inner: (ctx: DurableContext<void>) => Promise<unknown>) =>
-    durable(name, { shards: 1, limit: outer }, async (ctx: DurableContext<void>) => {
+  const nesting = (name: string, outer: typeof a, inner: (ctx: WorkflowContext<void>) => Promise<unknown>) =>
+    workflow(name, { shards: 1, limit: outer }, async (ctx: WorkflowContext<void>) => {
       await ctx.sleep('both start', '1s')
       return inner(ctx).then(
         () => 'done',
@@ -125,7 +125,7 @@ describe('runs that nest two limits', () => {
 
 describe('large values', () => {
   it.each([300 * KiB, 2_000 * KiB])('of %i bytes are refused by a command, with advice', (length) => {
-    const storing = durable('storing', ONE_SHARD, async (ctx) => {
+    const storing = workflow('storing', ONE_SHARD, async (ctx) => {
       const text = await ctx.step('tool', () => textOf(length))
       await ctx.call(Wallet, 'w').add(text as never)
     })
@@ -139,7 +139,7 @@ describe('large values', () => {
     const undo = task('undo', (_, outcome: StepOutcome<string>) => {
       if (outcome.status === 'completed') undone.push(outcome.value.length)
     })
-    const saga = durable('saga', ONE_SHARD, async (ctx) => {
+    const saga = workflow('saga', ONE_SHARD, async (ctx) => {
       const book = (at: number) => ctx.step('book', () => textOf(100 * KiB, at)).compensate((u) => u.run(undo))
       if (order === 'in parallel') await Promise.all(upTo(12).map(book))
       else for (const at of upTo(12)) await book(at)
@@ -159,11 +159,11 @@ describe('large values', () => {
 describe('a child', () => {
   it('keeps its large result for its own retention, although its root is gone', () => {
     let childId = ''
-    const child = durable('child', { shards: 1, retention: '3m' }, async (ctx) => {
+    const child = workflow('child', { shards: 1, retention: '3m' }, async (ctx) => {
       childId = ctx.runId
       return textOf(300 * KiB)
     })
-    const root = durable(
+    const root = workflow(
       'root',
       { shards: 1, retention: '1m' },
       async (ctx) => (await ctx.child(child, undefined)).length,
@@ -186,8 +186,8 @@ describe('a child', () => {
   it('reports a late success to a function that has moved on', () => {
     let sleep: Sleep
     const slow = task('slow', { timeout: '1s', maxAttempts: 1 }, () => sleep(60_000))
-    const child = durable('child', ONE_SHARD, (ctx) => ctx.run(slow))
-    const parent = durable('parent', ONE_SHARD, async (ctx) => {
+    const child = workflow('child', ONE_SHARD, (ctx) => ctx.run(slow))
+    const parent = workflow('parent', ONE_SHARD, async (ctx) => {
       await ctx.child(child, undefined)
       await ctx.waitForSignal('go')
     })

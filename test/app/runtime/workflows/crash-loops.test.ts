@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, task } from '../../../../src/app/index.js'
+import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: number) => value)
 const CRASHES_MAX = 10
 
 describe('a durable function that crashes its host outside its steps', () => {
-  it.each<[string, (ctx: DurableContext) => Promise<unknown>]>([
+  it.each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
     ['at its start', async () => {}],
     ['after a timer', (ctx) => ctx.sleep('nap', '1m')],
     ['after a task', (ctx) => ctx.run(echo, 1)],
     ['after an inline step', (ctx) => ctx.step('inline', () => 1)],
   ])('%s becomes stuck, and crashes no further host', (_, prefix) => {
     let crashHost = () => {}
-    const crashing = durable('crashing', { shards: 1 }, async (ctx, _input: null) => {
+    const crashing = workflow('crashing', { shards: 1 }, async (ctx, _input: null) => {
       await prefix(ctx)
       crashHost()
     })

@@ -1,12 +1,12 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { durable, type Run } from '../../../../src/app/index.js'
+import { type Run, workflow } from '../../../../src/app/index.js'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { graphWhen, hasStep, keysUnder, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 const JOURNALS = keys.index(['test', 'loop', 0], 'journal')
 
-const loop = durable('loop', { shards: 1 }, async (ctx, round: number) => {
+const loop = workflow('loop', { shards: 1 }, async (ctx, round: number) => {
   await ctx.step('work', () => round)
   await ctx.waitForSignal('next')
   return ctx.continueAsNew(round + 1)

@@ -1,6 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, StepFailedError } from '../../../../src/app/index.js'
+import { StepFailedError, type WorkflowContext } from '../../../../src/app/index.js'
 import { journalTurnOf } from '../../../../src/app/model/workflow/functions/reports.js'
 import type { JournalOutcome, JournalTurn } from '../../../../src/app/model/workflow/types.js'
 import { Execution, type FunctionCall } from '../../../../src/app/runtime/worker/functions/execution.js'
@@ -68,7 +68,7 @@ async function interpret(root: Program, ctx: Steps): Promise<unknown> {
 }
 
 function callOf(root: Program): FunctionCall {
-  const handler = (ctx: unknown) => interpret(root, ctx as DurableContext)
+  const handler = (ctx: unknown) => interpret(root, ctx as WorkflowContext)
   return { handler, workflow: 'w', runId: 'r', input: null, failsOnUncaught: false, logger: silentLogger }
 }
 
@@ -148,8 +148,8 @@ describe('an execution', () => {
     let advisedAfter: number | undefined
     const handler = async (ctx: unknown) => {
       for (; ; steps++) {
-        if ((ctx as DurableContext).shouldContinueAsNew) advisedAfter ??= steps
-        await (ctx as DurableContext).sleep('nap', 1)
+        if ((ctx as WorkflowContext).shouldContinueAsNew) advisedAfter ??= steps
+        await (ctx as WorkflowContext).sleep('nap', 1)
       }
     }
     const execution = new Execution({ ...callOf({ type: 'step', fails: false }), handler })

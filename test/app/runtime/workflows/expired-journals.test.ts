@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { durable, type Run } from '../../../../src/app/index.js'
+import { type Run, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf } from '../entities/fixtures.js'
 import { graphWhen, hasStep, keysUnder, PRODUCTION, withHost } from './fixtures.js'
@@ -7,7 +7,7 @@ import { graphWhen, hasStep, keysUnder, PRODUCTION, withHost } from './fixtures.
 const JOURNALS = keys.index(['test', 'long', 0], 'journal')
 
 /** Its rows do not fit into one batch of deletes, so retention erases the run in a later pass than its journal. */
-const long = durable('long', { shards: 1, retention: '1s' }, async (ctx, steps: number) => {
+const long = workflow('long', { shards: 1, retention: '1s' }, async (ctx, steps: number) => {
   for (let step = 0; step < steps; step++) await ctx.step('work', () => step)
   await ctx.waitForSignal('end')
 })

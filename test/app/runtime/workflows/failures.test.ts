@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import {
-  type DurableContext,
-  durable,
+  graph,
   NonRetryableError,
   RejectedError,
   type StepOutcome,
   task,
+  type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
@@ -25,7 +25,7 @@ function breakable() {
 }
 
 it('points to NonRetryableError if a function throws RejectedError', () => {
-  const order = durable('order', () => Promise.reject(new RejectedError('DECLINED')))
+  const order = workflow('order', () => Promise.reject(new RejectedError('DECLINED')))
   return withHost([order], async ({ app }) => {
     const run = await app.start(order)
     expect(await errorOf(run.result())).toMatch(/^STUCK.*DECLINED; to fail the run, throw NonRetryableError/)
@@ -34,7 +34,7 @@ it('points to NonRetryableError if a function throws RejectedError', () => {
 
 describe('an uncaught failure of a step', () => {
   type Flaky = () => Promise<string>
-  const repairable: [string, (ctx: DurableContext<void>, flaky: Flaky) => Promise<unknown>][] = [
+  const repairable: [string, (ctx: WorkflowContext<void>, flaky: Flaky) => Promise<unknown>][] = [
     ['is awaited at once', (_, flaky) => flaky()],
     ['is part of Promise.all', async (ctx, flaky) => (await Promise.all([flaky(), ctx.sleep('nap', '1s')]))[0]],
     ['is part of Promise.any', (_, flaky) => Promise.any([flaky()])],
@@ -54,7 +54,7 @@ describe('an uncaught failure of a step', () => {
   ])('%s', (_, options) => {
     it.each(repairable)('can be retried if the step %s', (_, handler) => {
       const { body, heal } = breakable()
-      const order = durable('order', (ctx) => handler(ctx, () => ctx.step('flaky', body)))
+      const order = workflow('order', (ctx) => handler(ctx, () => ctx.step('flaky', body)))
       return withHost(
         [order],
         async ({ app }) => {
@@ -70,7 +70,7 @@ describe('an uncaught failure of a step', () => {
   })
 
   it.each(repairable)('can be completed by hand if the step %s', (_, handler) => {
-    const order = durable('order', (ctx) => handler(ctx, () => ctx.step('flaky', breakable().body)))
+    const order = workflow('order', (ctx) => handler(ctx, () => ctx.step('flaky', breakable().body)))
     return withHost([order], async ({ app }) => {
       const run = await app.start(order)
       await errorOf(run.result())
@@ -105,7 +105,7 @@ describe('an uncaught failure of a step', () => {
 
   it.each(final)('is not taken back if it is thrown after %s', (_, handler) => {
     const { body, heal } = breakable()
-    const order = durable('order', (ctx) => handler(ctx, () => ctx.step('flaky', body)))
+    const order = workflow('order', (ctx) => handler(ctx, () => ctx.step('flaky', body)))
     return withHost([order], async ({ app }) => {
       const run = await app.start(order)
       await errorOf(run.result())
@@ -119,13 +119,13 @@ describe('an uncaught failure of a step', () => {
   it('repeats only the failed items of a map when it is retried', () => {
     const { body, heal } = breakable()
     const calls: number[] = []
-    const item = durable('item', { onFailure: 'fail' }, (ctx, value: number) =>
+    const item = workflow('item', { onFailure: 'fail' }, (ctx, value: number) =>
       ctx.step('work', () => {
         calls.push(value)
         return value === 2 ? body() : 'fine'
       }),
     )
-    const batch = durable('batch', async (ctx) => {
+    const batch = workflow('batch', async (ctx) => {
       const all = ctx.map(item, [1, 2], { concurrency: 1 })
       await ctx.sleep('nap', '2s')
       return all
@@ -143,7 +143,7 @@ describe('an uncaught failure of a step', () => {
   })
 
   it("fails the run under onFailure: 'fail', with the error of the step", () => {
-    const order = durable('order', { onFailure: 'fail' }, (ctx) => ctx.step('flaky', breakable().body))
+    const order = workflow('order', { onFailure: 'fail' }, (ctx) => ctx.step('flaky', breakable().body))
     return withHost([order], async ({ app }) => {
       const run = await app.start(order)
       const details = { step: 'flaky', name: 'NonRetryableError', code: 'DOWN', message: 'down' }
@@ -156,7 +156,7 @@ describe('an uncaught failure of a step', () => {
 describe('an error in the code of a function', () => {
   it('is retried ten times without undoing anything, and a deploy and a retry then continue the run', () => {
     const version = (isBroken: boolean) =>
-      durable('order', { onFailure: 'fail' }, async (ctx) => {
+      workflow('order', { onFailure: 'fail' }, async (ctx) => {
         const cents = await ctx
           .call(Wallet, 'ann')
           .add(5)
@@ -181,7 +181,7 @@ describe('an error in the code of a function', () => {
   it('keeps the results of the inline steps that were running', () =>
     withHost([Wallet], async ({ app, cluster, addHost }) => {
       const state = { isBroken: true, calls: 0 }
-      const order = durable('order', async (ctx) => {
+      const order = workflow('order', async (ctx) => {
         const slow = ctx.step('slow', () => cluster.clock.sleep(2_000).then(() => ++state.calls))
         await ctx.sleep('nap', 100)
         if (state.isBroken) throw new Error('a bug')
@@ -197,7 +197,7 @@ describe('an error in the code of a function', () => {
 
   it('does not add up with earlier ones once the function has made progress', () => {
     const thrown = new Map<number, number>()
-    const shaky = durable('shaky', async (ctx) => {
+    const shaky = workflow('shaky', async (ctx) => {
       for (const round of upTo(4)) {
         await ctx.sleep('nap', 1)
         const count = thrown.get(round) ?? 0
@@ -223,7 +223,7 @@ describe('compensations', () => {
 
   it('run in reverse order after a NonRetryableError, and get the outcomes of their steps', () => {
     const { undone, note } = saga()
-    const order = durable('order', async (ctx) => {
+    const order = workflow('order', async (ctx) => {
       await ctx.step('first', () => 1).compensate((undo) => undo.run(note, 'first'))
       await ctx
         .call(Wallet, 'ann')
@@ -247,7 +247,7 @@ describe('compensations', () => {
     ['a timeout', { runTimeout: '5s' }, /^FAILED/],
   ] as const)('run after %s, whereas catch and finally blocks do not', (cause, options, outcome) => {
     const { undone, note } = saga()
-    const order = durable('order', options, async (ctx) => {
+    const order = workflow('order', options, async (ctx) => {
       try {
         await ctx.step('charge', () => 1).compensate((undo) => undo.run(note, 'charge'))
         await ctx.waitForSignal('never')
@@ -267,7 +267,7 @@ describe('compensations', () => {
   it('wait for an inline step that is running, after which no further step starts', () => {
     const { undone, note } = saga()
     return withHost([note], async ({ app, cluster, addHost }) => {
-      const order = durable('order', async (ctx) => {
+      const order = workflow('order', async (ctx) => {
         const charge = () => cluster.clock.sleep(3_000).then(() => 'paid')
         await ctx.step('charge', charge).compensate((undo) => undo.run(note, 'charge'))
         await ctx.step('ship', () => void undone.push('shipped'))
@@ -284,7 +284,7 @@ describe('compensations', () => {
   it('know that an inline step was never started', () => {
     const { undone, note } = saga()
     return withHost([note], async ({ app, cluster, addHost }) => {
-      const order = durable('order', async (ctx) => {
+      const order = workflow('order', async (ctx) => {
         const others = upTo(100).map(() => ctx.step('busy', () => cluster.clock.sleep(3_000)))
         await Promise.all([...others, ctx.step('charge', () => 1).compensate((undo) => undo.run(note, 'charge'))])
       })
@@ -298,7 +298,7 @@ describe('compensations', () => {
   })
 
   it('run when the code of the function is gone', () => {
-    const order = durable('order', async (ctx) => {
+    const order = workflow('order', async (ctx) => {
       await ctx
         .call(Wallet, 'ann')
         .add(5)
@@ -308,7 +308,7 @@ describe('compensations', () => {
     return withHost([order, Wallet], async ({ app, cluster, hosts }) => {
       const run = await app.start(order)
       await graphWhen(cluster, run, hasStep('never'))
-      await hosts[0]!.restart({ modules: [workflow('order', () => {}), Wallet] })
+      await hosts[0]!.restart({ modules: [graph('order', () => {}), Wallet] })
       await run.cancel()
       expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
       expect(await app.entity(Wallet, 'ann').query('cents')).toBe(0)
@@ -316,9 +316,9 @@ describe('compensations', () => {
   })
 
   it('undo each completed item of a map', () => {
-    const pay = durable('pay', (ctx, user: string) => ctx.call(Wallet, user).add(5))
-    const refund = durable('refund', (ctx, user: string) => ctx.call(Wallet, user).add(-4))
-    const payroll = durable('payroll', async (ctx) => {
+    const pay = workflow('pay', (ctx, user: string) => ctx.call(Wallet, user).add(5))
+    const refund = workflow('refund', (ctx, user: string) => ctx.call(Wallet, user).add(-4))
+    const payroll = workflow('payroll', async (ctx) => {
       await ctx.map(pay, ['ann', 'bob']).compensate((undo) => undo.each(refund))
       throw new NonRetryableError('no')
     })
@@ -332,7 +332,7 @@ describe('compensations', () => {
 describe('cancelling a function without compensations', () => {
   it.each(['cancel', 'terminate'] as const)('aborts its inline step on %s', (operation) => {
     let reason: unknown
-    const waiter = durable('waiter', (ctx) =>
+    const waiter = workflow('waiter', (ctx) =>
       ctx.step('wait', ({ signal }) => {
         return new Promise((_, reject) => {
           signal.addEventListener('abort', () => {
@@ -354,11 +354,11 @@ describe('cancelling a function without compensations', () => {
 
 describe('a parent', () => {
   it('learns that a failed function has had an effect, although that step has left its state', () => {
-    const child = durable('child', async (ctx) => {
+    const child = workflow('child', async (ctx) => {
       await ctx.call(Wallet, 'ann').add(5)
       throw new NonRetryableError('no')
     })
-    const parent = workflow('parent', (w) => w.child(child, undefined))
+    const parent = graph('parent', (w) => w.child(child, undefined))
     return withHost([parent, child, Wallet], async ({ app }) => {
       const run = await app.start(parent)
       await errorOf(run.result())

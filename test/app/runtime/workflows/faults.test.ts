@@ -1,14 +1,14 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, task, workflow } from '../../../../src/app/index.js'
+import { graph, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { Wallet, withHost } from './fixtures.js'
 
 const echo = task('echo', (_, value: unknown) => value)
-const other = durable('other', async () => {})
+const other = workflow('other', async () => {})
 const nothing = () => {}
 
 /** `io` stands for `fetch` and any other promise that is not a step. */
-type Mistake = (ctx: DurableContext<unknown>, io: () => Promise<void>) => Promise<unknown>
+type Mistake = (ctx: WorkflowContext<unknown>, io: () => Promise<void>) => Promise<unknown>
 
 const mistakes: [string, Mistake, RegExp][] = [
   ['awaits I/O', (_, io) => io(), /waits for something that is not a step.*ctx.step.*ctx.sleep/],
@@ -117,7 +117,7 @@ const mistakes: [string, Mistake, RegExp][] = [
 describe('a function becomes stuck, and cannot catch that, if it', () => {
   it.each(mistakes)('%s', (_, mistake, message) =>
     withHost([echo, other, Wallet], async ({ app, cluster, addHost }) => {
-      const careless = durable('careless', async (ctx, _: unknown) => {
+      const careless = workflow('careless', async (ctx, _: unknown) => {
         try {
           return await mistake(ctx, () => cluster.clock.sleep(100))
         } catch (error) {
@@ -134,7 +134,7 @@ describe('a function becomes stuck, and cannot catch that, if it', () => {
 
   it('tosses a coin', () => {
     let tosses = 0
-    const gambler = durable('gambler', async (ctx) => {
+    const gambler = workflow('gambler', async (ctx) => {
       // The first replays agree with the original, as they may by chance.
       tosses++
       await ctx.step(tosses < 4 ? 'heads' : 'tails', nothing)
@@ -146,8 +146,8 @@ describe('a function becomes stuck, and cannot catch that, if it', () => {
 })
 
 describe('an operation that does not apply is rejected:', () => {
-  const waiter = durable('waiter', (ctx) => ctx.waitForSignal('go'))
-  const graph = workflow('graph', () => {})
+  const waiter = workflow('waiter', (ctx) => ctx.waitForSignal('go'))
+  const flow = graph('graph', () => {})
 
   it.each([
     ['override', /^INVALID_STATE.*use restart/],
@@ -161,13 +161,13 @@ describe('an operation that does not apply is rejected:', () => {
   )
 
   it('journal on a graph', () =>
-    withHost([graph], async ({ app }) => {
-      expect(await errorOf((await app.start(graph)).journal())).toMatch(/^INVALID_STATE.*has no journal/)
+    withHost([flow], async ({ app }) => {
+      expect(await errorOf((await app.start(flow)).journal())).toMatch(/^INVALID_STATE.*has no journal/)
     }))
 
   it('w.run of a function', () =>
     withHost([waiter], async ({ app }) => {
-      const confused = workflow('confused', (w) => w.run(waiter as never))
+      const confused = graph('confused', (w) => w.run(waiter as never))
       expect(await errorOf(app.start(confused))).toMatch(/^INVALID_ARGUMENT.*start it with w.child/)
     }))
 })

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { durable } from '../../../../src/app/index.js'
+import { workflow } from '../../../../src/app/index.js'
+import { workflowOf } from '../../../../src/app/model/workflow/definition.js'
 import type { FunctionReport } from '../../../../src/app/model/workflow/functions/protocol.js'
 import { classifyReport } from '../../../../src/app/model/workflow/functions/reports.js'
 import { reducers } from '../../../../src/app/model/workflow/reducers.js'
 import type { RunEntityState } from '../../../../src/app/model/workflow/run.js'
-import { workflowOf } from '../../../../src/app/model/workflow/workflow.js'
 
 const jobId = { startedAt: 5, node: 0, jobNumber: 1, execution: 0 }
 const sender = { host: 'a', serial: 1, sequence: 1 }
@@ -20,7 +20,7 @@ const first: FunctionReport = {
 
 function startedRun(): RunEntityState {
   const state: RunEntityState = {}
-  const graph = workflowOf(durable('idle', async () => {})).graphOf(undefined)
+  const graph = workflowOf(workflow('idle', async () => {})).graphOf(undefined)
   reducers.started(state, { at: 5, graph, fairnessKey: '', value: undefined, bytes: 0 })
   return state
 }

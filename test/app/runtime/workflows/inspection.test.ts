@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { durable } from '../../../../src/app/index.js'
+import { workflow } from '../../../../src/app/index.js'
 import type { EntityKey } from '../../../../src/app/model/entity/rows.js'
 import { graphOf } from '../../../../src/app/model/workflow/run-views.js'
 import { readRecentOutput } from '../../../../src/app/runtime/storage/inspect/output.js'
@@ -11,7 +11,7 @@ const key: EntityKey = { shard: ['test', 'order', 0], id: 'a' }
 
 it.each([1, 7])('the pages of a function list each step once and in order, with %i steps at a time', (width) => {
   const names = Array.from({ length: 210 }, (_, index) => `item ${index}`)
-  const order = durable('order', { shards: 1 }, async (ctx) => {
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
     for (let done = 0; done < names.length; done += width)
       await Promise.all(names.slice(done, done + width).map((name) => ctx.step(name, () => 1)))
     await ctx.waitForSignal('paid')
@@ -36,7 +36,7 @@ it.each([1, 7])('the pages of a function list each step once and in order, with 
 
 it('a page leaves out the steps that a restart has withdrawn', () => {
   let calls = 0
-  const order = durable('order', { shards: 1 }, async (ctx) => {
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
     for (const name of ['a', 'b', 'c']) await ctx.step(name, () => ++calls)
   })
   return withHost([order], async ({ app, cluster }) => {
@@ -50,7 +50,7 @@ it('a page leaves out the steps that a restart has withdrawn', () => {
 })
 
 it('the recent output leaves out what a failed attempt has written', () => {
-  const order = durable('order', { shards: 1 }, async (ctx) => {
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
     await ctx.step('first', ({ write }) => write('one'))
     await ctx.step('second', ({ write, attempt }) => {
       write(`attempt ${attempt}`)
@@ -66,7 +66,7 @@ it('the recent output leaves out what a failed attempt has written', () => {
 })
 
 it('the history does not mention that a function is suspended and woken', () => {
-  const order = durable('order', { shards: 1 }, async (ctx) => {
+  const order = workflow('order', { shards: 1 }, async (ctx) => {
     await ctx.sleep('a', '1s')
     await ctx.sleep('b', '1s')
   })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { check, durable, NonRetryableError } from '../../../../src/app/index.js'
+import { check, NonRetryableError, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, keysUnder, Wallet, withHost } from './fixtures.js'
@@ -7,7 +7,7 @@ import { graphWhen, hasStep, keysUnder, Wallet, withHost } from './fixtures.js'
 const journalOf = (type: string) => keys.index(['test', type, 0], 'journal')
 
 describe('continueAsNew', () => {
-  const chat = durable('chat', async (ctx, words: string[]): Promise<string[]> => {
+  const chat = workflow('chat', async (ctx, words: string[]): Promise<string[]> => {
     const word = await ctx.waitForSignal<string>('word')
     return word === 'end' ? words : ctx.continueAsNew([...words, word])
   })
@@ -29,7 +29,7 @@ describe('continueAsNew', () => {
 
   it('waits for open steps, gives the next round other idempotency keys, and drops the compensations', () => {
     const seen = new Set<string>()
-    const rounds = durable('rounds', async (ctx, round: number): Promise<void> => {
+    const rounds = workflow('rounds', async (ctx, round: number): Promise<void> => {
       if (round === 3) throw new NonRetryableError(`${seen.size} keys`)
       void ctx
         .call(Wallet, 'ann')
@@ -46,13 +46,13 @@ describe('continueAsNew', () => {
 })
 
 describe('a journal', () => {
-  const pair = durable('pair', { shards: 1, retention: '1m' }, async (ctx, count: number) => {
+  const pair = workflow('pair', { shards: 1, retention: '1m' }, async (ctx, count: number) => {
     await Promise.all(upTo(count).map((at) => ctx.step('load', () => String(at).padEnd(40_000))))
     await ctx.waitForSignal('go')
   })
 
   it('lists the turns', () => {
-    const brief = durable(
+    const brief = workflow(
       'brief',
       async (ctx, cents: number) => ctx.patched('fix') && ctx.call(Wallet, 'ann').add(cents),
     )

@@ -1,15 +1,15 @@
 import { describe, expect, it } from 'vitest'
-import { durable, workflow } from '../../../../src/app/index.js'
+import { graph, workflow } from '../../../../src/app/index.js'
 import { scenario, upTo } from '../entities/fixtures.js'
 import { digest, digestOf, KiB, MiB, produce, textOf, valueRows } from '../graphs/large-fixtures.js'
 
 const LARGE = 300 * KiB
-const make = workflow('make', { shards: 1 }, (w, length: number) => w.run(produce, length, length))
-const measure = durable('measure', { shards: 1 }, async (_, value: unknown) => digestOf([value]))
+const make = graph('make', { shards: 1 }, (w, length: number) => w.run(produce, length, length))
+const measure = workflow('measure', { shards: 1 }, async (_, value: unknown) => digestOf([value]))
 
 describe('a durable function', () => {
   it('gets a large result of a step, passes it to a task and a child, and returns it', () => {
-    const relay = durable('relay', async (ctx) => {
+    const relay = workflow('relay', async (ctx) => {
       const text = await ctx.step('write', () => textOf(2 * MiB))
       return { text, digests: await Promise.all([ctx.run(digest, text), ctx.child(measure, text)]) }
     })
@@ -20,7 +20,7 @@ describe('a durable function', () => {
   })
 
   it('replays large inputs, results and arguments on another host', () => {
-    const resumed = durable('resumed', async (ctx, input: string) => {
+    const resumed = workflow('resumed', async (ctx, input: string) => {
       const text = await ctx.run(produce, LARGE)
       const before = await ctx.run(digest, { input, text })
       await ctx.waitForSignal('go')
@@ -40,7 +40,7 @@ describe('a durable function', () => {
 
   it('starts steps whose arguments are too large together', () => {
     const texts = upTo(12).map((at) => textOf(60 * KiB, at))
-    const wide = durable('wide', (ctx) => Promise.all(texts.map((text) => ctx.run(digest, text))))
+    const wide = workflow('wide', (ctx) => Promise.all(texts.map((text) => ctx.run(digest, text))))
     return scenario({ modules: [wide, digest] }, async ({ app }) => {
       expect(await app.invoke(wide)).toEqual(texts.map((text) => digestOf([text])))
     })
@@ -48,14 +48,14 @@ describe('a durable function', () => {
 
   it('maps over the large results of a map', () => {
     const lengths = [10, LARGE, 200 * KiB]
-    const twice = durable('twice', async (ctx) => ctx.map(measure, await ctx.map(make, lengths)))
+    const twice = workflow('twice', async (ctx) => ctx.map(measure, await ctx.map(make, lengths)))
     return scenario({ modules: [twice, make, measure, produce] }, async ({ app }) => {
       expect(await app.invoke(twice)).toEqual(lengths.map((length) => digestOf([textOf(length, length)])))
     })
   })
 
   it('keeps the large values of only its last two rounds', () => {
-    const rounds = durable('rounds', async (ctx, { round, text }: { round: number; text: string }) => {
+    const rounds = workflow('rounds', async (ctx, { round, text }: { round: number; text: string }) => {
       const next = text.slice(0, 1) + (await ctx.step('write', () => textOf(LARGE, round)))
       if (round < 4) return ctx.continueAsNew({ round: round + 1, text: next })
       await ctx.waitForSignal('go')
@@ -72,7 +72,7 @@ describe('a durable function', () => {
   })
 
   it('has a journal with the values themselves, so that it can be replayed anywhere', () => {
-    const noted = durable('noted', async (ctx, input: string) => input.length + (await ctx.run(produce, LARGE)).length)
+    const noted = workflow('noted', async (ctx, input: string) => input.length + (await ctx.run(produce, LARGE)).length)
     return scenario({ modules: [noted, produce] }, async ({ app }) => {
       const run = await app.start(noted, textOf(LARGE, 'input'))
       await run.result()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { durable } from '../../../../src/app/index.js'
+import { workflow } from '../../../../src/app/index.js'
 import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { keysUnder, PRODUCTION, withHost } from './fixtures.js'
@@ -8,7 +8,7 @@ const journalOf = (type: string) => keys.index(['test', type, 0], 'journal')
 
 describe('continueAsNew', () => {
   it('keeps the number of rows constant', () => {
-    const ticker = durable('ticker', { shards: 1 }, async (ctx): Promise<void> => {
+    const ticker = workflow('ticker', { shards: 1 }, async (ctx): Promise<void> => {
       await ctx.step('tick', () => 'x'.repeat(2_000))
       await ctx.sleep('nap', '2m')
       return ctx.continueAsNew()
@@ -31,7 +31,7 @@ describe('continueAsNew', () => {
 describe('a round', () => {
   it('is told to continue as new at half of its limit of bytes, and is stuck at the limit until a deploy adds that', () => {
     const version = (continues: boolean) =>
-      durable('hoard', async (ctx, isFirst: boolean): Promise<string> => {
+      workflow('hoard', async (ctx, isFirst: boolean): Promise<string> => {
         while (isFirst && !(continues && ctx.shouldContinueAsNew)) await ctx.step('load', () => new Uint8Array(250_000))
         return isFirst ? ctx.continueAsNew(false) : 'done'
       })
@@ -45,7 +45,7 @@ describe('a round', () => {
   })
 
   it('stores no more for its last step than for its tenth, and shows its last 1,000 steps', () => {
-    const long = durable('long', { shards: 1 }, async (ctx) => {
+    const long = workflow('long', { shards: 1 }, async (ctx) => {
       for (const step of upTo(1_100)) await ctx.step('step', () => step)
     })
     return withHost(

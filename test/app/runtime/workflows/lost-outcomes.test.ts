@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, task } from '../../../../src/app/index.js'
+import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { errorOf } from '../entities/fixtures.js'
 import { stepsOf, withHost } from './fixtures.js'
 
-type Part = (ctx: DurableContext) => Promise<unknown>
+type Part = (ctx: WorkflowContext) => Promise<unknown>
 
 const echo = task('echo', (_, value: unknown) => value)
 const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('no')))
@@ -11,7 +11,7 @@ const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('no
 describe('a signal that comes after its wait has lost a race', () => {
   /** The signals come after 5 and 8 seconds, and so before the function waits again. */
   function run(first: Part, check: (outcome: Promise<unknown>) => Promise<void>) {
-    const waits = durable('waits', async (ctx, _: unknown) => (await first(ctx)) ?? ctx.waitForSignal('go'))
+    const waits = workflow('waits', async (ctx, _: unknown) => (await first(ctx)) ?? ctx.waitForSignal('go'))
     return withHost([waits, echo, fail], async ({ app, cluster }) => {
       const started = await app.start(waits, null)
       await cluster.clock.sleep('5s')
@@ -47,7 +47,7 @@ describe('a signal that comes after its wait has lost a race', () => {
   )
 
   const losesAnd =
-    (use: (wait: Promise<unknown>, ctx: DurableContext) => unknown, when: 'before' | 'after'): Part =>
+    (use: (wait: Promise<unknown>, ctx: WorkflowContext) => unknown, when: 'before' | 'after'): Part =>
     async (ctx) => {
       const wait = ctx.waitForSignal('go')
       await Promise.race([wait, ctx.sleep('limit', '1s')])
@@ -65,7 +65,7 @@ describe('a signal that comes after its wait has lost a race', () => {
   ])('is no error if the wait %s', (_, first) => run(first, async (outcome) => expect(await outcome).toBe('second')))
 
   it('is reported in the log if the function returns without waiting again', () => {
-    const returns = durable('returns', (ctx) => loses(ctx))
+    const returns = workflow('returns', (ctx) => loses(ctx))
     return withHost([returns], async ({ app, cluster, hosts }) => {
       const started = await app.start(returns)
       await cluster.clock.sleep('5s')
@@ -90,7 +90,7 @@ describe('a function that returns before its branch has ended', () => {
   }
 
   function run(body: Part, check: (outcome: Promise<unknown>, warnings: () => string[]) => Promise<void>) {
-    const returns = durable('returns', (ctx, _: unknown) => body(ctx))
+    const returns = workflow('returns', (ctx, _: unknown) => body(ctx))
     return withHost([returns, echo], async ({ app, hosts }) => {
       const warnings = () => hosts[0]!.logs.filter((line) => line.includes('a branch of it'))
       await check(app.invoke(returns, null), warnings)
@@ -122,7 +122,7 @@ describe('a function that returns before its branch has ended', () => {
     ))
 
   it('completes, and shows the failure, if a step fails that nothing awaits', () => {
-    const returns = durable('returns', async (ctx) => void ctx.run(fail))
+    const returns = workflow('returns', async (ctx) => void ctx.run(fail))
     return withHost([returns, fail], async ({ app }) => {
       const started = await app.start(returns)
       await started.result()

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { durable, type OutputEvent, type Run, task } from '../../../../src/app/index.js'
+import { type OutputEvent, type Run, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
@@ -14,8 +14,8 @@ const storedRows = ({ db }: SimulatedCluster) =>
 describe('the output of a durable function', () => {
   it('has the chunks of inline steps and tasks once, however often the function is replayed', () => {
     const say = task('say', ({ write }, text: string) => write(text))
-    const helper = durable('helper', { shards: 1 }, (ctx) => ctx.run(say, 'hidden'))
-    const chat = durable('chat', { shards: 1 }, async (ctx) => {
+    const helper = workflow('helper', { shards: 1 }, (ctx) => ctx.run(say, 'hidden'))
+    const chat = workflow('chat', { shards: 1 }, async (ctx) => {
       for (const text of ['a', 'b']) await ctx.step('answer', ({ write }) => write(text))
       await ctx.sleep('think', '1s')
       await ctx.run(say, 'c')
@@ -27,7 +27,7 @@ describe('the output of a durable function', () => {
   })
 
   it('resets an inline step that is retried', () => {
-    const chat = durable('chat', { shards: 1 }, (ctx) =>
+    const chat = workflow('chat', { shards: 1 }, (ctx) =>
       ctx.step('answer', ({ write, attempt }) => {
         write(attempt)
         if (attempt === 1) throw new Error('no')
@@ -41,7 +41,7 @@ describe('the output of a durable function', () => {
   it.each(['crashes', 'is paused'])('resets an inline step whose host %s, and shows no more of it', (fault) => {
     let sleep: (ms: number) => Promise<void>
     let calls = 0
-    const chat = durable('chat', { shards: 1 }, (ctx) =>
+    const chat = workflow('chat', { shards: 1 }, (ctx) =>
       ctx.step('answer', async ({ write }) => {
         calls++
         const call = calls
@@ -73,7 +73,7 @@ describe('the output of a durable function', () => {
 })
 
 describe('across rounds', () => {
-  const chat = durable('chat', { shards: 1 }, async (ctx, { round, rounds, pauseMs }: Input): Promise<unknown> => {
+  const chat = workflow('chat', { shards: 1 }, async (ctx, { round, rounds, pauseMs }: Input): Promise<unknown> => {
     await ctx.step('answer', ({ write }) => write(round))
     if (pauseMs > 0) await ctx.sleep('pause', pauseMs)
     return round + 1 < rounds ? ctx.continueAsNew({ round: round + 1, rounds, pauseMs }) : null

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { type DurableContext, durable, NonRetryableError, type StepOutcome, task } from '../../../../src/app/index.js'
+import { NonRetryableError, type StepOutcome, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
@@ -15,8 +15,8 @@ interface Recovery extends Scenario {
 
 /** `work` is an inline step that takes the given time, and returns the name of its worker. */
 type Handler = (
-  ctx: DurableContext<void>,
-  work: (step: string, ms: number) => ReturnType<DurableContext['step']>,
+  ctx: WorkflowContext<void>,
+  work: (step: string, ms: number) => ReturnType<WorkflowContext['step']>,
 ) => Promise<unknown>
 
 /** Runs a function called `job`, whose runs are owned by other hosts than those that execute it. */
@@ -31,7 +31,7 @@ function withRoles(
     const started: string[] = []
     const calls: Record<string, number> = {}
     const define = (worker: string) =>
-      durable('job', { shards: 1, concurrency }, (ctx) => {
+      workflow('job', { shards: 1, concurrency }, (ctx) => {
         calls[worker] = (calls[worker] ?? 0) + 1
         return handler(ctx, (step, ms) =>
           ctx.step(step, async () => {

@@ -1,6 +1,6 @@
 /** Programs with which users of comparable systems have run into bugs. Each test names its report. */
 import { describe, expect, it } from 'vitest'
-import { durable, limit, NonRetryableError, type StepFailedError, task } from '../../../../src/app/index.js'
+import { limit, NonRetryableError, type StepFailedError, task, workflow } from '../../../../src/app/index.js'
 import { errorOf, take, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
@@ -14,7 +14,7 @@ describe.each([
   it('nested Promise.all over inline steps and tasks replays', () => {
     let sleep: (ms: number) => Promise<void>
     const slow = task('slow', (_, ms: number, label: string) => sleep(ms).then(() => label))
-    const nested = durable('nested', { shards: 1 }, async (ctx) => {
+    const nested = workflow('nested', { shards: 1 }, async (ctx) => {
       const group = async (offset: number) => {
         const branch = async (letter: string, at: number) => {
           await ctx.step('local', () => sleep((37 * at * offset) % 100))
@@ -42,7 +42,7 @@ describe.each([
 
   // https://github.com/vercel/workflow/pull/3583
   it('the time after a race does not change when the loser arrives', () => {
-    const racing = durable('racing', { shards: 1 }, async (ctx) => {
+    const racing = workflow('racing', { shards: 1 }, async (ctx) => {
       const cutoff = ctx.nowMs + 30_000
       await Promise.race([ctx.run(echo, 'fast'), ctx.waitForSignal('hook')])
       const isEarly = ctx.nowMs < cutoff
@@ -64,7 +64,7 @@ describe.each([
 
   // https://github.com/microsoft/durabletask-dotnet/issues/387
   it('a burst of signals survives continueAsNew', () => {
-    const counter = durable('counter', { shards: 1 }, async (ctx, seen: number[]): Promise<number[]> => {
+    const counter = workflow('counter', { shards: 1 }, async (ctx, seen: number[]): Promise<number[]> => {
       const next = [...seen, await ctx.waitForSignal<number>('event')]
       await ctx.sleep('timer', 0)
       return next.length < 30 ? ctx.continueAsNew(next) : next
@@ -82,7 +82,7 @@ describe.each([
 
   // https://github.com/Azure/azure-functions-durable-extension/issues/1410
   it('a wait that has lost a race against a timer makes a second wait an error, and a timeout works', () => {
-    const polling = durable('polling', { shards: 1 }, async (ctx, races: boolean) => {
+    const polling = workflow('polling', { shards: 1 }, async (ctx, races: boolean) => {
       const received: string[] = []
       for (let count = 0; count < 10 && received.length < 2; count++) {
         const event = races
@@ -113,7 +113,7 @@ describe.each([
   // https://github.com/inngest/inngest/issues/2263
   it('a run that waits for a signal counts toward its limit', () => {
     const dialled: string[] = []
-    const call = durable('call', { shards: 1, limit: limit('lines', { concurrency: 1 }) }, async (ctx) => {
+    const call = workflow('call', { shards: 1, limit: limit('lines', { concurrency: 1 }) }, async (ctx) => {
       await ctx.step('dial', () => dialled.push(ctx.runId))
       await ctx.waitForSignal('ended', { timeout: '10m' })
     })
@@ -133,7 +133,7 @@ describe.each([
 
   // https://github.com/vercel/workflow/issues/2058
   it('chunks that are written one by one arrive in order', () => {
-    const chat = durable('chat', { shards: 1 }, (ctx) =>
+    const chat = workflow('chat', { shards: 1 }, (ctx) =>
       ctx.step('emit', async (step) => {
         for (const part of upTo(500)) await step.write(part)
       }),
@@ -151,14 +151,14 @@ describe.each([
   // https://github.com/inngest/inngest/issues/2016
   it('a step returns a JSON document of over 128 KB', () => {
     const rows = upTo(800).map((id) => ({ id, bio: 'x'.repeat(160) }))
-    const fetching = durable('fetching', { shards: 1 }, async (ctx) => (await ctx.step('fetch', () => rows)).length)
+    const fetching = workflow('fetching', { shards: 1 }, async (ctx) => (await ctx.step('fetch', () => rows)).length)
     return withHost([fetching], async ({ app }) => expect(await app.invoke(fetching)).toBe(800), options)
   })
 
   // https://github.com/temporalio/sdk-typescript/issues/1115
   it('a step that fails before it is awaited reaches the catch block', () => {
     const failing = task('failing', () => Promise.reject(new NonRetryableError('no')))
-    const parallel = durable('parallel', { shards: 1 }, async (ctx) => {
+    const parallel = workflow('parallel', { shards: 1 }, async (ctx) => {
       const started = [ctx.run(failing), ctx.run(failing)]
       await ctx.sleep('other work', '2s')
       try {

@@ -1,27 +1,27 @@
 import { describe, expect, it } from 'vitest'
 import {
-  type DurableContext,
-  durable,
+  graph,
   limit,
   NonRetryableError,
   type Run,
   task,
+  type WorkflowContext,
   workflow,
 } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, Wallet, withHost } from './fixtures.js'
 
-type Part = (ctx: DurableContext<void>) => PromiseLike<unknown>
+type Part = (ctx: WorkflowContext<void>) => PromiseLike<unknown>
 
 const echo = task('echo', (_, value: unknown) => value)
-const helper = durable('helper', { shards: 1 }, async () => 'helped')
+const helper = workflow('helper', { shards: 1 }, async () => 'helped')
 const fail = () => Promise.reject(new NonRetryableError('no'))
 
 /** Returns a step that counts its calls, in names such as `a1`. */
 function counter() {
   const calls = new Map<string, number>()
-  return (ctx: DurableContext<void>, name: string) =>
+  return (ctx: WorkflowContext<void>, name: string) =>
     ctx.step(name, () => {
       calls.set(name, (calls.get(name) ?? 0) + 1)
       return `${name}${calls.get(name)}`
@@ -29,7 +29,7 @@ function counter() {
 }
 
 function withRun(part: Part, body: (run: Run, scenario: Scenario) => Promise<void>, options = {}): Promise<void> {
-  const order = durable('order', { shards: 1 }, part)
+  const order = workflow('order', { shards: 1 }, part)
   return withHost(
     [order, echo, helper, Wallet],
     async (scenario) => body(await scenario.app.start('order'), scenario),
@@ -99,7 +99,7 @@ describe.each([
           expect(await run.result()).toEqual([value, result])
         }
         expect((await run.graph()).nodes[1]).toEqual(before)
-        await checkReplay(durable('order', part), await run.journal())
+        await checkReplay(workflow('order', part), await run.journal())
       },
       options,
     )
@@ -228,7 +228,7 @@ describe('a restart', () => {
   })
 
   it('of a completed run waits for the limit of the run again', () => {
-    const serial = durable('serial', { limit: limit('one', { concurrency: 1 }) }, async (ctx, waits: boolean) =>
+    const serial = workflow('serial', { limit: limit('one', { concurrency: 1 }) }, async (ctx, waits: boolean) =>
       waits ? ctx.waitForSignal('go') : ctx.run(echo, 'done'),
     )
     return withHost([serial, echo], async ({ app, cluster }) => {
@@ -272,7 +272,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
 
   it('a transaction that was interrupted, and that the new code never reaches', () => {
     const orderOf = (name: string, body: () => unknown) =>
-      durable(
+      workflow(
         'order',
         { shards: 1 },
         following((ctx) => ctx.transaction(name, async () => body())),
@@ -361,9 +361,9 @@ describe('even a forced restart is rejected', () => {
 })
 
 it('the operations for graphs and for functions name each other', () => {
-  const graph = workflow('graph', (w) => w.run(echo, 1))
-  return withHost([graph, helper, echo], async ({ app }) => {
-    const [ofGraph, ofFunction] = [await app.start(graph), await app.start(helper)]
+  const flow = graph('graph', (w) => w.run(echo, 1))
+  return withHost([flow, helper, echo], async ({ app }) => {
+    const [ofGraph, ofFunction] = [await app.start(flow), await app.start(helper)]
     expect(await errorOf(ofGraph.restart())).toMatch(/^INVALID_STATE.*use rerun or override/)
     expect(await errorOf(ofFunction.rerun('a', 1))).toMatch(/^INVALID_STATE.*use restart/)
     expect(await errorOf(ofFunction.override('a', 1))).toMatch(/^INVALID_STATE.*use restart/)

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { durable, type Run } from '../../../../src/app/index.js'
+import { type Run, workflow } from '../../../../src/app/index.js'
 import { take } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, withHost } from './fixtures.js'
 
 /** Runs three rounds. The second has a bug in its first turn, which is fixed before the last of its restarts. */
 function withRestartedRound(restarts: number, body: (run: Run) => Promise<void>): Promise<void> {
   let hasBug = true
-  const chat = durable('chat', { shards: 1 }, async (ctx, round: number) => {
+  const chat = workflow('chat', { shards: 1 }, async (ctx, round: number) => {
     if (round === 1 && hasBug) throw new TypeError('on purpose')
     await ctx.step('answer', ({ write }) => write(round))
     await ctx.waitForSignal('next')

@@ -1,20 +1,24 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { durable, entity } from '../../../../src/app/index.js'
+import { entity, workflow } from '../../../../src/app/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { graphWhen, hasStep, withHost } from './fixtures.js'
 
 /** Collects words until none has come for a second. */
-const collect = durable('collect', { signals: { word: z.string(), other: z.null() } }, async (ctx, delayMs: number) => {
-  await ctx.sleep('delay', delayMs)
-  const words: string[] = []
-  for (;;) {
-    const word = await ctx.waitForSignal('word', { timeout: '1s' })
-    expectTypeOf(word).toEqualTypeOf<string | undefined>()
-    if (word === undefined) return words
-    words.push(word)
-  }
-})
+const collect = workflow(
+  'collect',
+  { signals: { word: z.string(), other: z.null() } },
+  async (ctx, delayMs: number) => {
+    await ctx.sleep('delay', delayMs)
+    const words: string[] = []
+    for (;;) {
+      const word = await ctx.waitForSignal('word', { timeout: '1s' })
+      expectTypeOf(word).toEqualTypeOf<string | undefined>()
+      if (word === undefined) return words
+      words.push(word)
+    }
+  },
+)
 
 describe('the signals of a function', () => {
   it.each([
@@ -39,7 +43,7 @@ describe('the signals of a function', () => {
     }))
 
   it('are kept for the next wait if they come after a timeout', () => {
-    const patient = durable('patient', async (ctx) => {
+    const patient = workflow('patient', async (ctx) => {
       const first = await ctx.waitForSignal<number>('go', { timeout: '1s' })
       await ctx.sleep('nap', '2s')
       return [first, await ctx.waitForSignal<number>('go')]
@@ -53,7 +57,7 @@ describe('the signals of a function', () => {
   })
 
   it('stay unread if their wait has ended, but the function returns before it receives them', () => {
-    const choice = durable('choice', async (ctx) => {
+    const choice = workflow('choice', async (ctx) => {
       await ctx.sleep('think', '1s')
       return Promise.race([ctx.waitForSignal('left'), ctx.waitForSignal('right')])
     })

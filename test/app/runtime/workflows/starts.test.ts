@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest'
-import { type App, durable, entity, schedule, workflow } from '../../../../src/app/index.js'
+import { type App, entity, graph, schedule, workflow } from '../../../../src/app/index.js'
 import { withHost } from './fixtures.js'
 
-const greet = durable('greet', { shards: 1 }, async (ctx, greeting: string) => {
+const greet = workflow('greet', { shards: 1 }, async (ctx, greeting: string) => {
   const name = await ctx.waitForSignal<string>('name', { timeout: '1s' })
   return ctx.step('join', () => `${greeting}, ${name ?? 'nobody'}`)
 })
-const parent = workflow('parent', { shards: 1 }, (w) => w.child(greet, 'Hello'))
+const parent = graph('parent', { shards: 1 }, (w) => w.child(greet, 'Hello'))
 const yearly = schedule('yearly', { cron: '0 0 29 2 *', input: 'Hello' }, greet)
 const Door = entity(
   'door',

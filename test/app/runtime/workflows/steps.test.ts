@@ -1,20 +1,20 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { durable, NonRetryableError, SkipBranch, StepFailedError, task, workflow } from '../../../../src/app/index.js'
+import { graph, NonRetryableError, SkipBranch, StepFailedError, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
 
 const double = task('double', (_, value: number) => 2 * value)
-const square = durable('square', async (ctx, value: number) => ctx.step('multiply', () => value * value))
-const quadruple = workflow('quadruple', (w, value: number) => w.run(double, w.run(double, value)))
+const square = workflow('square', async (ctx, value: number) => ctx.step('multiply', () => value * value))
+const quadruple = graph('quadruple', (w, value: number) => w.run(double, w.run(double, value)))
 
 describe.each([
   ['with replay checks', {}],
   ['as in production', PRODUCTION],
 ])('a durable function %s', (_, options) => {
   it('runs every kind of step', () => {
-    const all = durable('all', async (ctx, start: number) => {
+    const all = workflow('all', async (ctx, start: number) => {
       const inline = await ctx.step('inline', () => start + 1)
       const doubled = await ctx.run(double, inline)
       const cents = await ctx.call(Wallet, 'ann').add(doubled)
@@ -61,7 +61,7 @@ describe.each([
       }
     })
     const execute = task('execute', (_, call: { cents: number }) => call.cents * 2)
-    const turn = durable('turn', async (ctx, user: string) => {
+    const turn = workflow('turn', async (ctx, user: string) => {
       for (;;) {
         const reply = await ctx.run(callModel, user)
         if (reply.calls.length === 0) return reply.text
@@ -87,7 +87,7 @@ describe.each([
     withHost(
       [double],
       async ({ app, cluster, addHost }) => {
-        const wide = durable('wide', async (ctx) => {
+        const wide = workflow('wide', async (ctx) => {
           const startMs = ctx.nowMs
           const slow = (value: number) => ctx.step(`slow ${value}`, () => cluster.clock.sleep(1_000).then(() => value))
           const values = await Promise.all([slow(1), ctx.run(double, 1), slow(3), ctx.sleep('nap', '1s').then(() => 4)])
@@ -104,7 +104,7 @@ describe.each([
       [double],
       async ({ app, cluster, addHost }) => {
         let hasEnded = false
-        const race = durable('race', async (ctx) => {
+        const race = workflow('race', async (ctx) => {
           const slow = ctx.step('slow', async () => {
             await cluster.clock.sleep(5_000)
             hasEnded = true
@@ -133,7 +133,7 @@ describe.each([
 
   it('can take more parallel results than fit into the state of a run', () => {
     const large = task('large', (_, seed: number) => String(seed % 10).repeat(100_000))
-    const gather = durable('gather', async (ctx) => {
+    const gather = workflow('gather', async (ctx) => {
       const inline = upTo(10).map((seed) => ctx.step(`inline ${seed}`, () => String(seed % 10).repeat(200_000)))
       const texts = await Promise.all([...upTo(20).map((seed) => ctx.run(large, seed)), ...inline])
       await ctx.sleep('replay', '1s')
@@ -150,7 +150,7 @@ describe.each([
 describe('an inline step', () => {
   it('is retried with the same idempotency key, which no other step has', () => {
     const keys: string[] = []
-    const flaky = durable('flaky', async (ctx) => {
+    const flaky = workflow('flaky', async (ctx) => {
       for (const _ of upTo(2)) {
         await ctx.step('call', { backoff: { initial: 10 } }, ({ attempt, idempotencyKey }) => {
           keys.push(idempotencyKey)
@@ -165,7 +165,7 @@ describe('an inline step', () => {
   })
 
   it('costs one commit, and the start of the function shares the store write of the start of the run', () => {
-    const three = durable('three', { shards: 1 }, async (ctx) => {
+    const three = workflow('three', { shards: 1 }, async (ctx) => {
       for (const step of upTo(3)) await ctx.step(`step ${step}`, () => step)
     })
     return withHost([three], async ({ app, cluster }) => {
@@ -185,7 +185,7 @@ describe('an inline step', () => {
 
   it('runs to its end if the function has returned without awaiting it', () => {
     let attempts = 0
-    const hasty = durable('hasty', async (ctx) => {
+    const hasty = workflow('hasty', async (ctx) => {
       void ctx.step('late', () => {
         attempts++
         if (attempts < 3) throw new Error('not yet')
@@ -208,7 +208,7 @@ describe('an inline step', () => {
         await cluster.clock.sleep(100)
         running.now--
       }
-      const wide = durable(
+      const wide = workflow(
         'wide',
         async (ctx) => (await Promise.all(upTo(250).map(() => ctx.step('one', body)))).length,
       )
@@ -218,7 +218,7 @@ describe('an inline step', () => {
 
   it('gives the function a copy of its result', () => {
     const original = { list: [1] }
-    const greedy = durable('greedy', async (ctx) => {
+    const greedy = workflow('greedy', async (ctx) => {
       const result = await ctx.step('get', () => original)
       result.list.push(2)
       await ctx.sleep('replay', 1)
@@ -234,13 +234,13 @@ describe('a step that fails permanently', () => {
   const declined = task('declined', () => {
     throw new NonRetryableError('no funds', { code: 'DECLINED' })
   })
-  const doomed = durable('doomed', async () => {
+  const doomed = workflow('doomed', async () => {
     throw new NonRetryableError('sold out', { code: 'SOLD_OUT' })
   })
   const thrower = (error: Error) => () => {
     throw error
   }
-  type Ask = Parameters<Parameters<typeof durable<void, unknown>>[2]>[0]
+  type Ask = Parameters<Parameters<typeof workflow<void, unknown>>[2]>[0]
   const cases: [string, (ctx: Ask) => Promise<unknown>, object][] = [
     ['a task', (ctx) => ctx.run(declined), { step: 'declined', code: 'DECLINED', mayHaveBeenApplied: false }],
     ['a command', (ctx) => ctx.call(Wallet, 'ann').add(-1), { code: 'NO_FUNDS', mayHaveBeenApplied: false }],
@@ -268,7 +268,7 @@ describe('a step that fails permanently', () => {
   ]
 
   it.each(cases)('rejects with StepFailedError if it is %s', (_, ask, expected) => {
-    const careful = durable('careful', async (ctx) => {
+    const careful = workflow('careful', async (ctx) => {
       const error = await ask(ctx).catch((thrown) => thrown)
       await ctx.sleep('replay', 1)
       return error instanceof StepFailedError ? { ...error, message: error.message } : null
@@ -283,7 +283,7 @@ describe('the input of a function', () => {
   it('is parsed once, so that a random default is the same in replay', () => {
     let defaults = 0
     const input = z.object({ ticket: z.number().default(() => ++defaults) })
-    const parsed = durable('parsed', { input }, async (ctx, { ticket }) => ctx.run(double, ticket))
+    const parsed = workflow('parsed', { input }, async (ctx, { ticket }) => ctx.run(double, ticket))
     return withHost([parsed, double], async ({ app }) => {
       expect(await app.invoke('parsed', {})).toBe(2)
       expect(await errorOf(app.invoke('parsed', { ticket: 'one' }))).toMatch(/^INVALID_ARGUMENT.*ticket/)
@@ -293,7 +293,7 @@ describe('the input of a function', () => {
 
 describe('ctx.log', () => {
   it('is silent during replay', () => {
-    const chatty = durable('chatty', async (ctx) => {
+    const chatty = workflow('chatty', async (ctx) => {
       for (const step of upTo(2)) {
         ctx.log.info(`line ${step} of ${ctx.runId}`)
         await ctx.sleep('nap', 1)

@@ -1,7 +1,7 @@
 /** Durable functions over HTTP, in the CLI and in the metrics. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { durable, expose, limit, type RunningApp } from '../../../../src/app/index.js'
+import { expose, limit, type RunningApp, workflow } from '../../../../src/app/index.js'
 import { connect } from '../../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { CliHarness } from '../../../cli/harness.js'
@@ -9,7 +9,7 @@ import { openApp, post } from '../../http/fixtures.js'
 
 const LONG_WAIT = { timeout: 60_000 }
 const signals = { pay: z.number(), note: z.string() }
-const order = durable('order', { shards: 1, input: z.number(), signals }, async (ctx, items) => {
+const order = workflow('order', { shards: 1, input: z.number(), signals }, async (ctx, items) => {
   for (let item = 0; item < items; item++) await ctx.step('price', ({ write }) => write('pricing'))
   const cents = (await ctx.waitForSignal('pay')) + (await ctx.waitForSignal('pay'))
   return ctx.step('charge', { maxAttempts: 1 }, () => {
@@ -17,7 +17,7 @@ const order = durable('order', { shards: 1, input: z.number(), signals }, async 
     return cents
   })
 })
-const serial = durable('serial', { shards: 1, limit: limit('single', { concurrency: 1 }) }, (ctx) =>
+const serial = workflow('serial', { shards: 1, limit: limit('single', { concurrency: 1 }) }, (ctx) =>
   ctx.waitForSignal('go'),
 )
 const operations = [

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import {
-  durable,
   limit,
   type Run,
   type StepOutcome,
   type TransactionStepOptions,
   task,
+  workflow,
 } from '../../../../src/app/index.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
 import { errorOf } from '../entities/fixtures.js'
@@ -36,7 +36,7 @@ async function interruptAt(
   const outcomes: StepOutcome[] = []
   const note = task('note', (_, outcome: StepOutcome) => void outcomes.push(outcome))
   let onBodyEnd = () => {}
-  const job = durable('job', { shards: 1 }, (ctx) =>
+  const job = workflow('job', { shards: 1 }, (ctx) =>
     ctx
       .transaction('pay', { timeout: '10m', maxAttempts: 1, ...options }, (tx) =>
         transfer(tx).finally(() => onBodyEnd()),

@@ -1,4 +1,4 @@
-import { durable, type Run, type StepFailedError } from '../../../../src/app/index.js'
+import { type Run, type StepFailedError, workflow } from '../../../../src/app/index.js'
 import type { Handler } from '../../../../src/app/model/entity/definition.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { taskDefinitionOf } from '../../../../src/app/model/workflow/task.js'
@@ -15,7 +15,7 @@ export async function transfer(tx: Transaction, by = 1): Promise<number> {
   return (await tx.get<number>('z/to'))!
 }
 
-export const reverse = durable('reverse', { shards: 1 }, (ctx) => ctx.transaction('reverse', (tx) => transfer(tx, -1)))
+export const reverse = workflow('reverse', { shards: 1 }, (ctx) => ctx.transaction('reverse', (tx) => transfer(tx, -1)))
 
 /** Returns how many units have been moved. */
 export async function transferred({ db }: Scenario['cluster']): Promise<number> {

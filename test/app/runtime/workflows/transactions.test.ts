@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import {
   check,
-  type DurableContext,
-  durable,
   limit,
   NonRetryableError,
   type Run,
   SkipBranch,
   type StepOutcome,
   task,
+  type WorkflowContext,
+  workflow,
 } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import type { Transaction } from '../../../../src/client/index.js'
@@ -22,12 +22,12 @@ type Sleep = (ms: number) => Promise<void>
 
 /** Starts the run `one` of a function, and finally checks that it has left no intent or result row. */
 function withRun(
-  handler: (ctx: DurableContext<number>, round: number, sleep: Sleep) => Promise<unknown>,
+  handler: (ctx: WorkflowContext<number>, round: number, sleep: Sleep) => Promise<unknown>,
   body: (run: Run<unknown, never>, scenario: Scenario) => Promise<void>,
   modules: object[] = [],
 ): Promise<void> {
   let sleep: Sleep
-  const job = durable('job', { shards: 1, retention: '1m' }, (ctx, round: number) => handler(ctx, round, sleep))
+  const job = workflow('job', { shards: 1, retention: '1m' }, (ctx, round: number) => handler(ctx, round, sleep))
   return withHost([job, reverse, ...modules], async (scenario) => {
     sleep = (ms) => scenario.cluster.clock.sleep(ms)
     await body(await scenario.app.start(job, 0, { id: 'one' }), scenario)
@@ -90,7 +90,7 @@ describe('ctx.transaction', () => {
       key: ['name'],
       indexes: { byEmail: { on: ['email'], unique: true } },
     })
-    const signUp = (ctx: DurableContext<number>, name: string) =>
+    const signUp = (ctx: WorkflowContext<number>, name: string) =>
       ctx.transaction(name, { maxAttempts: 1 }, async (tx) => {
         await transfer(tx)
         await users.in(tx).insert({ name, email: 'us@example.com' })
@@ -185,7 +185,7 @@ describe('ctx.transaction', () => {
 
   it('diverges if it replaces an inline step of the same name', () => {
     const define = (member: 'step' | 'transaction') =>
-      durable('job', (ctx) => Promise.all([ctx[member as 'step']('pay', () => 1), ctx.waitForSignal('go')]))
+      workflow('job', (ctx) => Promise.all([ctx[member as 'step']('pay', () => 1), ctx.waitForSignal('go')]))
     return withHost([define('step')], async ({ app, cluster, hosts }) => {
       const run = await app.start('job')
       await graphWhen(cluster, run, hasStep('pay', 'completed'))
@@ -300,7 +300,7 @@ describe('check', () => {
     ['result', 'one', /the result row of its step 1 has outlived/],
     ['intent', 'gone', /it has an intent row, but no log/],
   ])('finds a leftover %s row of the run %s', (row, id, problem) => {
-    const job = durable('job', { shards: 1 }, (ctx) => ctx.transaction('pay', transfer))
+    const job = workflow('job', { shards: 1 }, (ctx) => ctx.transaction('pay', transfer))
     const body = async ({ app, cluster: { db } }: Scenario) => {
       const run = await app.start(job, undefined, { id: 'one' })
       await run.result()

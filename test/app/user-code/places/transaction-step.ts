@@ -1,5 +1,5 @@
 /** The body of `ctx.transaction`, which must write nothing unless its step completes. */
-import { durable } from '../../../../src/app/index.js'
+import { workflow } from '../../../../src/app/index.js'
 import { type Input, inputOf } from '../misbehaviours.js'
 import { outcome, type Place, SEES } from '../place.js'
 import { runJob, TASK_CELLS } from './workflow.js'
@@ -10,7 +10,7 @@ export const transactionStep: Place = {
   name: 'a transaction step',
   isAsync: true,
   define(code) {
-    const job = durable('job', { shards: 1 }, (ctx, { user }: Input) =>
+    const job = workflow('job', { shards: 1 }, (ctx, { user }: Input) =>
       ctx.transaction('write', { timeout: '2s', maxAttempts: 1 }, async (tx) => {
         tx.put(['tags', user], [user])
         return code(inputOf(user), () => tx.put(['tags', user], ['late']))

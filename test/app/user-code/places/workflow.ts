@@ -1,6 +1,6 @@
 /** The code of workflows: the function that builds a graph, and the tasks in it. */
 import assert from 'node:assert/strict'
-import { durable, fn, limit, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
+import { fn, graph, limit, NonRetryableError, task, workflow } from '../../../../src/app/index.js'
 import { andThen, type Code, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { type Client, cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'
 import { ENTITY_CELLS } from './entity-handlers.js'
@@ -56,7 +56,7 @@ export const builder: Place = {
   name: 'a workflow function',
   isAsync: false,
   define(code) {
-    const job = workflow('job', ONE_SHARD, (w, input: Input) => {
+    const job = graph('job', ONE_SHARD, (w, input: Input) => {
       const output = code(input, () => w.sleep(1))
       return andThen(output, (value) => w.run(confirm, value, inputOf(input.user)))
     })
@@ -75,7 +75,7 @@ export const limitFunction: Place = {
   define(code) {
     const perUser = limit('per-user', { concurrency: 1, perKey: true })
     const choose = (input: Input) => andThen(code(input), ({ tags }) => perUser.key(tags[0]!))
-    return returningTags(workflow('job', { ...ONE_SHARD, limit: choose }, (_, { tags }: Input) => ({ tags })))
+    return returningTags(graph('job', { ...ONE_SHARD, limit: choose }, (_, { tags }: Input) => ({ tags })))
   },
   cells: {
     ...ENTITY_CELLS,
@@ -92,7 +92,7 @@ export const taskHandler: Place = {
   isAsync: true,
   define(code) {
     const step = task('step', ONCE, (_, input: Input) => code(input))
-    const job = workflow('job', ONE_SHARD, (w, input: Input) => w.run(confirm, w.run(step, input), input))
+    const job = graph('job', ONE_SHARD, (w, input: Input) => w.run(confirm, w.run(step, input), input))
     return returningTags(job, step, confirm)
   },
   cells: TASK_CELLS,
@@ -109,7 +109,7 @@ export const isolatedTask: Place = {
   isolatedModule: new URL('../harness/isolated-module.js', import.meta.url).href,
   define(code) {
     const step = defineIsolatedStep(code)
-    const job = workflow('job', ONE_SHARD, (w, input: Input) => w.run(confirm, w.run(step, input), input))
+    const job = graph('job', ONE_SHARD, (w, input: Input) => w.run(confirm, w.run(step, input), input))
     return returningTags(job, step, confirm)
   },
   cells: {
@@ -131,7 +131,7 @@ export const inlineStep: Place = {
   name: 'an inline step',
   isAsync: true,
   define(code) {
-    const job = durable('job', ONE_SHARD, async (ctx, input: Input) => {
+    const job = workflow('job', ONE_SHARD, async (ctx, input: Input) => {
       const output = await ctx.step('step', ONCE, () => code(input))
       return ctx.run(confirm, output, input)
     })
@@ -148,7 +148,7 @@ export const durableFunction: Place = {
   // It may await only steps, so its code is given no timer to await.
   isAsync: false,
   define(code) {
-    const job = durable('job', ONE_SHARD, async (ctx, input: Input) => {
+    const job = workflow('job', ONE_SHARD, async (ctx, input: Input) => {
       const output = await code(input, () => ctx.sleep('nap', 1))
       return ctx.run(confirm, output, inputOf(input.user))
     })
@@ -185,7 +185,7 @@ export const compensation: Place = {
     const reserve = task('reserve', () => {})
     const decline = task('decline', () => Promise.reject(new NonRetryableError('declined')))
     const release = task('release', ONCE, (_, input: Input) => code(input))
-    const job = workflow('job', { ...ONE_SHARD, onFailure: 'fail' }, (w, input: Input) => {
+    const job = graph('job', { ...ONE_SHARD, onFailure: 'fail' }, (w, input: Input) => {
       const reserved = w.run(reserve)
       w.compensate(reserved).run(release, input)
       return w.after(reserved).run(decline)

@@ -7,7 +7,7 @@ import type { StepFailure } from '../types.js'
  *
  * @example
  * ```ts
- * const tryPrice = durable('tryPrice', async (ctx, item: string) => {
+ * const tryPrice = workflow('tryPrice', async (ctx, item: string) => {
  *   try {
  *     return await ctx.run(price, item)
  *   } catch (error) {

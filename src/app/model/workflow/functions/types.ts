@@ -4,10 +4,10 @@ import type { LeveledLogger } from '../../../../common/base/logger.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
 import type { CompensationBuilder, CompensationOptions, MapOptions } from '../builder-types.js'
 import type { Task, TaskContext, TaskOptions } from '../task-types.js'
-import type { AnySignals, Workflow, WorkflowOptions } from '../types.js'
+import type { AnySignals, GraphOptions, Workflow } from '../types.js'
 
-/** The options of {@link durable}. */
-export interface DurableOptions<Input = unknown, Signals = AnySignals> extends WorkflowOptions<Input, Signals> {
+/** The options of {@link workflow}. */
+export interface WorkflowOptions<Input = unknown, Signals = AnySignals> extends GraphOptions<Input, Signals> {
   /**
    * How many runs of this function each host executes at once. A run counts while its code or one of its inline steps
    * is running, and not while it only waits for other steps.
@@ -42,7 +42,7 @@ export interface Step<T, Item = unknown> extends Promise<T> {
    *
    * @example
    * ```ts
-   * const sell = durable('sell', async (ctx) => {
+   * const sell = workflow('sell', async (ctx) => {
    *   await ctx.call(Counter, 'sales').add(1).compensate((undo) => undo.call(Counter, 'refunds').add(1))
    * })
    * ```
@@ -66,7 +66,7 @@ interface WaitForDeclaredSignal<Signals> {
  * The first argument of a durable function. A name that is used again becomes `name#2`, `name#3` and so on. Invalid
  * arguments cannot be caught: they make the run stuck, so that a fixed deploy can continue it.
  */
-export interface DurableContext<Input = unknown, Signals = AnySignals> {
+export interface WorkflowContext<Input = unknown, Signals = AnySignals> {
   /** The id of the run. */
   readonly runId: string
   /** The cluster time at which the function last received a result, in milliseconds since the Unix epoch. */
@@ -81,7 +81,7 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
    *
    * @example
    * ```ts
-   * const look = durable('look', (ctx, item: string) => ctx.step(`price ${item}`, () => catalog.priceOf(item)))
+   * const look = workflow('look', (ctx, item: string) => ctx.step(`price ${item}`, () => catalog.priceOf(item)))
    * ```
    */
   step<T>(name: string, body: (context: TaskContext) => T | PromiseLike<T>): Step<T>
@@ -96,8 +96,8 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
    *
    * @example
    * ```ts
-   * const release = durable('release', (ctx, n: number) => ctx.transaction('add', (tx) => tx.increment('seats', n)))
-   * const reserve = durable('reserve', async (ctx, n: number) => {
+   * const release = workflow('release', (ctx, n: number) => ctx.transaction('add', (tx) => tx.increment('seats', n)))
+   * const reserve = workflow('reserve', async (ctx, n: number) => {
    *   await ctx.transaction('take', (tx) => tx.increment('seats', -n)).compensate((undo) => undo.child(release, n))
    * })
    * ```
@@ -139,7 +139,7 @@ export interface DurableContext<Input = unknown, Signals = AnySignals> {
    *
    * @example
    * ```ts
-   * const sell = durable('sell', async (ctx) => {
+   * const sell = workflow('sell', async (ctx) => {
    *   if (ctx.patched('count')) await ctx.call(Counter, 'sales').add(1)
    * })
    * ```

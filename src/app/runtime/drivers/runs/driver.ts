@@ -3,6 +3,7 @@ import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../.
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
 import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import type { RunContext } from '../../../model/workflow/commands.js'
+import { schedulingOf } from '../../../model/workflow/definition.js'
 import type { FunctionReport } from '../../../model/workflow/functions/protocol.js'
 import {
   classifyReport,
@@ -35,7 +36,6 @@ import {
   type RunEntityState,
   type RunState,
 } from '../../../model/workflow/run.js'
-import { schedulingOf } from '../../../model/workflow/workflow.js'
 import { earlyCallFailure } from '../../base/early-calls.js'
 import {
   DONE,

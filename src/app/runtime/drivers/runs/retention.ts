@@ -1,7 +1,7 @@
 import { type EntityKey, keys, type RowKey } from '../../../model/entity/rows.js'
+import { workflowOf } from '../../../model/workflow/definition.js'
 import { journalKeys } from '../../../model/workflow/functions/journal.js'
 import { ABSENT, isFinished, type RunEntityState } from '../../../model/workflow/run.js'
-import { workflowOf } from '../../../model/workflow/workflow.js'
 import { coalesced, every } from '../../base/timing.js'
 import type { Shard } from '../../owner/shard.js'
 import { trimOutput } from './output-store.js'

@@ -6,6 +6,7 @@ import { entityName } from '../../../model/entity/rows.js'
 import { decode, decodeArguments } from '../../../model/entity/values.js'
 import type { ChildOptions } from '../../../model/workflow/child-protocol.js'
 import type { BuiltGraph } from '../../../model/workflow/commands.js'
+import { workflowOf } from '../../../model/workflow/definition.js'
 import { isEdge, type NodeInput } from '../../../model/workflow/graph.js'
 import type { PreparedStart } from '../../../model/workflow/large-start.js'
 import {
@@ -21,7 +22,6 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
-import { workflowOf } from '../../../model/workflow/workflow.js'
 import type { Activation } from '../../owner/activation.js'
 import type { RunValues } from '../../storage/values/run-values.js'
 import { hashOf, type PendingValue, pendingValue } from '../../storage/values/storage.js'

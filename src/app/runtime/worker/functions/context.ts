@@ -13,7 +13,7 @@ import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { expectName, type Handler } from '../../../model/entity/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/builder.js'
 import type { CompensationOptions } from '../../../model/workflow/builder-types.js'
-import type { DurableContext, StepOptions, TransactionStepOptions } from '../../../model/workflow/functions/types.js'
+import type { StepOptions, TransactionStepOptions, WorkflowContext } from '../../../model/workflow/functions/types.js'
 import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graph.js'
 import {
   optionsAndFunction,
@@ -59,7 +59,7 @@ export interface ContextTarget {
   continueAsNew(input: unknown): unknown
 }
 
-export function createContext(target: ContextTarget): DurableContext {
+export function createContext(target: ContextTarget): WorkflowContext {
   const add = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => target.addStep(spec, inputs)
   const builder = stepBuilder(add, 'ctx')
   /** A step that has caused a fault never settles, so that the function can neither catch the fault nor go on. */
@@ -120,7 +120,7 @@ export function createContext(target: ContextTarget): DurableContext {
         return target.continueAsNew(input)
       }),
   }
-  return Object.defineProperties(context, STEP_ONLY_PROPERTIES) as unknown as DurableContext
+  return Object.defineProperties(context, STEP_ONLY_PROPERTIES) as unknown as WorkflowContext
 }
 
 function refuseQuery(): never {

@@ -1,5 +1,5 @@
 // The graphs of the examples and end-to-end tests of Flux (github.com/flipkart-incubator/flux), as tables.
-import { type Ref, SkipBranch, type TaskOptions, task, workflow } from '../../../../../src/app/index.js'
+import { graph, type Ref, SkipBranch, type TaskOptions, task } from '../../../../../src/app/index.js'
 import type { Define } from './harness.js'
 
 /**
@@ -16,7 +16,7 @@ type Row = readonly [
  * Defines a workflow named 'flow' from a table of tasks. By default a task gets one attempt of a second, and returns
  * its own call as text.
  */
-function graph(rows: Record<string, Row>): Define {
+function fromRows(rows: Record<string, Row>): Define {
   return (work) => {
     const steps = Object.entries(rows).map(([name, [inputs, result, { takesMs, ...options } = {}]]) => ({
       words: inputs.split(' ').filter(Boolean),
@@ -27,7 +27,7 @@ function graph(rows: Record<string, Row>): Define {
         return result === undefined ? `${name}(${values.map((value) => value ?? '-')})` : result(...values)
       }),
     }))
-    const flow = workflow('flow', { shards: 2 }, (w, input: unknown) => {
+    const flow = graph('flow', { shards: 2 }, (w, input: unknown) => {
       const refs: Record<string, Ref<unknown>> = {}
       const resolve = (word: string) => {
         if (word === 'input') return input
@@ -50,13 +50,13 @@ const overrunsWith = (bad: unknown, timeout: '400ms' | '500ms' = '400ms') => ({
   takesMs: (...values: unknown[]) => (values.includes(bad) ? 1_000 : 0),
 })
 
-export const simple = graph({
+export const simple = fromRows({
   text: ['input', undefined, { version: 2, maxAttempts: 3, timeout: '2s' }],
   number: ['', () => 2, { maxAttempts: 3, timeout: '3s' }],
   both: ['text number', undefined, { version: 3 }],
 })
 
-export const cancelPath = graph({
+export const cancelPath = fromRows({
   task1: [''],
   task2: ['task1', skip],
   task3: ['task1'],
@@ -82,9 +82,9 @@ const replayRows: Record<string, Row> = {
   t10: ['t9', nothing],
 }
 
-export const replayTrigger = graph(replayRows)
+export const replayTrigger = fromRows(replayRows)
 
-export const slowReplay = graph({
+export const slowReplay = fromRows({
   ...replayRows,
   t5: ['@RE1 t1', (replayed) => replayed ?? 10],
   t3: ['t2 t5', (a, b) => Number(a) + Number(b), { timeout: '5s', takesMs: () => 4_500 }],
@@ -94,7 +94,7 @@ export const slowReplay = graph({
   t10: ['t9', nothing, overrunsWith(18, '500ms')],
 })
 
-export const replay = graph({
+export const replay = fromRows({
   task1: ['input'],
   task2: ['@RE1 task1'],
   task3: ['task2'],
@@ -104,10 +104,10 @@ export const replay = graph({
   task7: ['task4 task6'],
 })
 
-export const sharedReplay = graph({ task1: ['input'], task2: ['@RE1 task1'], task3: ['@RE1 task2'] })
-export const doubleReplay = graph({ task1: ['input'], task2: ['@RE1 @RE2 task1'] })
+export const sharedReplay = fromRows({ task1: ['input'], task2: ['@RE1 task1'], task3: ['@RE1 task2'] })
+export const doubleReplay = fromRows({ task1: ['input'], task2: ['@RE1 @RE2 task1'] })
 
-export const eventUpdate = graph({
+export const eventUpdate = fromRows({
   task1: ['', () => 'bad'],
   task2: ['task1', undefined, overrunsWith('bad')],
   task3: ['task2'],
@@ -116,14 +116,14 @@ export const eventUpdate = graph({
   task6: ['task3 task5'],
 })
 
-export const seller = graph({
+export const seller = fromRows({
   fetch: ['input'],
   askSupport: ['fetch'],
   receive: ['!verdict', (isGood) => isGood],
   confirm: ['receive', (isGood) => (isGood ? 'welcome' : 'no mail'), { maxAttempts: 3 }],
 })
 
-export const user = graph({
+export const user = fromRows({
   fetch: ['input'],
   verify: ['fetch', (data) => data === 'fetch(ann)'],
   decide: ['verify', (isGood) => (isGood ? 'welcome' : 'to support'), { maxAttempts: 3 }],
@@ -134,7 +134,7 @@ export const marketing: Define = (work) => {
     await work(context, 0)
     return `sent to ${address}`
   })
-  const flow = workflow('flow', { shards: 2 }, (w, addresses: string[]) => {
+  const flow = graph('flow', { shards: 2 }, (w, addresses: string[]) => {
     for (const address of addresses) w.run(send, address)
   })
   return [flow, send]

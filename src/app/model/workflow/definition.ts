@@ -16,7 +16,7 @@ import { decode } from '../entity/values.js'
 import { limitSpecsOf } from '../limit/limit.js'
 import type { LimitSpec } from '../limit/protocol.js'
 import { buildGraph, copyIntoRun } from './builder.js'
-import type { Ref, WorkflowBuilder } from './builder-types.js'
+import type { GraphBuilder, Ref } from './builder-types.js'
 import type { ChildOptions } from './child-protocol.js'
 import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
@@ -31,7 +31,7 @@ import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
 import { warningOf } from './run-views.js'
 import { optionsAndFunction, tasksIn } from './task.js'
-import type { AnySignals, SchedulingOptions, Workflow, WorkflowOptions } from './types.js'
+import type { AnySignals, GraphOptions, SchedulingOptions, Workflow } from './types.js'
 import {
   applicablePins,
   expectPinnedVersions,
@@ -78,22 +78,22 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
  *
  * @example
  * ```ts
- * const quote = workflow('quote', (w, items: string[]) => w.run(total, ...items.map((item) => w.run(price, item))))
+ * const quote = graph('quote', (w, items: string[]) => w.run(total, ...items.map((item) => w.run(price, item))))
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function workflow<Input = void, Result = void, Name extends string = string>(
+export function graph<Input = void, Result = void, Name extends string = string>(
   name: Name,
-  build: (w: WorkflowBuilder, input: Input) => Result,
+  build: (w: GraphBuilder, input: Input) => Result,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
-/** Defines a workflow with its own retention, version or number of shards. See {@link WorkflowOptions}. */
-export function workflow<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+/** Defines a workflow with its own retention, version or number of shards. See {@link GraphOptions}. */
+export function graph<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
   name: Name,
-  options: WorkflowOptions<Input, Signals>,
-  build: (w: WorkflowBuilder<Signals>, input: Input) => Result,
+  options: GraphOptions<Input, Signals>,
+  build: (w: GraphBuilder<Signals>, input: Input) => Result,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals> & { readonly type: Name }
-export function workflow(name: string, ...rest: unknown[]): Workflow {
-  const [options, build] = optionsAndFunction<WorkflowOptions>('workflow', rest)
+export function graph(name: string, ...rest: unknown[]): Workflow {
+  const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
   expectArgument('the options', options, 'an object')
   const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
   expectArgument('the workflow function', build, 'a function')
@@ -103,7 +103,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
 /** Defines a graph or a durable function. `graphFrom` gets a validated copy of a run's input. */
 export function defineWorkflow(
   name: string,
-  options: WorkflowOptions,
+  options: GraphOptions,
   graphFrom: (settings: RunSettings, input: unknown) => Graph,
 ): WorkflowDefinition {
   const { input: inputSchema, output, limit, ...others } = options
@@ -291,7 +291,7 @@ function copyOf<T>(what: string, value: T): T {
  * reducers.
  */
 export function genericWorkflow(name: string): EntityDefinition {
-  return definitionOf(workflow(name, () => {}))
+  return definitionOf(graph(name, () => {}))
 }
 
 export function workflowOf(value: unknown): WorkflowDefinition {

@@ -1,9 +1,9 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../../../common/base/arguments.js'
 import { copyIntoRun } from '../builder.js'
+import { defineWorkflow } from '../definition.js'
 import { functionTask, optionsAndFunction } from '../task.js'
 import type { AnySignals, Workflow } from '../types.js'
-import { defineWorkflow } from '../workflow.js'
-import type { DurableContext, DurableOptions } from './types.js'
+import type { WorkflowContext, WorkflowOptions } from './types.js'
 
 const CONCURRENCY_DEFAULT = 1_000
 
@@ -16,7 +16,7 @@ const CONCURRENCY_DEFAULT = 1_000
  *
  * @example
  * ```ts
- * const remind = durable('remind', async (ctx, user: string) => {
+ * const remind = workflow('remind', async (ctx, user: string) => {
  *   await ctx.step('welcome', () => mail.send(user, 'Welcome'))
  *   const reply = await ctx.waitForSignal<string>('reply', { timeout: '3d' })
  *   if (reply === undefined) await ctx.step('remind', () => mail.send(user, 'Are you there?'))
@@ -24,18 +24,18 @@ const CONCURRENCY_DEFAULT = 1_000
  * ```
  * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
  */
-export function durable<Input = void, Result = void, Name extends string = string>(
+export function workflow<Input = void, Result = void, Name extends string = string>(
   name: Name,
-  handler: (ctx: DurableContext<Input>, input: Input) => PromiseLike<Result>,
+  handler: (ctx: WorkflowContext<Input>, input: Input) => PromiseLike<Result>,
 ): Workflow<Input, Result> & { readonly type: Name }
-/** Defines a durable function with its own failure policy, signals or version. See {@link DurableOptions}. */
-export function durable<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+/** Defines a durable function with its own failure policy, signals or version. See {@link WorkflowOptions}. */
+export function workflow<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
   name: Name,
-  options: DurableOptions<Input, Signals>,
-  handler: (ctx: DurableContext<Input, Signals>, input: Input) => PromiseLike<Result>,
+  options: WorkflowOptions<Input, Signals>,
+  handler: (ctx: WorkflowContext<Input, Signals>, input: Input) => PromiseLike<Result>,
 ): Workflow<Input, Result, Signals> & { readonly type: Name }
-export function durable(name: string, ...rest: unknown[]): Workflow {
-  const [options, handler] = optionsAndFunction<DurableOptions>('durable', rest)
+export function workflow(name: string, ...rest: unknown[]): Workflow {
+  const [options, handler] = optionsAndFunction<WorkflowOptions>('workflow', rest)
   expectArgument('the options', options, 'an object')
   const { concurrency = CONCURRENCY_DEFAULT, ...workflowOptions } = options
   expectOptions({ concurrency }, { concurrency: 'a positive integer' })
