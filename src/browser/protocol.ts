@@ -6,7 +6,8 @@
  * client must acknowledge the frame, and otherwise 0.
  */
 
-export const PROTOCOL = 'holdfast.v1'
+/** The WebSocket subprotocol, which names the version. A server refuses any other, and says so in its first message. */
+export const PROTOCOL = 'holdfast.v2'
 /** Starts the subprotocol that carries a token in base64url, because a page cannot set the headers of a handshake. */
 export const TOKEN_PREFIX = 'holdfast.token.'
 /** In UTF-16 code units, so that a frame stays below 64 KiB in UTF-8. */

@@ -48,14 +48,6 @@ export const RUN_PERMISSIONS = {
   restart: 'repair',
 } as const satisfies Record<RunOperation, string>
 
-/**
- * A release that 0.2.0 has deployed may expose `rerun` as `replay`. Its route and its `authorize` hook keep that name,
- * because a hook that denies `replay` would allow `rerun`.
- */
-export function currentNameOf<Operation extends RunOperation>(operation: Operation): Operation | 'rerun' {
-  return (operation as string) === 'replay' ? 'rerun' : operation
-}
-
 /** What an HTTP client is about to do, as passed to `authorize`. */
 export interface HttpAccess {
   /** The name that `authenticate` returned, or null for an anonymous client. */
@@ -211,7 +203,7 @@ export function expose(
   for (const name of commands) handlerOf(definition, 'commands', name)
   for (const name of views) handlerOf(definition, 'views', name)
   for (const name of [...commands, ...views, ...signals]) expectName('an exposed name', name)
-  const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, currentNameOf(name)))
+  const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, name))
   if (unknown !== undefined) throw invalidArgument('an operation', unknown, Object.keys(RUN_PERMISSIONS).join(', '))
   return { ...options, definition }
 }

@@ -11,7 +11,7 @@ import type { Run, RunSummary } from '../model/workflow/run-types.js'
 import type { RunStatus } from '../model/workflow/types.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import { toErrorResponse } from './errors.js'
-import { currentNameOf, DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
 import { prepareStart, publicRunError, sendSignal } from './operations.js'
 import { serveOutput } from './output-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
@@ -51,9 +51,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
       }),
   })
   return [
-    ...operations.flatMap((name) =>
-      routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[currentNameOf(name)])),
-    ),
+    ...operations.flatMap((name) => routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[name]))),
     ...signals.map((name) => toRoute(signalRoute(workflow, name), 'call')),
   ]
 }
@@ -122,9 +120,8 @@ function repairRoute(
       const run = app.getRun(workflow.type, id)
       const call = () => {
         if (endsRun) return run[operation]()
-        const method = currentNameOf(operation)
-        if (method === 'retry' || method === 'restart') return run[method](named.step, { force: named.force })
-        return run[method](named.step, value)
+        if (operation === 'retry' || operation === 'restart') return run[operation](named.step, { force: named.force })
+        return run[operation](named.step, value)
       }
       await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)
     },

@@ -7,7 +7,7 @@ import {
 } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
 import type { Exposure } from '../http/expose.js'
-import { expectFetchOption, fromNodeHandler, type NodeHandler } from '../http/node-handler.js'
+import { expectFetchOption } from '../http/node-handler.js'
 import { HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
 import type { CreateAppOptions } from './create-app.js'
 
@@ -93,14 +93,13 @@ export function isAppConfig(value: unknown): value is AppConfig {
 }
 
 /** Validates a configuration, and separates what the scaler needs from what a host needs. */
-export function parseConfig(given: AppConfig): {
+export function parseConfig(config: AppConfig): {
   settings: ScalingSettings
   http: HttpOptions
   tracing: boolean | undefined
   migrate: AppConfig['migrate']
   onStop: AppConfig['onStop']
 } {
-  const config = withoutFallback(given)
   expectOptions(config, {
     minHosts: 'a whole number or undefined',
     maxHosts: 'a positive integer or undefined',
@@ -127,11 +126,4 @@ export function parseConfig(given: AppConfig): {
   if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)
   const idleTimeoutMs = durationMs('idleTimeout', idleTimeout, { minMs: 1_000 })
   return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, migrate, onStop }
-}
-
-/** A release that 0.2.0 has deployed runs with the runner's SDK, and may have the option `fallback`. The public type lacks it. */
-function withoutFallback(config: AppConfig & { readonly fallback?: NodeHandler }): AppConfig {
-  if (!('fallback' in Object(config)) || config.fetch !== undefined) return config
-  const { fallback, ...others } = config
-  return fallback === undefined ? others : { ...others, fetch: fromNodeHandler(fallback) }
 }

@@ -37,7 +37,7 @@ import {
 } from './rows.js'
 import { readSpec, tryBatch, updateSpec } from './spec.js'
 import type { Activated, ActivateOptions, Bundle, DeployContext, DeployOptions } from './types.js'
-import { expectUpgradedRunners, unconvertedLogProblems } from './upgrade.js'
+import { expectUpgradedRunners } from './upgrade.js'
 import { waitForRollout } from './wait-for-rollout.js'
 import { expectRunner, poll, readAppRunners } from './waiting.js'
 
@@ -256,7 +256,6 @@ async function expectCompatible(
   const active = manifests.get(spec.release ?? 0)
   const baseline = { registered: entityTypes, active, schemaVersions: spec.schemaVersions, runners }
   const problems = incompatibilities(manifest, baseline, options)
-  problems.push(...(await unconvertedLogProblems(context, manifest, entityTypes)))
   const stranded = await strandedRunsProblem(context, { active, next: manifest }, options)
   if (stranded !== null) problems.push(stranded)
   if (problems.length === 0) return manifests

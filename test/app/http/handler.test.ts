@@ -162,13 +162,12 @@ it('refuses a number that the JSON parser of Express has rounded', async () => {
   expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('may have rounded')])
 })
 
-// Releases that 0.2.0 has deployed use the second name.
-it.each(['rerun', 'replay'])('serves and authorizes a rerun that is exposed as %s', async (name) => {
-  const exposed = expose(echoing, { operations: [name as 'rerun'], authorize: ({ operation }) => operation === name })
+it('serves and authorizes a rerun', async () => {
+  const exposed = expose(echoing, { operations: ['rerun'], authorize: ({ operation }) => operation === 'rerun' })
   const run = await app.start(echoing)
   await run.result()
   const body = post({ step: 'again', value: 'second' })
-  const { status } = await clientOf({ expose: [exposed] })(`/-/runs/echoing/${run.id}/${name}`, body)
+  const { status } = await clientOf({ expose: [exposed] })(`/-/runs/echoing/${run.id}/rerun`, body)
   expect([status, await run.result()]).toEqual([200, 'second'])
 })
 

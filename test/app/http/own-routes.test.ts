@@ -13,7 +13,6 @@ import { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import * as webhook from '../../../examples/http/webhook.js'
 import { defineApp, expose, type HttpOptions, RejectedError, type RunningApp } from '../../../src/app/index.js'
-import { parseConfig } from '../../../src/app/process/define-app.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { ProjectFolder } from '../../support/project-folder.js'
 import { Cart, openApp, post } from './fixtures.js'
@@ -249,12 +248,6 @@ describe('fetch', () => {
     const fetch = { fetch: () => new Response() } as never
     expect(() => defineApp({ fetch })).toThrow('or the result of fromNodeHandler()')
     await expect(serve(fetch)).rejects.toThrow('or the result of fromNodeHandler()')
-  })
-
-  it('is what the option fallback means in a release that 0.2.0 has deployed', async () => {
-    const config = { fallback: (_: unknown, response: { end(text: string): void }) => response.end('old') }
-    const { url } = await serve(parseConfig(defineApp(config as never)).http.fetch!)
-    expect(await (await fetch(url)).text()).toBe('old')
   })
 })
 

@@ -6,7 +6,7 @@ import {
   type WireError,
 } from '../../../browser/protocol.js'
 import { valueToJson } from '../../../client/data/value-json.js'
-import { formatArgument } from '../../../common/base/arguments.js'
+import { formatArgument, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { App } from '../../model/app-types.js'
@@ -147,7 +147,10 @@ export class SocketSession implements SocketEvents, RequestHost {
     if (refusal !== undefined) throw refusal
     if (protocol !== PROTOCOL) {
       const problem = `the protocol is ${formatArgument(protocol)}, but this server speaks ${PROTOCOL}`
-      throw new HoldfastError('FAILED_PRECONDITION', `${problem}; use the client of the server's release`)
+      throw new HoldfastError(
+        'FAILED_PRECONDITION',
+        `${problem}; reload the page, or upgrade its client to the server's release`,
+      )
     }
     this.trackMemory(0)
     if (!this.hasRoom()) throw overloadedError()
@@ -219,6 +222,7 @@ export class SocketSession implements SocketEvents, RequestHost {
 
   #admit(message: RequestMessage): Endpoint {
     const { endpoints, shared } = this.#deps
+    expectRoutable(message)
     const endpoint = endpoints.get(endpointKey(message))
     if (endpoint === undefined) throw notServedError(message, endpoints)
     if (this.#requests.size >= shared.limits.socketRequestsMax || !this.hasRoom()) throw overloadedError()
@@ -330,14 +334,19 @@ export class SocketSession implements SocketEvents, RequestHost {
   }
 }
 
-/** Checks the fields by which a request is answered and routed. Its endpoint checks the others. */
+/** Returns null for a message that cannot be answered, because it has no request number or operation. */
 function parseMessage(line: string): RequestMessage | null {
   try {
     const message = JSON.parse(line) as RequestMessage
-    const { n, after = 0, op, type = '', name = '' } = message
-    const isValid = [n, after].every(Number.isSafeInteger) && [op, type, name].every((it) => typeof it === 'string')
-    return isValid ? message : null
+    return Number.isSafeInteger(message.n) && typeof message.op === 'string' ? message : null
   } catch {
     return null
   }
+}
+
+/** Checks the fields by which a request is routed and ordered. Its endpoint checks the others. */
+function expectRoutable({ type = '', name = '', after = 0 }: RequestMessage): void {
+  if (typeof type !== 'string') throw invalidArgument('type', type, 'a string')
+  if (typeof name !== 'string') throw invalidArgument('name', name, 'a string')
+  if (!Number.isSafeInteger(after)) throw invalidArgument('after', after, 'the number of an earlier request')
 }

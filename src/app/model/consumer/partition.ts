@@ -56,7 +56,7 @@ export interface PartitionState {
     readonly id: string | null
     readonly hosts: readonly string[]
     readonly at: number
-    readonly size?: number
+    readonly size: number
   }[]
 }
 

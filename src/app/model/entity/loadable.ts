@@ -1,18 +1,18 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { EntityDefinition } from './definition.js'
 import type { LogTail } from './machine.js'
-import { type EntityKey, type EntityTypeRow, entityName, needsReducers } from './rows.js'
+import { type EntityKey, type EntityTypeRow, entityName } from './rows.js'
 
 /**
  * Checks that a definition would load the state that was acknowledged. `registered` tells what earlier deploys had.
  *
  * @throws HoldfastError `UNAVAILABLE` if a newer version has written the state, or `SUSPENDED` if the definition lacks
- * a migration or might replay events differently.
+ * a migration.
  */
 export function expectLoadable(
   definition: EntityDefinition,
   key: EntityKey,
-  { snapshot, commits, revision }: LogTail,
+  { snapshot }: LogTail,
   registered: EntityTypeRow | undefined,
 ): void {
   const name = entityName(key)
@@ -30,13 +30,4 @@ export function expectLoadable(
     const advice = `Restore it, or write ${missing}: (old) => old if the state needs no conversion`
     throw new HoldfastError('SUSPENDED', `${name} can't be loaded: ${problem}. ${advice}`)
   }
-  const replayVersion = Math.max(storedVersion, registered.replayVersion ?? registered.schemaVersion)
-  const at = definition.schemaVersion > replayVersion ? commits.findIndex(needsReducers) : -1
-  if (at < 0) return
-  const snapshotRevision = revision - commits.length
-  const event = `the event ${commits[at]!.events![0]![0]} of commit ${snapshotRevision + 1 + at}`
-  const problem = `Holdfast 0.2.0 did not store the effect of ${event}, and the reducers of version ${definition.schemaVersion} may give it another`
-  const rebuild = `holdfast entity rebuild ${name} --from ${snapshotRevision} --app ${key.shard[0]}`
-  const advice = `Run version ${replayVersion} on this release first, or accept the new reducers with: ${rebuild}`
-  throw new HoldfastError('SUSPENDED', `${name} can't be loaded: ${problem}. ${advice}`)
 }

@@ -78,8 +78,6 @@ export interface StoredShardSummary {
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
   readonly expireAfterMs?: number
-  /** No entity of the shard needs reducers to be loaded. Holdfast 0.2.0 drops this field when it claims the shard. */
-  readonly hasDeltas?: boolean
   /** The consumers that have ever exceeded their `retentionHold`, so that unread commits were deleted. */
   readonly overrunConsumers?: readonly string[]
   /** The total number of commits with events that the shard has ever had. */
@@ -159,7 +157,7 @@ export interface Commit {
   events?: StoredEvent[]
   /**
    * What the events did to the state, as encoded deltas (see delta/format.ts). Null if the commit's snapshot records that
-   * instead. Built-in types and Holdfast 0.2.0 store no deltas, so their events are replayed.
+   * instead. Built-in types store no deltas, so their events are replayed.
    */
   deltas?: Uint8Array[] | null
   timers?: (readonly [name: string, dueMs: number | null])[]
@@ -320,7 +318,7 @@ export interface EntityTypeRow {
   /** The highest version that any host has run. `members` names the state fields, events and timers of that version. */
   readonly schemaVersion: number
   readonly members: readonly string[]
-  /** The fields of that version's initial state, including nested ones. Holdfast 0.2.0 does not record them. */
+  /** The fields of that version's initial state, including nested ones. Only entities have them. */
   readonly fields?: readonly Field[]
   /** What `holdfast dev` has added to the stored states, oldest first. Snapshots count them, so none is ever removed. */
   readonly backfills?: readonly Backfill[]

@@ -36,7 +36,6 @@ export class ShardSummary {
   erasedAt: number
   purgedRevision: number
   expireAfterMs: number
-  hasDeltas: boolean
   failures: StoredShardSummary['failures']
   readonly overrunConsumers: Set<string>
   #changes: number
@@ -54,7 +53,6 @@ export class ShardSummary {
       erasedAt = 0,
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
-      hasDeltas = false,
       failures,
       overrunConsumers = [],
       counts = {},
@@ -65,7 +63,6 @@ export class ShardSummary {
     this.erasedAt = erasedAt
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
-    this.hasDeltas = hasDeltas
     this.failures = failures
     this.overrunConsumers = new Set(overrunConsumers)
     this.#changes = changes
@@ -81,7 +78,6 @@ export class ShardSummary {
       changes: this.#changes,
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
-      ...(this.hasDeltas && { hasDeltas: true }),
       ...(this.failures && { failures: this.failures }),
       ...(overrunConsumers.size > 0 && { overrunConsumers: [...overrunConsumers] }),
     }

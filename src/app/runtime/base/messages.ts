@@ -12,7 +12,7 @@ import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
 import type { Position } from '../../model/workflow/output-rows.js'
 import type { RunStatus } from '../../model/workflow/types.js'
 
-export const HOST_PROTOCOL_VERSION = 4
+export const HOST_PROTOCOL_VERSION = 5
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */
 export const IDEMPOTENT_CALL_PREFIX = '/'
@@ -82,8 +82,6 @@ export interface PollRequest extends EntityAddress {
   readonly after: number | null
   /** The feed that produced the watcher's current value. If the same feed serves this poll, it replies with patches. */
   readonly baseFeed: string | null
-  /** A watcher of release 0.2.0 does not set this. It would misread the patches, so it gets whole values. */
-  readonly acceptsSplices?: true
   /** The feed that the watcher of a view last heard from. Any other sends its value, even without a new revision. */
   readonly lastFeed?: string
   /** The first poll of a watcher is linearizable, and does not wait for a change. */
@@ -167,15 +165,12 @@ export interface OutputPage {
 
 export type RunRequest =
   | OutputRequest
-  /**
-   * Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. Only callers of
-   * release 0.2.0 omit `offset`.
-   */
-  | (EntityAddress & { readonly op: 'result'; readonly offset?: number })
+  /** Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. */
+  | (EntityAddress & { readonly op: 'result'; readonly offset: number })
   /** Delivers a `JobReport` or `FunctionReport`, encoded in `args`. It is idempotent. */
   | (EntityAddress & { readonly op: 'report'; readonly args: Uint8Array })
 
-/** The reply to a `result` request with an `offset`, if the result is large. `size` is that of the whole encoded result. */
+/** The reply to a `result` request, if the result is large. `size` is that of the whole encoded result. */
 export interface ResultChunk extends LargeValue {
   readonly size: number
   readonly chunk: Uint8Array

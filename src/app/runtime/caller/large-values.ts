@@ -6,23 +6,14 @@ import { encodeRunValue, INLINE_INPUT_BYTES_MAX, INPUT_SCOPE, isLargeValue } fro
 import { VALUES_BYTES_MAX } from '../../model/workflow/run.js'
 import type { EntityAddress, ResultChunk } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
-import { isOlderHost } from '../routing/older-hosts.js'
 import { hashOf, type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
 import { type AppContext, requireEntityType } from './built-in.js'
 
 /** Returns the input in the form in which it must be stored before the start, or null if the call can carry it. */
-export function largeInputOf(
-  { directory }: AppContext,
-  { type, id }: EntityAddress,
-  input: unknown,
-): PendingValue | null {
+export function largeInputOf({ type, id }: EntityAddress, input: unknown): PendingValue | null {
   if (typeof input !== 'object' && typeof input !== 'string') return null
   const bytes = encodeRunValue('the input', input)
-  if (!isLargeValue(input)) {
-    if (bytes.length <= INLINE_INPUT_BYTES_MAX) return null
-    // Such a host cannot load a stored input, but accepts one of this size in the call.
-    if (bytes.length <= VALUES_BYTES_MAX && [...directory.hosts.values()].some(isOlderHost)) return null
-  }
+  if (!isLargeValue(input) && bytes.length <= INLINE_INPUT_BYTES_MAX) return null
   const hash = hashOf(bytes)
   return pendingValue([type, id, INPUT_SCOPE, hash], input, bytes, hash)
 }

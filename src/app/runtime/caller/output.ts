@@ -1,6 +1,5 @@
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { RUN_SCHEMA_VERSION } from '../../model/entity/rows.js'
 import {
   comparePositions,
   decodeChunks,
@@ -34,7 +33,7 @@ export async function* readOutput(
   expectOptions(options, { after: 'a string or undefined', signal: 'an AbortSignal or undefined' })
   const { signal } = options
   let request: OutputRequest = { op: 'output', ...run, ...parsePosition(options.after), isFirst: true }
-  await expectOutputSupport(context, run.type)
+  await requireEntityType(context, 'workflow', run.type)
   const poll = async () => {
     if (signal?.aborted) return null
     const pending = context.requests.query(request, request.isFirst ? context.timeoutMs : null)
@@ -51,16 +50,6 @@ export async function* readOutput(
     request = { ...request, startedAt, after: upTo, isFirst: false }
     page = await poll()
   }
-}
-
-/** A host of Holdfast 0.2.0 would close the connection, and with it fail this process's other requests. */
-async function expectOutputSupport(context: AppContext, type: string): Promise<void> {
-  const isSupported = async () =>
-    (await requireEntityType(context, 'workflow', type)).schemaVersion >= RUN_SCHEMA_VERSION
-  if (await isSupported()) return
-  await context.directory.refresh()
-  if (await isSupported()) return
-  throw new HoldfastError('FAILED_PRECONDITION', `the hosts of ${type} have no output streams; upgrade them first`)
 }
 
 /** Returns the events of a segment that come after the reader's position. */

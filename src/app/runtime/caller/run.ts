@@ -54,7 +54,7 @@ export async function startRun(
   expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
-  const large = largeInputOf(context, { type: run.workflow, id }, input)
+  const large = largeInputOf({ type: run.workflow, id }, input)
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)

@@ -40,7 +40,6 @@ export async function* watch(
   const args = encodeChecked('the arguments', viewArgs, context.limits)
   const isStopped = () => context.isClosed || signal?.aborted === true
   let request: PollRequest = { op: 'poll', type, id, view, args, after: from, baseFeed: null, isFirst: true }
-  if (mode === 'patches') request = { ...request, acceptsSplices: true }
   // No feed has an empty name, so a resumed watch learns the present value too.
   if (view !== null) request = { ...request, lastFeed: '' }
   /** The last value, which is not kept for patches. */

@@ -145,8 +145,8 @@ export class LogCheck {
     const state = isReplayable && isCurrent && !isBackfilled ? this.#replay()?.state : undefined
     const difference = state === undefined ? null : findDifference(state, snapshot.state)
     if (difference !== null) {
-      const causes = 'the state was changed outside a reducer, or a reducer has changed since Holdfast 0.2.0 ran it'
-      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference}: ${causes}`)
+      const cause = 'the state was changed outside a reducer'
+      this.#report(`snapshot ${this.revision} differs from the replayed state at ${difference}: ${cause}`)
     }
     this.pending = pending
     this.#snapshot = snapshot

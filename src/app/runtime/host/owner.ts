@@ -12,7 +12,7 @@ import { RunsDriver } from '../drivers/runs/driver.js'
 import type { ShardDriver } from '../owner/activation.js'
 import { FencedError } from '../owner/fence.js'
 import { IncomingHandover, OutgoingHandovers } from '../owner/handover.js'
-import { hasExpiredCommits, needsBackfill } from '../owner/log-cleaner.js'
+import { hasExpiredCommits, needsExpiryBackfill } from '../owner/log-cleaner.js'
 import { MemoryManager } from '../owner/memory.js'
 import { OwnershipChecker } from '../owner/ownership-checker.js'
 import { Shard, type ShardHost, scanTimerIndex } from '../owner/shard.js'
@@ -252,7 +252,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
     if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
-    if (needsBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
+    if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
       return void (isMine() && this.#ensureClaimed(slot))
     slot.idleAtSequence = record.sequence
   }

@@ -60,17 +60,15 @@ export async function registerEntityType(
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const isNewer =
     stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
-  const lacksFields = isSameVersion && stored.fields === undefined && current.fields !== undefined
   const { backfills } = stored
   let hosted = definition
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
   // The live hosts would not tell, because an older one may start or wake up at any time.
   const hadOlderHosts = entry !== undefined && (stored.replayVersion ?? stored.schemaVersion) < schemaVersion
   if (category === 'workflow' && hadOlderHosts) hosted = { ...hosted, needsStoredSnapshot: true }
-  if (!isNewer && !lacksFields && migrations.length === (stored.migrations?.length ?? 0)) return hosted
+  if (!isNewer && migrations.length === (stored.migrations?.length ?? 0)) return hosted
   const row: EntityTypeRow = {
     ...(isNewer ? current : stored),
-    ...(lacksFields && { fields: current.fields }),
     ...(backfills && { backfills }),
     ...(migrations.length > 0 && { migrations }),
     ...(entry !== undefined && { replayVersion: stored.replayVersion ?? stored.schemaVersion }),

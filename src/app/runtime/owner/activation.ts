@@ -20,7 +20,6 @@ import {
   type DeadLetterMessage,
   type EntityKey,
   entityName,
-  needsReducers,
   type PendingMessage,
   type RowWrite,
   type Suspension,
@@ -546,11 +545,6 @@ export class Activation implements ActiveEntity {
     if (tail === null) this.#machine.startLogAfter(this.shard.fence.summary)
     this.committed = this.#machine.revision
     this.shard.failures.onProgress(this.key.id, this.#machine.pending)
-    // Store the result of replaying a log of Holdfast 0.2.0, so that no later deploy has to replay it again.
-    if (this.shard.definition.category === 'entity' && tail?.commits.some(needsReducers)) {
-      const snapshot = this.#machine.snapshotRow()
-      if (snapshot !== null) this.shard.commits.add([snapshot])
-    }
     this.shard.host.memory.grow(0, this.bytes)
     if (this.#recent === null) {
       const commits = tail?.commits ?? []

@@ -126,7 +126,7 @@ export class WatchFeed {
     if (skips && newest.revision < revisionAtStart) return false
     const updates = skips
       ? [{ revision: Math.max(after, newest.revision), bytes: newest.bytes }]
-      : this.#updates(after, request.acceptsSplices ? request.baseFeed : null)
+      : this.#updates(after, request.baseFeed)
     if (updates.length === 0 && !evenIfEmpty) return false
     // Advance an event watcher past commits without events, so that its position does not fall into trimmed history.
     const upTo = updates.at(-1)?.revision ?? (this.view === null ? Math.max(after, this.#committed) : after)

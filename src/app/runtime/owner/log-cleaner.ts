@@ -41,17 +41,12 @@ export function startLogCleaner(shard: CleanedShard): () => void {
   const { summary } = shard.fence
   const { expireAfterMs } = shard.definition
   if (summary.lastCommitAt === 0 || expireAfterMs > summary.expireAfterMs) summary.expireAfterMs = expireAfterMs
-  if (summary.lastCommitAt === 0 && shard.definition.category === 'entity') summary.hasDeltas = true
-  // It runs only once per claim, because it never completes while an entity cannot be loaded.
-  let isSnapshotBackfillDue = needsSnapshotBackfill(shard.definition, summary)
   // The jitter keeps the shards of a host from being cleaned at the same time.
   const schedule = () => clock.setTimer((limits.timerIndexPeriodMs * (1 + random.next())) / 2, () => void pass())
   const pass = async () => {
     try {
       if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
         await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard))).run()
-      if (isSnapshotBackfillDue) await backfillSnapshots(shard)
-      isSnapshotBackfillDue = false
       if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
     } catch (error) {
       const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
@@ -72,28 +67,6 @@ export async function hasExpiredCommits(
   const span = indexSpan(shard, router.directory.nowMs() - commitLifetimeMs(definition))
   for await (const _ of ports.db.scan({ ...span, limit: 1, keysOnly: true })) return true
   return false
-}
-
-/** Returns whether a shard has one-time work for all its entities. A host then claims it even if nobody calls them. */
-export function needsBackfill(definition: EntityDefinition, summary: StoredShardSummary): boolean {
-  return needsSnapshotBackfill(definition, summary) || needsExpiryBackfill(definition, summary)
-}
-
-/** Returns whether Holdfast 0.2.0 may have left logs in the shard that cannot be loaded without running reducers. */
-function needsSnapshotBackfill(
-  { category }: EntityDefinition,
-  summary: Pick<StoredShardSummary, 'hasDeltas'>,
-): boolean {
-  return category === 'entity' && summary.hasDeltas !== true
-}
-
-/** Loads every entity, which writes a snapshot if it needs one. A later deploy can then change the reducers safely. */
-async function backfillSnapshots(shard: CleanedShard): Promise<void> {
-  let isComplete = true
-  for await (const { machine } of allEntities(shard)) isComplete &&= machine !== null
-  if (shard.phase !== 'owned' || !isComplete) return
-  shard.fence.summary.hasDeltas = true
-  shard.commits.add([])
 }
 
 /** Returns whether a deploy has added or shortened `expireAfter`, and the shard's idle entities do not know yet. */

@@ -11,7 +11,6 @@ import {
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { Channel } from './channel.js'
-import { adaptToOlderHost } from './older-hosts.js'
 
 /** The interval between pings. */
 export const TICK_MS = 200
@@ -36,8 +35,6 @@ export class HostLink {
   failures = 0
   /** The host is waiting for its last tasks before it stops. */
   isDraining = false
-  /** The host runs release 0.2.0. */
-  isOlder = false
   readonly #ports: AppPorts
   readonly #endpoints: { readonly address: string; readonly to: string; readonly from: string | null }
   readonly #events: HostLinkEvents
@@ -75,13 +72,7 @@ export class HostLink {
   }
 
   send(request: HostRequest, minVersion: number | 'owned', respond: Respond): void {
-    let sent = request
-    if (this.isOlder) {
-      const adapted = adaptToOlderHost(request)
-      if ('reply' in adapted) return respond(adapted.reply)
-      sent = adapted.request
-    }
-    this.#request(['request', this.#newRequestId(), sent, minVersion], requestBytes(sent), respond)
+    this.#request(['request', this.#newRequestId(), request, minVersion], requestBytes(request), respond)
   }
 
   /**

@@ -13,7 +13,6 @@ import {
 import type { AppPorts } from '../base/ports.js'
 import { Directory } from './directory.js'
 import { HostLink } from './link.js'
-import { isOlderHost } from './older-hosts.js'
 import { HostWaiters, Waker } from './waker.js'
 
 const NOT_FORWARDED = 'callers connect to hosts directly, so a tunnel or load balancer to the nodes is not enough'
@@ -215,7 +214,6 @@ export class Router {
     for (const [to, host] of hosts) {
       if (this.#links.has(to) || to === self || this.#isClosed) continue
       const link = new HostLink(this.#ports, { address: host.address, to, from: self }, events)
-      link.isOlder = isOlderHost(host)
       this.#links.set(to, link)
     }
     this.#invalidatePlacement()

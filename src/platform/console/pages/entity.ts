@@ -195,7 +195,7 @@ function storedState({ snapshot, commits }: LogTail): unknown {
   return deltas.reduce((state, delta) => applyDelta(state, decode(delta), { operations: 0 }), snapshot.state)
 }
 
-/** Holdfast 0.2.0 stored only events, which need the entity's reducers. */
+/** Built-in types store only events, which need the entity's reducers. */
 function replayedState(request: ConsoleRequest, { shard, id }: EntityKey, revision: number): Promise<Content> {
   return request
     .withApp((app) => app.entity(shard[1], id).stateAt(revision))

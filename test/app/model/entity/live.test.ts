@@ -282,6 +282,6 @@ it.each<[object, RegExp]>([
   expect(() => entity('room', model, { commands: {}, live })).toThrow(error)
 })
 
-it('a command can be named live, as in a release of 0.2.0', () => {
+it('a command can be named live', () => {
   expect(testEntity(entity('room', model, { commands: { live: () => 'on air' } })).call.live()).toBe('on air')
 })

@@ -1,6 +1,5 @@
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { type Context, type EntityModel, entity, RejectedError } from '../../../../src/app/index.js'
-import { keys, type RowKey } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { errorOf, type Fixture, scenario, take, upTo } from './fixtures.js'
 
@@ -256,56 +255,4 @@ describe('rebuildEntity', () => {
       game({ retention: model.retention ?? '1h' }),
     ),
   )
-})
-
-describe('a log of Holdfast 0.2.0', () => {
-  /** Stops the host, and removes the fields that 0.2.0 did not write. */
-  async function downgradeRows({ cluster: { db }, hosts }: Fixture): Promise<void> {
-    await hosts[0]!.close()
-    const record = keys.shardRecord(['test', 'game', 0])
-    for await (const { key, value } of db.scan<object>({ start: record, end: [...record, []] })) {
-      const { deltas, hasDeltas, ...old } = (value ?? {}) as Record<string, unknown>
-      if (deltas !== undefined || hasDeltas !== undefined) await db.put(key as RowKey, old)
-    }
-  }
-
-  it('is replayed once by the version that wrote it, even if nobody calls the entity', () =>
-    afterTenCoins(async (fixture) => {
-      const coin = vi.fn(worth(1).coin!)
-      await downgradeRows(fixture)
-      await fixture.deploy(game({ events: { coin } }))
-      await fixture.cluster.clock.sleep('3s')
-      await fixture.deploy(FivePoints)
-      expect(await fixture.player.query('score')).toBe(10)
-      expect(coin).toHaveBeenCalledTimes(9)
-    }))
-
-  it('is not replayed by a higher version, which a rollback cures', () =>
-    afterTenCoins(async (fixture) => {
-      const { player, deploy } = fixture
-      await downgradeRows(fixture)
-      await deploy(FivePoints)
-      for (const use of [() => player.query('score'), () => player.collect(), () => player.stateAt(5)])
-        expect(await errorOf(use())).toMatch(/^SUSPENDED: .*the event coin of commit 2.* rebuild game\/ann --from 1 /)
-      await deploy(Game)
-      expect(await player.collect()).toBe(11)
-    }))
-
-  it('can be rebuilt by a higher version', () =>
-    afterTenCoins(async (fixture) => {
-      await downgradeRows(fixture)
-      await fixture.deploy(FivePoints)
-      await fixture.app.rebuildEntity(Game, 'ann', { from: 1 })
-      expect(await fixture.player.collect()).toBe(51)
-    }))
-
-  it('is replayed by a higher version that 0.2.0 was already running', () =>
-    afterTenCoins(async (fixture) => {
-      const { db } = fixture.cluster
-      await downgradeRows(fixture)
-      const key = keys.entityTypes('test', 'game')
-      await db.put(key, { ...(await db.get<object>(key)), schemaVersion: 2 })
-      await fixture.deploy(game({ version: 2, migrations: { 1: (old: State) => ({ ...old, record: 0 }) } }))
-      expect(await fixture.player.query('state')).toEqual({ score: 10, record: 0 })
-    }))
 })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { check } from '../../../../src/app/index.js'
-import { type HostRow, keys, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
+import { keys, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
 import { leasesOf } from '../../../../src/app/runtime/host/app.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
@@ -277,17 +277,6 @@ describe('a deploy', () => {
       await host!.restart({ modules: [roomEntity({ version: 2 })] })
       await sleep(10_000)
       expect(await log()).toEqual(['+ann'])
-    }))
-
-  it('sends no lease to a host of release 0.2.0, which would close the connection', () =>
-    inRoom({}, async ({ cluster, hosts: [host], sleep }) => {
-      const key = keys.hosts('test', host!.host!)
-      const { hashesKeys: _, ...row } = (await cluster.db.get<HostRow>(key))!
-      await cluster.db.put(key, row)
-      const server = await cluster.app({ name: 'test' })
-      join(server, 'ann')
-      await sleep(3_000)
-      expect(await server.entity(Room, 'a').who()).toEqual([])
     }))
 
   it('that adds presence under the same version is refused', () => {

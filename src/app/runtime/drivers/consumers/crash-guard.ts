@@ -95,9 +95,8 @@ export class CrashGuard {
   }
 }
 
-/** The records of release 0.2.0 have no size. */
 function suspicionOf(crashed: PartitionState['unfinished'][number] | undefined) {
-  const commits = crashed === undefined ? 0 : (crashed.size ?? Number.POSITIVE_INFINITY)
+  const commits = crashed?.size ?? 0
   return { commits, batchSize: commits > SUSPECT_BATCH_SIZE ? SUSPECT_BATCH_SIZE : 1 }
 }
 

@@ -73,7 +73,7 @@ export class ShardValues {
   }
 
   /** Wraps the reply to a `result` request, so that a large result comes with its chunk at `offset`. */
-  withChunk(activation: Activation, offset: number | undefined, respond: Respond): Respond {
+  withChunk(activation: Activation, offset: number, respond: Respond): Respond {
     const run = runOf(activation)
     if (run === undefined) return respond
     const scope = scopeOf(entityName(activation.key), run)
@@ -81,8 +81,7 @@ export class ShardValues {
       const outcome: Outcome = reply.type === 'outcomes' ? decode(reply.outcomes[0]!) : {}
       const result = 'reply' in outcome ? outcome.reply : undefined
       if (!isLargeValue(result)) return respond(reply)
-      const outcomeOf = (bytes: Uint8Array): Outcome =>
-        offset === undefined ? wholeResult(bytes) : { reply: chunkOf(result, bytes, offset) }
+      const outcomeOf = (bytes: Uint8Array): Outcome => ({ reply: chunkOf(result, bytes, offset) })
       this.#values.useShared(result, scope, outcomeOf).then(
         (loaded) => respond({ type: 'outcomes', outcomes: [encode(loaded)] }),
         (error: unknown) => respond(isPermanent(error) ? failedOutcome(error) : retryableFailure(error)),
@@ -97,13 +96,6 @@ function runOf({ machine }: Activation): RunState | undefined {
 
 function chunkOf(result: LargeValue, bytes: Uint8Array, offset: number): ResultChunk {
   return { ...result, size: bytes.length, chunk: bytes.subarray(offset, offset + CHUNK_BYTES) }
-}
-
-/** A caller of release 0.2.0 would take a reference for the result itself. Every result of that release fits a chunk. */
-function wholeResult(bytes: Uint8Array): Outcome {
-  if (bytes.length <= CHUNK_BYTES) return { reply: decode(bytes) }
-  const problem = `the result has ${bytes.length} bytes, which is too much for a caller with Holdfast 0.2`
-  return { failed: 'TOO_LARGE', message: `${problem}; upgrade the caller` }
 }
 
 function isPermanent(error: unknown): error is HoldfastError {
