@@ -7,14 +7,14 @@ import { PAGES, ROOT, readText, write } from './paths.mjs'
 import { HOME, INDEX, isApiReport, isFolder, isImage, linkBetween, routeOf } from './routes.mjs'
 
 /** Folders that users read or copy from. They are published whole, and a code span that names a file in them links to it. */
-const BROWSABLE = ['examples', 'deploy', 'proto']
+const BROWSABLE = ['examples', 'docs/snippets', 'deploy', 'proto']
 
 /** The languages that the highlighter knows by another name than the file's extension. */
 const LANGUAGES = { Dockerfile: 'docker', service: 'ini', timer: 'ini' }
 const HIGHLIGHTED = ['css', 'html', 'js', 'json', 'mjs', 'proto', 'py', 'sh', 'ts', 'tsx', 'yaml', 'yml']
 
 const exists = (path) => !path.startsWith('..') && existsSync(join(ROOT, path))
-const isBrowsable = (path) => BROWSABLE.includes(path.split('/')[0])
+const isBrowsable = (path) => BROWSABLE.some((folder) => `${path}/`.startsWith(`${folder}/`))
 
 /** Writes the pages and images, and returns the routes of the pages that show a source file or list a folder. */
 export function stagePages() {

@@ -1,7 +1,7 @@
 import { HumanMessage } from '@langchain/core/messages'
 import { Annotation, Command, interrupt, Send, START, StateGraph } from '@langchain/langgraph'
 import { describe, expect, it, vi } from 'vitest'
-import { createChat } from '../../examples/adapters/langgraph.js'
+import { createChat } from '../../docs/snippets/adapters/langgraph.js'
 import { HoldfastSaver } from '../../src/adapters/langgraph/index.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { noise, simulated, storedBytes, toArray, whileLeadersCrash } from './fixtures.js'

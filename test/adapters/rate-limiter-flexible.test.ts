@@ -1,6 +1,6 @@
 import { RateLimiterMemory, RateLimiterRes, RateLimiterUnion } from 'rate-limiter-flexible'
 import { describe, expect, it } from 'vitest'
-import { limitLogins } from '../../examples/adapters/rate-limiter-flexible.js'
+import { limitLogins } from '../../docs/snippets/adapters/rate-limiter-flexible.js'
 import { RateLimiterHoldfast, type RateLimiterHoldfastOptions } from '../../src/adapters/rate-limiter-flexible.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { ODD_NAMES, simulated, whileLeadersCrash } from './fixtures.js'

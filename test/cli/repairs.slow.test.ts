@@ -1,6 +1,6 @@
 // Follows the advice of the command line tool from a problem to its repair.
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
-import { Table } from '../../examples/realtime/table.js'
+import { Table } from '../../docs/snippets/realtime/table.js'
 import { createApp, type RunningApp } from '../../src/app/index.js'
 import { leasesOf } from '../../src/app/runtime/host/app.js'
 import { connect } from '../../src/client/index.js'

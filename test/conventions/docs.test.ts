@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { filesUnder, root } from './project.js'
 
 /** Folders whose files are compiled and run by tests. */
-const EXAMPLE_FOLDERS = ['examples', 'test/testing/example']
+const EXAMPLE_FOLDERS = ['docs/snippets', 'examples', 'test/testing/example']
 const examples = EXAMPLE_FOLDERS.flatMap((folder) =>
   filesUnder(folder, '.ts').map((file) => readFileSync(join(root, file), 'utf8').trim()),
 )
@@ -91,7 +91,7 @@ describe('the documentation', () => {
     const named = pages.flatMap((page) =>
       [
         ...readFileSync(join(root, page), 'utf8').matchAll(
-          /`((?:src|test|cli|deploy|bench|examples|jepsen-like-tests)\/[\w./-]*)`/g,
+          /`((?:src|test|cli|deploy|bench|docs|examples|jepsen-like-tests)\/[\w./-]*)`/g,
         ),
       ].map(([, path]) => ({ page, path: path! })),
     )

@@ -25,8 +25,8 @@ import { readFile } from 'node:fs/promises'
 import { checkReplay, SeededRandom } from 'holdfast-server/testing'
 import { simulate, startLocalCluster, testEntity } from 'holdfast-server/testing'
 import { Wallet } from './examples/cards/wallet.js'
-import { Counter } from './examples/entities/counter.js'
-import { verifySeller } from './examples/workflows/sellers.js'
+import { Counter } from './docs/snippets/entities/counter.js'
+import { verifySeller } from './docs/snippets/workflows/sellers.js'
 const db = await connect()
 const app = await createApp(db, { name: 'example' })
 const cluster = simulate({ seed: 1 })

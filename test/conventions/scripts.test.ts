@@ -27,7 +27,7 @@ describe('the piped output of npm scripts', () => {
   })
 
   it('has no table with the default colours of cli-table3, which ignores NO_COLOR', () => {
-    const coloured = ['bench', 'examples', 'jepsen-like-tests', 'test']
+    const coloured = ['bench', 'docs/snippets', 'examples', 'jepsen-like-tests', 'test']
       .flatMap((folder) => filesUnder(folder, '.ts'))
       .filter((path) => /^import .*cli-table3/m.test(read(path)) && !read(path).includes('head: [], border: []'))
     expect(coloured).toEqual([])

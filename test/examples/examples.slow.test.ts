@@ -18,7 +18,7 @@ afterAll(async () => {
 
 /** Runs an example like a user, and waits for its output. */
 function start(name: string) {
-  const example = spawn(process.execPath, [fileURLToPath(new URL(`../../examples/${name}.js`, import.meta.url))], {
+  const example = spawn(process.execPath, [fileURLToPath(new URL(`../../docs/snippets/${name}.js`, import.meta.url))], {
     env: { ...process.env, HOLDFAST_ENDPOINTS: cluster.endpoints.join() },
     stdio: ['ignore', 'pipe', 'inherit'],
   })
@@ -72,7 +72,7 @@ describe('the examples', () => {
   })
 
   it('print their leading comment for --help', async () => {
-    const run = fileURLToPath(new URL('../../examples/run.js', import.meta.url))
+    const run = fileURLToPath(new URL('../../docs/snippets/run.js', import.meta.url))
     const { stdout } = await promisify(execFile)(process.execPath, [run, 'cart', '--help'])
     expect(stdout).toMatch(/^Shopping carts\. .*\ncontents\.\n$/)
   })

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Race } from '../../examples/realtime/race.js'
+import { Race } from '../../docs/snippets/realtime/race.js'
 import { testEntity } from '../../src/testing/index.js'
 
 it('a racer at full speed completes a lap in twenty ticks', () => {

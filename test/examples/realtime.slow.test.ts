@@ -2,7 +2,7 @@ import { createElement } from 'react'
 import { renderToString } from 'react-dom/server'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
-import config, { Poll, spell } from '../../examples/realtime/app.js'
+import config, { Poll, spell } from '../../docs/snippets/realtime/app.js'
 import { startLocalCluster } from '../../src/testing/index.js'
 import { openApp } from '../app/http/fixtures.js'
 
@@ -16,9 +16,9 @@ it('the page of the real-time guide votes, watches and streams through a gateway
   onTestFinished(() => void vi.unstubAllGlobals())
   const log = vi.spyOn(console, 'log').mockImplementation(() => {})
 
-  const { client } = await import('../../examples/realtime/page.js')
+  const { client } = await import('../../docs/snippets/realtime/page.js')
   onTestFinished(() => client.close())
-  const { Tally } = await import('../../examples/realtime/tally.js')
+  const { Tally } = await import('../../docs/snippets/realtime/tally.js')
 
   await expect.poll(() => log.mock.calls.flat()).toContainEqual(new Map([['pizza', 1]]))
   expect(log.mock.calls.flat().filter((line) => !(line instanceof Map))).toEqual([...'pizza', 5])

@@ -8,7 +8,7 @@ import { root } from '../conventions/project.js'
 import { descendantsOf, haveEnded } from '../support/process-table.js'
 import { ProjectFolder } from '../support/project-folder.js'
 
-const SOURCE = readFileSync(join(root, 'examples/serverless/app.ts'), 'utf8')
+const SOURCE = readFileSync(join(root, 'docs/snippets/serverless/app.ts'), 'utf8')
 const project = new ProjectFolder()
 let dev: CliProcess
 

@@ -22,8 +22,8 @@ export function usageSuite(project: Project, { isBrief }: { isBrief: boolean }):
   let dev: CliProcess
 
   beforeAll(async () => {
-    project.copy('examples/tutorial', 'shop')
-    project.copy('examples/serverless')
+    project.copy('docs/snippets/tutorial', 'shop')
+    project.copy('docs/snippets/serverless')
     const line = 'dev app.ts --app maths --nodes 1 --port 0 --http shop=0'
     dev = start('holdfast-server/cli/holdfast.mjs', ...line.split(' '))
     endpoint = (await dev.until(/-e (127\.0\.0\.1:\d+)/))[1]

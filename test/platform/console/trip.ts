@@ -1,6 +1,6 @@
 /** A saga with an entity command, child runs and a compensation. It fails if the visa is refused. */
 import { setTimeout } from 'node:timers/promises'
-import { Counter } from '../../../examples/entities/counter.js'
+import { Counter } from '../../../docs/snippets/entities/counter.js'
 import { graph, NonRetryableError, task } from '../../../src/app/index.js'
 
 const slow = (name: string, ms: number) => task(name, (_, ..._inputs: unknown[]) => setTimeout(ms, 'ok'))

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { Table } from '../../../../examples/realtime/table.js'
+import { Table } from '../../../../docs/snippets/realtime/table.js'
 import { entity, type PresenceOptions } from '../../../../src/app/index.js'
 import { testEntity } from '../../../../src/testing/index.js'
 import { Room, roomEntity } from '../../runtime/entities/presence-fixture.js'
