@@ -1,6 +1,7 @@
+import { backoffMs } from '../common/base/backoff.js'
 import { ClientError, clientError, notify } from './errors.js'
 import { Link } from './link.js'
-import { backoffMs, type ClientPorts } from './ports.js'
+import { BACKOFF, type ClientPorts } from './ports.js'
 import { CLOSE_CODES, PROTOCOL, type Response, type ServerMessage, TOKEN_PREFIX } from './protocol.js'
 import type { ClientOptions, ClientStatus } from './types.js'
 import { toBase64 } from './values.js'
@@ -145,7 +146,7 @@ export class Connection {
 
   #retry(): void {
     this.#abandonAttempt()
-    this.#setTimer(backoffMs(this.#ports, this.#failures), () => void this.#open())
+    this.#setTimer(backoffMs(this.#ports.random, this.#failures, BACKOFF), () => void this.#open())
     this.#failures++
   }
 

@@ -19,9 +19,5 @@ export interface ClientPorts {
   openSocket(protocols: string[]): ClientSocket
 }
 
-const BACKOFF_MS = { initial: 100, max: 3_000 }
-
-/** Exponential backoff with jitter. */
-export function backoffMs({ random }: ClientPorts, failures: number): number {
-  return (Math.min(BACKOFF_MS.max, BACKOFF_MS.initial * 2 ** failures) * (1 + random.next())) / 2
-}
+/** The backoff before reconnecting, and before resending a request. */
+export const BACKOFF = { initialMs: 100, maxMs: 3_000 }

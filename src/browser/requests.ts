@@ -1,6 +1,7 @@
+import { backoffMs } from '../common/base/backoff.js'
 import { Connection } from './connection.js'
 import { ClientError, clientError } from './errors.js'
-import { backoffMs, type ClientPorts } from './ports.js'
+import { BACKOFF, type ClientPorts } from './ports.js'
 import { MESSAGE_LENGTH_MAX, type RequestFields, type Response, type Update, type WireError } from './protocol.js'
 import type { ClientOptions } from './types.js'
 import { fromJson } from './values.js'
@@ -204,7 +205,7 @@ export class Requests {
       return this.#send(pending.queue)
     }
     pending.lastError = error
-    pending.cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports, pending.failures), () => {
+    pending.cancelBackoff = this.#ports.clock.setTimer(backoffMs(this.#ports.random, pending.failures, BACKOFF), () => {
       pending.cancelBackoff = undefined
       this.#send(pending.queue)
     })

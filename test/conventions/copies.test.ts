@@ -64,7 +64,8 @@ function matchesIn(files: readonly SourceFile[], pattern: RegExp): string[] {
 }
 
 function moduleState(files: readonly SourceFile[]): string[] {
-  const stateful = /^(new (Weak\w+|AsyncLocalStorage)\b|new (Map|Set)\b.*\(\)$|Symbol\(|createObjectTags\b|\[\]$)/s
+  const stateful =
+    /^(new (Weak\w+|Bounded\w+|AsyncLocalStorage)\b|new (Map|Set)\b.*\(\)$|Symbol\(|createObjectTags\b|\[\]$)/s
   const isMutable = ({ type, initializer }: ts.VariableDeclaration) =>
     stateful.test(initializer?.getText() ?? '') && !/^readonly/i.test(type?.getText() ?? '')
   const statements = files.flatMap(({ tree }) => tree.statements.filter(ts.isVariableStatement))

@@ -16,7 +16,10 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/server': { imports: ['src/common', 'src/store', 'src/client'] },
   'src/app': { imports: ['src/common', 'src/client', 'src/browser/protocol.ts'] },
   'src/platform': { imports: ['src/common', 'src/client', 'src/app'] },
-  'src/browser': { imports: ['src/app/model/entity/patch/apply.ts'], types: ['src/app/model/entity/types.ts'] },
+  'src/browser': {
+    imports: ['src/app/model/entity/patch/apply.ts', 'src/common/base/backoff.ts'],
+    types: ['src/app/model/entity/types.ts'],
+  },
   'src/testing': { imports: ['src'] },
   cli: { imports: ['src/common', 'src/client', 'src/app', 'src/platform', 'src/server', 'src/store/storage/lock.ts'] },
 

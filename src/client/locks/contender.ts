@@ -1,3 +1,4 @@
+import { BoundedSet } from '../../common/base/bounded.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
@@ -122,8 +123,7 @@ export class Contender {
 
   #avoidQueue(): void {
     this.#queue = null
-    const denied = deniedQueues.get(this.#core) ?? new Set()
-    if (denied.size >= DENIED_QUEUES_MAX) denied.clear()
+    const denied = deniedQueues.get(this.#core) ?? new BoundedSet<Key>(DENIED_QUEUES_MAX)
     deniedQueues.set(this.#core, denied.add(this.#request.key))
   }
 }

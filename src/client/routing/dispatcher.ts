@@ -1,4 +1,5 @@
 import { assert } from '../../common/base/assert.js'
+import { backoffMs } from '../../common/base/backoff.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
@@ -34,8 +35,7 @@ import { planOf, type RoutingPlan } from './plan.js'
 import { type CachedRoute, isSameRoute, RouteCache } from './route-cache.js'
 import { RouteFinder, type RouteFinderDeps } from './route-finder.js'
 
-const BACKOFF_MS_MIN = 8
-const BACKOFF_MS_MAX = 100
+const BACKOFF = { initialMs: 8, maxMs: 100 }
 /**
  * How many times in a row a call may be retried without backoff, for example to follow a new route and then a leader
  * hint.
@@ -241,7 +241,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     }
     this.#links.connectAll()
     call.state = 'backoff'
-    this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + BACKOFF_MS_MAX))
+    this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + BACKOFF.maxMs))
   }
 
   /** Divides a get into one call per part; the given call becomes the first of them. */
@@ -484,7 +484,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
 
   /** Retries later, with exponential backoff and jitter. Afterwards one redirect may be followed immediately. */
   #backOff(call: Call, atLeastMs: number): void {
-    const fullMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** Math.min(call.backoffs, 10))
+    const retry = call.backoffs
     // If an earlier write to the same key is backing off, wait for that write instead.
     if (atLeastMs === 0 && this.#maybeBlock(call)) return
     call.backoffs++
@@ -492,7 +492,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     call.redirects = REDIRECTS_MAX - 1
     if (call.backoffs % BACKOFFS_PER_LOOKUP === 0) this.#maybeForgetRoute(call)
     call.state = 'backoff'
-    const pauseMs = Math.max(atLeastMs, fullMs * (0.5 + this.#random.next() / 2))
+    const pauseMs = Math.max(atLeastMs, backoffMs(this.#random, retry, BACKOFF))
     this.wheel.arm(call, Math.min(call.deadlineAtMs, this.#clock.monotonicMs() + pauseMs))
   }
 

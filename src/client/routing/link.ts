@@ -1,3 +1,4 @@
+import { backoffMs } from '../../common/base/backoff.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, NodeId } from '../../common/base/ids.js'
 import { InFlightMap } from '../../common/base/in-flight-map.js'
@@ -16,8 +17,7 @@ export function silenceMsOf({ electionTicksMin, tickMs }: Pick<Limits, 'election
 const CONNECT_MS_MAX = 5_000
 /** How long a failed connection attempt counts as evidence that the node is down. */
 const FAILURE_TTL_MS = 1_000
-const RECONNECT_MS_MIN = 50
-const RECONNECT_MS_MAX = 250
+const RECONNECT_BACKOFF = { initialMs: 50, maxMs: 250 }
 const REQUEST_ID_MAX = 0xffff_fffe
 
 export interface NodeLinkDeps {
@@ -138,7 +138,7 @@ export class NodeLink extends WheelTimer implements CallLink {
   resetBackoff(): void {
     if (this.state !== 'closed') return
     this.#failures = 0
-    this.#retryAtMs = Math.min(this.#retryAtMs, this.#closedAtMs + RECONNECT_MS_MIN)
+    this.#retryAtMs = Math.min(this.#retryAtMs, this.#closedAtMs + RECONNECT_BACKOFF.initialMs)
   }
 
   /**
@@ -314,9 +314,8 @@ export class NodeLink extends WheelTimer implements CallLink {
     this.#silent = false
     this.lastError = asHoldfastError(error)
     this.#closedAtMs = clock.monotonicMs()
-    const pauseMs = Math.min(RECONNECT_MS_MAX, RECONNECT_MS_MIN * 2 ** Math.min(this.#failures, 10))
+    this.#retryAtMs = this.#closedAtMs + backoffMs(random, this.#failures, RECONNECT_BACKOFF)
     this.#failures++
-    this.#retryAtMs = this.#closedAtMs + pauseMs * (0.5 + random.next() / 2)
     wheel.disarm(this)
     const lost = this.#inFlight.values()
     this.#inFlight.clear()

@@ -1,4 +1,5 @@
 import { onAbort } from '../../common/base/abort.js'
+import { backoffMs } from '../../common/base/backoff.js'
 import { formatDuration, parseDuration } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Codec } from '../../common/protocol/codecs.js'
@@ -13,7 +14,7 @@ import { newPriority, reservesReads } from './priority.js'
 import type { Transaction, TransactionOptions } from './types.js'
 
 const TIMEOUT_MS_DEFAULT = 30_000
-const BACKOFF_MS_MAX = 100
+const BACKOFF = { initialMs: 1, maxMs: 100, jitter: 1 }
 /** A reserving attempt that takes this part of `reserveFor` has lost its reservations, or nearly. */
 const SLOW_ATTEMPT_FRACTION = 0.9
 const AMPLE_MS_MIN = 1_800
@@ -69,11 +70,11 @@ export class TransactionRunner<T> {
       const elapsedMs = core.clock.monotonicMs() - startMs
       this.#hasOutlastedReservation ||=
         reservesReads({ attempt }) && elapsedMs >= this.#reserveForMs * SLOW_ATTEMPT_FRACTION
-      const backoffMs = core.random.next() * Math.min(BACKOFF_MS_MAX, 2 ** attempt)
+      const pauseMs = backoffMs(core.random, attempt, BACKOFF)
       // An attempt that the deadline is likely to cut off could only turn a definite failure into an unknown outcome.
-      const neededMs = backoffMs + Math.min(elapsedMs, this.#timeoutMs / 10)
+      const neededMs = pauseMs + Math.min(elapsedMs, this.#timeoutMs / 10)
       if (attempt === maxAttempts || neededMs >= this.#remainingMs) throw this.#gaveUp(attempt)
-      await core.sleep(backoffMs, signal)
+      await core.sleep(pauseMs, signal)
       const mustQueue = this.#ticket === null && reservesReads({ attempt: attempt + 1 })
       if (mustQueue && !(await this.#awaitTurn(outcome.conflict))) throw this.#gaveUp(attempt)
     }

@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
 import grpc from '@grpc/grpc-js'
+import { BoundedSet } from '../base/bounded.js'
 import { type CertificateSubject, type Certificates, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'
 import { targetOf } from './name-resolver.js'
@@ -40,7 +41,7 @@ export interface DialerOptions {
 export class Dialer {
   readonly #options: DialerOptions
   /** The addresses to dial without TLS next time (see `allowPlaintext`). */
-  readonly #plain = new Set<string>()
+  readonly #plain = new BoundedSet<string>(PLAIN_ADDRESSES_MAX)
 
   constructor(options: DialerOptions = {}) {
     this.#options = options
@@ -85,7 +86,6 @@ export class Dialer {
     const wasPlain = this.#plain.has(address)
     const onReceiveStatus = (status: grpc.StatusObject, next: (status: grpc.StatusObject) => void): void => {
       if (/^No connection established(?!.*ECONNREFUSED)/s.test(status.details)) {
-        if (this.#plain.size >= PLAIN_ADDRESSES_MAX) this.#plain.clear()
         this.#plain[wasPlain ? 'delete' : 'add'](address)
       }
       next(status)

@@ -1,4 +1,5 @@
 import { AUDIT } from '../access/audit.js'
+import { BoundedMap } from '../base/bounded.js'
 import type { NodeId } from '../base/ids.js'
 import type { Clock, Logger, LogLevel } from '../base/ports.js'
 
@@ -25,7 +26,7 @@ export class NodeLogger implements Logger {
   readonly #sink: Logger
   readonly #node: () => NodeId | null
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  readonly #windows = new Map<string, RateWindow>()
+  readonly #windows = new BoundedMap<string, RateWindow>(WINDOWS_MAX)
   /** The windows with dropped messages whose number has not been logged yet. */
   readonly #suppressing = new Set<RateWindow>()
 
@@ -70,7 +71,6 @@ export class NodeLogger implements Logger {
     const window = { level, message, windowEndsMs: nowMs + WINDOW_MS, count: 0, suppressed: 0 }
     // Reinserting keeps the map ordered by expiry, so the oldest window is the one evicted.
     this.#windows.delete(shape)
-    if (this.#windows.size >= WINDOWS_MAX) this.#windows.delete(this.#windows.keys().next().value ?? shape)
     this.#windows.set(shape, window)
     return window
   }

@@ -1,5 +1,6 @@
 import { Permissions } from '../access/permissions.js'
 import type { Identity } from '../access/principal.js'
+import { BoundedMap } from '../base/bounded.js'
 import { HoldfastError } from '../base/errors.js'
 import type { Clock } from '../base/ports.js'
 import { type Claim, parseAuthorization, unauthenticated } from './credentials.js'
@@ -28,7 +29,7 @@ type Verdict = Omit<IdentifyResult, 'permissions'> & { readonly permissions: Per
 export class CallerAuthenticator {
   readonly #clock: Clock
   readonly #verify: (claim: Claim) => Promise<IdentifyResult>
-  readonly #cache = new Map<string, LeasedCache<Verdict>>()
+  readonly #cache = new BoundedMap<string, LeasedCache<Verdict>>(CACHE_SIZE_MAX)
   #pending = 0
 
   constructor(clock: Clock, verify: (claim: Claim) => Promise<IdentifyResult>) {
@@ -62,7 +63,7 @@ export class CallerAuthenticator {
     const ended = () => this.#pending--
     this.#pending++
     leased.fresh().then(ended, ended)
-    if (this.#cache.set(name, leased).size > CACHE_SIZE_MAX) this.#cache.delete(this.#cache.keys().next().value!)
+    this.#cache.set(name, leased)
     return leased
   }
 }

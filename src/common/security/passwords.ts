@@ -1,4 +1,5 @@
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
+import { BoundedMap, BoundedSet } from '../base/bounded.js'
 import { HoldfastError } from '../base/errors.js'
 
 /** The scrypt parameters (RFC 7914): 32 MiB and about 100 ms per hash. Changing them requires a new `SCHEME` name. */
@@ -25,9 +26,9 @@ export class PasswordHasher {
    * Successful checks, keyed by an HMAC of the login and the stored hash, so that no password stays in the cache. They
    * are kept apart from `#attempts`, so that wrong guesses cannot evict them.
    */
-  readonly #verified = new Set<string>()
+  readonly #verified = new BoundedSet<string>(CACHE_SIZE_MAX)
   /** All recent checks, including running and failed ones, so that a repeated login needs no second scrypt. */
-  readonly #attempts = new Map<string, Promise<boolean>>()
+  readonly #attempts = new BoundedMap<string, Promise<boolean>>(CACHE_SIZE_MAX)
   /** The client's IP address for each queued scrypt, so that one client cannot fill the queue. */
   readonly #waiting: string[] = []
   /** The end of the queue. Each scrypt starts when the previous one has settled. */
@@ -60,8 +61,8 @@ export class PasswordHasher {
       .digest('base64')
     if (this.#verified.has(name)) return true
     const attempt = this.#attempts.get(name) ?? this.#check(login.password, hash ?? '', from.replace(/:\d+$/, ''))
-    trim(this.#attempts.set(name, attempt))
-    if (await attempt) trim(this.#verified.add(name))
+    this.#attempts.set(name, attempt)
+    if (await attempt) this.#verified.add(name)
     return attempt
   }
 
@@ -92,8 +93,4 @@ function derive(password: string, salt: string): Promise<string> {
 
 function saltOf(hash: string): string {
   return hash.split('$')[1] ?? ''
-}
-
-function trim(cache: Set<string> | Map<string, unknown>): void {
-  if (cache.size > CACHE_SIZE_MAX) cache.delete(cache.keys().next().value!)
 }

@@ -9,6 +9,7 @@ import { rejectCrossOrigin } from '../../app/http/request.js'
 import { createHonoServer, listenOn } from '../../app/http/server.js'
 import { messageOf, RejectedError } from '../../app/model/entity/outcome.js'
 import type { Holdfast } from '../../client/types.js'
+import { BoundedMap } from '../../common/base/bounded.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { isLoopback, parseAddress } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
@@ -150,7 +151,7 @@ class ConsoleHandler {
   readonly #sessions: ConsoleSessions | undefined
   readonly #history: FigureHistory
   /** The outcomes of recent actions, each shown once. URLs carry only a random key, so a link cannot forge a notice. */
-  readonly #notices = new Map<string, { readonly notice: Html; readonly form: Form }>()
+  readonly #notices = new BoundedMap<string, { readonly notice: Html; readonly form: Form }>(REQUESTS_MAX)
   #activeRequests = 0
 
   constructor(ports: ConsolePorts, sessions: ConsoleSessions | undefined, history: FigureHistory) {
@@ -201,7 +202,6 @@ class ConsoleHandler {
     }))
     const key = randomUUID()
     this.#notices.set(key, outcome)
-    if (this.#notices.size > REQUESTS_MAX) this.#notices.delete(this.#notices.keys().next().value!)
     const url = new URL(context.req.url)
     url.searchParams.set('notice', key)
     return context.redirect(url.pathname + url.search, 303)

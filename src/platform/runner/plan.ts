@@ -1,4 +1,5 @@
 /** Computes an app's next plan: first from what has happened to its hosts, then from what it needs. Pure. */
+import { nominalBackoffMs } from '../../common/base/backoff.js'
 import { isActive, type Plan, type PlannedHost, type ProcessReport } from '../deploy/rows.js'
 import { backlogOf, hasLongTask, isIdle, isUnused, type Situation } from './demand.js'
 
@@ -86,7 +87,7 @@ function withCrash(
 ) {
   const { count: earlier = 0, runners: tried = [] } = crashes.find((crash) => crash.release === release) ?? {}
   const runners = [...tried.filter((name) => name !== runner), runner].slice(-CRASH_RUNNERS_MAX)
-  const retryAt = nowMs + Math.min(CRASH_BACKOFF.maxMs, CRASH_BACKOFF.initialMs * 2 ** earlier)
+  const retryAt = nowMs + nominalBackoffMs(earlier, CRASH_BACKOFF)
   const others = crashes.filter((crash) => crash.release !== release)
   return [
     ...others,

@@ -5,6 +5,7 @@ import {
   handlePrepare,
   INITIAL_ACCEPTOR_STATE,
 } from '../../common/base/acceptor.js'
+import { backoffMs } from '../../common/base/backoff.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { ClusterId, IncarnationId, NodeId } from '../../common/base/ids.js'
@@ -25,9 +26,8 @@ import { checkJoinAddresses, checkNotACopy } from './startup-checks.js'
 const RETRY_MS = 300
 /** Interval of the background checks for an abandoned bootstrap and for peers that have moved. */
 const POLL_INTERVAL_MS = 1_000
-/** Backoff unit between the ballots of competing proposers. A ballot takes about as long as a few small fsyncs. */
-const BACKOFF_MS = 100
-const BACKOFF_FACTOR_MAX = 10
+/** The backoff between the ballots of competing proposers. A ballot takes about as long as a few small fsyncs. */
+const BALLOT_BACKOFF = { initialMs: 100, maxMs: 1_000, jitter: 1 }
 /** Limits how many bootstrap proposers this node remembers. */
 const PROPOSERS_MAX = 100
 
@@ -213,9 +213,7 @@ export class Membership {
       discardAccepted: async () => void (await this.#updateAcceptor((acceptor) => ({ ...acceptor, accepted: null }))),
       createConfig,
       backOff: (attempt) =>
-        new Promise((resolve) =>
-          this.#setTimer(resolve, realRandom.next() * BACKOFF_MS * Math.min(attempt, BACKOFF_FACTOR_MAX)),
-        ),
+        new Promise((resolve) => this.#setTimer(resolve, backoffMs(realRandom, attempt - 1, BALLOT_BACKOFF))),
     })
     if (config !== null && this.#identity.cluster === null) await this.bootstrap(config)
   }

@@ -1,8 +1,9 @@
 import type grpc from '@grpc/grpc-js'
+import { backoffMs } from '../../common/base/backoff.js'
 import type { NodeInfo } from '../../common/base/descriptor.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import type { IncarnationId } from '../../common/base/ids.js'
-import { type Clock, type Random, randomBelow } from '../../common/base/ports.js'
+import type { Clock, Random } from '../../common/base/ports.js'
 import type { Dialer } from '../../common/grpc/dialer.js'
 import { WriteProgress, writeQueueOf } from '../../common/grpc/frame-progress.js'
 import { FrameWriter } from '../../common/grpc/frame-writer.js'
@@ -40,9 +41,7 @@ const TRANSFER_SILENT_INTERVALS_MAX = 20
  * because they rely on node heartbeats (decision 0033).
  */
 const IDLE_PING_INTERVAL_MS = { control: 1_000, large: 2_000 }
-/** The delay before reconnecting doubles from the first value to the second. Half of it is random jitter. */
-const BACKOFF_MIN_MS = 50
-const BACKOFF_MAX_MS = 1_000
+const RECONNECT_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 /** Means that no frame has been sent yet. It is lower than any pong count. */
 const NO_FRAME = -1
 
@@ -88,7 +87,7 @@ export class PeerChannel {
   #isUp = false
   #cancelTimer: () => void = () => {}
   #unsentBytes = 0
-  #backoffMs = BACKOFF_MIN_MS
+  #retries = 0
   #keepalive = new Keepalive()
   /** The numbers of pings sent, of pongs received, and of pings sent before the last frame. */
   #pings = 0
@@ -164,7 +163,7 @@ export class PeerChannel {
    * Signals that the peer is probably reachable. Dials immediately, or soon after the attempt in progress has failed.
    */
   wake(): void {
-    this.#backoffMs = BACKOFF_MIN_MS
+    this.#retries = 0
     if (this.#connection !== null) return
     this.#cancelTimer()
     this.#maybeDial()
@@ -222,7 +221,7 @@ export class PeerChannel {
     const rejection = this.#checkHandshake(bytes)
     if (rejection !== null) return this.#fail(connection, rejection)
     this.#isUp = true
-    this.#backoffMs = BACKOFF_MIN_MS
+    this.#retries = 0
     this.#events.onUp()
   }
 
@@ -274,8 +273,8 @@ export class PeerChannel {
     if (this.#connection !== connection) return
     const wasUp = this.#isUp
     this.#disconnect()
-    const wait = this.#backoffMs / 2 + randomBelow(this.#random, this.#backoffMs / 2)
-    this.#backoffMs = Math.min(this.#backoffMs * 2, BACKOFF_MAX_MS)
+    const wait = backoffMs(this.#random, this.#retries, RECONNECT_BACKOFF)
+    this.#retries++
     this.#cancelTimer = this.#clock.setTimer(wait, () => this.#maybeDial())
     this.#events.onProblem(problem)
     if (wasUp) this.#events.onDown()

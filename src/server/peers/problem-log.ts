@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../common/base/bounded.js'
 import type { Logger } from '../../common/base/ports.js'
 
 const SUBJECTS_MAX = 256
@@ -6,7 +7,7 @@ const SUBJECTS_MAX = 256
 export class ProblemLog {
   readonly #logger: Logger
   /** The last problem logged for each subject, such as 'session to node 2 (control)', oldest first. */
-  readonly #last = new Map<string, string>()
+  readonly #last = new BoundedMap<string, string>(SUBJECTS_MAX)
 
   constructor(logger: Logger) {
     this.#logger = logger
@@ -21,8 +22,6 @@ export class ProblemLog {
       this.#logger.log('info', `${subject}: works again`, { subject })
       return true
     }
-    const [oldest] = this.#last.keys()
-    if (oldest !== undefined && this.#last.size >= SUBJECTS_MAX) this.#last.delete(oldest)
     this.#last.set(subject, problem)
     this.#logger.log('warn', `${subject}: ${problem}`, { subject })
     return true

@@ -1,3 +1,4 @@
+import { BoundedSet } from '../../../common/base/bounded.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 
 /**
@@ -6,13 +7,12 @@ import { HoldfastError } from '../../../common/base/errors.js'
  * resend the predecessor, which would then run last.
  */
 export class ChangeOrder {
-  readonly #rememberedMax: number
   readonly #open = new Map<number, Promise<boolean>>()
   /** The latest changes with an outcome, whose answers may still be on their way. Forgetting one only costs a resend. */
-  readonly #settled = new Set<number>()
+  readonly #settled: BoundedSet<number>
 
   constructor(rememberedMax: number) {
-    this.#rememberedMax = rememberedMax
+    this.#settled = new BoundedSet(rememberedMax)
   }
 
   /** Registers a change, and returns the function to call when it has been answered. */
@@ -25,7 +25,6 @@ export class ChangeOrder {
     return (hasOutcome) => {
       this.#open.delete(n)
       if (hasOutcome) this.#settled.add(n)
-      if (this.#settled.size > this.#rememberedMax) this.#settled.delete(this.#settled.values().next().value!)
       resolve(hasOutcome)
     }
   }

@@ -4,6 +4,7 @@
  */
 
 import { assertNever } from '../../../common/base/assert.js'
+import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { HandlerContext } from '../entity/context.js'
 import { type RunContext, requireRun, roomError, sizeLimitError } from './commands.js'
 import { outcomeOf } from './compensation.js'
@@ -22,7 +23,7 @@ import {
   type SizedValue,
 } from './run.js'
 import { noWorkerMessage } from './step-problems.js'
-import { BACKOFF_DEFAULT, retryDelayMs } from './task.js'
+import { BACKOFF_DEFAULT } from './task.js'
 
 /** A task is sidelined once it has been lost with its host this many times while running as a suspect. */
 const CRASHES_MAX = 3
@@ -173,7 +174,7 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
     case 'skipped':
       return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
     case 'failed': {
-      const { delayMs = retryDelayMs(BACKOFF_DEFAULT, node.count + 1, 0) } = outcome
+      const { delayMs = nominalBackoffMs(node.count, BACKOFF_DEFAULT) } = outcome
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
       const { error, failure, killedHost, isDeferral, isDefinite } = outcome
       return ctx.emit('failed', {

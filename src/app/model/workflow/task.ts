@@ -4,8 +4,10 @@ import {
   expectOptions,
   invalidArgument,
 } from '../../../common/base/arguments.js'
+import { type BackoffPolicy, backoffMs } from '../../../common/base/backoff.js'
 import { brandClass, COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
 import { type Duration, durationMs, timeoutMs } from '../../../common/base/duration.js'
+import type { Random } from '../../../common/base/ports.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import { limitSpecsOf } from '../limit/limit.js'
 import type { LimitSpec } from '../limit/protocol.js'
@@ -64,14 +66,7 @@ brandClass(RetryAfter, 'RetryAfter')
 /** How many attempts of a step may end with `RetryAfter` without counting toward `maxAttempts`. */
 export const DEFERRALS_MAX = 100
 
-interface Backoff {
-  readonly initialMs: number
-  readonly factor: number
-  readonly maxMs: number
-}
-
-export const BACKOFF_DEFAULT: Backoff = { initialMs: 1_000, factor: 2, maxMs: 60_000 }
-const JITTER = 0.2
+export const BACKOFF_DEFAULT = { initialMs: 1_000, factor: 2, maxMs: 60_000, jitter: 0.2 }
 /** With the default backoff, this many attempts of a durable function take four minutes, and outlast a rolling deploy. */
 const FUNCTION_ATTEMPTS_MAX = 10
 const CONCURRENCY_DEFAULT = 100
@@ -79,9 +74,9 @@ const CONCURRENCY_DEFAULT = 100
 const SIMULATED_CORES = 4
 const MEMORY_MB = { min: 128, default: 512 }
 
-/** Returns the delay after the given attempt, which counts from 1. `random` is in [0, 1). */
-export function retryDelayMs({ initialMs, factor, maxMs }: Backoff, attempt: number, random: number): number {
-  return Math.ceil(Math.min(maxMs, initialMs * factor ** (attempt - 1)) * (1 - JITTER * random))
+/** Returns the delay after the given attempt, which counts from 1. */
+export function retryDelayMs(backoff: BackoffPolicy, attempt: number, random: Random): number {
+  return Math.ceil(backoffMs(random, attempt - 1, backoff))
 }
 
 /** The expected types of {@link TaskOptions}, for `expectOptions`. */
@@ -113,7 +108,7 @@ export interface TaskDefinition {
   /** See `concurrencyOf` for the default. */
   readonly concurrency: number | undefined
   readonly isolation: { readonly memoryMb: number } | null
-  readonly backoff: Backoff
+  readonly backoff: BackoffPolicy
   readonly heartbeatTimeoutMs: number | null
   readonly limits: readonly LimitSpec[] | undefined
   readonly handler: Handler
@@ -206,7 +201,7 @@ function isolationOf({ isolated, memoryMb }: TaskOptions): TaskDefinition['isola
   return { memoryMb }
 }
 
-function backoffOf(options: TaskOptions['backoff'] = {}): Backoff {
+function backoffOf(options: TaskOptions['backoff'] = {}): BackoffPolicy {
   expectOptions(options, {
     initial: 'a duration or undefined',
     factor: 'a number or undefined',
@@ -215,7 +210,7 @@ function backoffOf(options: TaskOptions['backoff'] = {}): Backoff {
   const initialMs = durationMs('backoff.initial', options.initial ?? BACKOFF_DEFAULT.initialMs, { minMs: 1 })
   const { factor = BACKOFF_DEFAULT.factor, max = Math.max(initialMs, BACKOFF_DEFAULT.maxMs) } = options
   if (factor < 1) throw invalidArgument('backoff.factor', factor, 'a number of at least 1')
-  return { initialMs, factor, maxMs: durationMs('backoff.max', max, { minMs: initialMs }) }
+  return { ...BACKOFF_DEFAULT, initialMs, factor, maxMs: durationMs('backoff.max', max, { minMs: initialMs }) }
 }
 
 /** Splits the trailing arguments of `task` and `workflow`, whose options are optional. The caller validates both. */

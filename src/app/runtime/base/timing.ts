@@ -1,5 +1,6 @@
+import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
-import type { Clock, Random } from '../../../common/base/ports.js'
+import type { Clock } from '../../../common/base/ports.js'
 import type { AppPorts } from './ports.js'
 
 const RETRY_DELAY_MS = 50
@@ -26,12 +27,7 @@ export async function retryTransient<T>(
 
 /** Doubles the timeout with each attempt, because a fixed timeout below the store's latency would never succeed. */
 export function growingTimeout(attempt: number): { timeout: number } {
-  return { timeout: Math.min(60_000, 3_000 * 2 ** attempt) }
-}
-
-/** Exponential backoff with jitter: returns between half of the nominal delay and all of it. */
-export function backoffMs(random: Random, attempt: number, { initialMs, maxMs }: { initialMs: number; maxMs: number }) {
-  return (Math.min(maxMs, initialMs * 2 ** attempt) * (1 + random.next())) / 2
+  return { timeout: nominalBackoffMs(attempt, { initialMs: 3_000, maxMs: 60_000 }) }
 }
 
 function isTransient(error: unknown): error is HoldfastError {

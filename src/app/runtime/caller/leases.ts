@@ -1,4 +1,5 @@
 /** The server's side of presence: it keeps the owners of entities informed of who watches them (decision 0096). */
+import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import {
   type EntityAddress,
@@ -10,7 +11,7 @@ import {
   type RenewedLease,
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
-import { backoffMs, every } from '../base/timing.js'
+import { every } from '../base/timing.js'
 import type { Router } from '../routing/router.js'
 
 const RENEWAL_MS = 2_000

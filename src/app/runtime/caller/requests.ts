@@ -1,4 +1,5 @@
 import { expectOutsideTransaction } from '../../../client/transactions/callback-scope.js'
+import { backoffMs } from '../../../common/base/backoff.js'
 import { errorCatalogue, HoldfastError } from '../../../common/base/errors.js'
 import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.js'
 import type { Call } from '../../model/entity/machine.js'
@@ -14,7 +15,6 @@ import {
   userScopedCallId,
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
-import { backoffMs } from '../base/timing.js'
 import { withTraceparent } from '../base/tracing.js'
 import type { Router } from '../routing/router.js'
 

@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { assertNever } from '../../../common/base/assert.js'
+import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectLoadable } from '../../model/entity/loadable.js'
 import {
@@ -43,7 +44,6 @@ import {
   unavailable,
 } from '../base/messages.js'
 import type { Invocation } from '../base/ports.js'
-import { backoffMs } from '../base/timing.js'
 import { withTraceparent } from '../base/tracing.js'
 import { Backpressure, isFull, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'

@@ -1,3 +1,4 @@
+import { BoundedSet } from '../../../common/base/bounded.js'
 import type { Call, EntityMachine, SendGate } from '../../model/entity/machine.js'
 import { type Receiver, receiverName } from '../../model/entity/message-queues.js'
 import { entityName } from '../../model/entity/rows.js'
@@ -18,7 +19,7 @@ export class Backpressure {
   /** Until this cluster time the log must not be trimmed, because a refused call needs it for deduplication. */
   holdsLogUntilMs = 0
   /** The ids of refused calls that have not run since. Their retries need no search of the log. */
-  readonly refusedCalls = new Set<string>()
+  readonly refusedCalls = new BoundedSet<string>(REFUSED_CALLS_MAX)
   /** The handlers that have been refused. For any other, preparing a cheap undo would most likely be wasted. */
   readonly #refusedHandlers = new Set<string>()
   readonly #waitingTimers = new Map<string, { readonly receiver: Receiver; readonly retryAtMs: number }>()
@@ -57,7 +58,6 @@ export class Backpressure {
    */
   onCallRefused({ definition }: EntityMachine, { id, name, issuedAt }: Call, nowMs: number): void {
     if (definition.commands.has(name)) this.#refusedHandlers.add(`command ${name}`)
-    if (this.refusedCalls.size >= REFUSED_CALLS_MAX) this.refusedCalls.clear()
     this.refusedCalls.add(id)
     if (issuedAt + definition.retentionMs < nowMs + LOG_HOLD_MS) this.holdsLogUntilMs = nowMs + LOG_HOLD_MS
   }

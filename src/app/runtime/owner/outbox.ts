@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../common/base/backoff.js'
 import type { Call } from '../../model/entity/machine.js'
 import { type Receiver, type ReceiverQueue, receiverName } from '../../model/entity/message-queues.js'
 import type { Outcome } from '../../model/entity/outcome.js'
@@ -5,7 +6,6 @@ import type { PendingWork } from '../../model/entity/pending-work.js'
 import { entityName, type PendingMessage } from '../../model/entity/rows.js'
 import { decode, encode } from '../../model/entity/values.js'
 import { callBytes, type HostReply } from '../base/messages.js'
-import { backoffMs } from '../base/timing.js'
 import { withTraceparent } from '../base/tracing.js'
 import type { ActiveEntity } from './services.js'
 

@@ -445,7 +445,7 @@ export class JobExecution implements WorkerJob {
     const delayMs =
       error instanceof RetryAfter
         ? error.delayMs
-        : retryDelayMs(this.#task.backoff, attempt - deferrals, this.#host.ports.random.next())
+        : retryDelayMs(this.#task.backoff, attempt - deferrals, this.#host.ports.random)
     return {
       type: 'failed',
       error: messageOf(error),

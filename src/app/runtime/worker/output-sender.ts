@@ -1,10 +1,10 @@
+import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { encode } from '../../model/entity/values.js'
 import type { JobReport } from '../../model/workflow/jobs.js'
 import type { ChunkBatch } from '../../model/workflow/output-rows.js'
 import type { EntityAddress, HostReply, Respond, RunRequest } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
-import { backoffMs } from '../base/timing.js'
 import { ChunkEncoder } from './chunk-encoder.js'
 
 /** Each batch is a write to the store, so chunks are combined for this long. One that follows a pause is sent at once. */

@@ -1,4 +1,5 @@
 import { assertNever } from '../../../common/base/assert.js'
+import { backoffMs } from '../../../common/base/backoff.js'
 import type { App } from '../../model/app-types.js'
 import type { HeartbeatRow } from '../../model/entity/rows.js'
 import { encode } from '../../model/entity/values.js'
@@ -15,7 +16,6 @@ import {
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { TimeSlice } from '../base/time-slice.js'
-import { backoffMs } from '../base/timing.js'
 import { RunValues } from '../storage/values/run-values.js'
 import { JobExecution, jobReportOf, type WorkerJob } from './execution.js'
 import { ExecutionCache } from './functions/execution-cache.js'

@@ -1,4 +1,5 @@
 import { AdmissionQueue, nextSizeEstimate, shedTime } from '../../../common/base/admission-queue.js'
+import { BoundedMap } from '../../../common/base/bounded.js'
 import { type ClientId, FairPool } from '../../../common/base/fair-pool.js'
 import { limits } from '../../../common/base/limits.js'
 import type { Clock } from '../../../common/base/ports.js'
@@ -73,7 +74,7 @@ export class UnaryAdmission {
 
 /** Predicts the size of each connection's next read result. */
 export class ResultSizes {
-  readonly #estimates = new Map<string, number>()
+  readonly #estimates = new BoundedMap<string, number>(ESTIMATES_MAX)
 
   expected({ connection }: ClientId): number {
     return this.#estimates.get(connection) ?? limits.valueBytesMax
@@ -81,6 +82,5 @@ export class ResultSizes {
 
   observe(client: ClientId, observed: number): void {
     this.#estimates.set(client.connection, nextSizeEstimate({ estimate: this.expected(client), observed }))
-    if (this.#estimates.size > ESTIMATES_MAX) this.#estimates.delete(this.#estimates.keys().next().value!)
   }
 }

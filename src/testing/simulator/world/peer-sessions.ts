@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../common/base/backoff.js'
 import type { NodeInfo } from '../../../common/base/descriptor.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { IncarnationId, NodeId } from '../../../common/base/ids.js'
@@ -45,8 +46,7 @@ export interface PeerSessionsDeps {
 /** A hello without an answer is repeated after this time, in milliseconds. */
 const RESEND_MS = 250
 const RESENDS_MAX = 8
-const BACKOFF_MIN_MS = 50
-const BACKOFF_MAX_MS = 1_000
+const RECONNECT_BACKOFF = { initialMs: 50, maxMs: 1_000 }
 /** The interval between keepalives. A session is closed after `FAILED_CHECKS_MAX` consecutive failures. */
 const KEEPALIVE_MS = 500
 const FAILED_CHECKS_MAX = 4
@@ -58,7 +58,7 @@ interface OutboundSession {
   isUp: boolean
   hellos: number
   failedChecks: number
-  backoffMs: number
+  retries: number
   cancelTimer: () => void
 }
 
@@ -82,7 +82,7 @@ export class PeerSessions {
   setPeer({ node }: NodeInfo): void {
     if (node === this.#deps.identity.node || this.#outbound.has(node)) return
     const none = { session: 0, isUp: false, hellos: 0, failedChecks: 0, cancelTimer: () => {} }
-    this.#outbound.set(node, { ...none, backoffMs: BACKOFF_MIN_MS })
+    this.#outbound.set(node, { ...none, retries: 0 })
     this.#dial(node)
   }
 
@@ -163,7 +163,7 @@ export class PeerSessions {
     if (checkHello(hello, this.#deps.identity, from) !== null) return this.#fail(from)
     outbound.isUp = true
     outbound.failedChecks = 0
-    outbound.backoffMs = BACKOFF_MIN_MS
+    outbound.retries = 0
     this.#setTimer(outbound, KEEPALIVE_MS, () => this.#keepalive(from, outbound))
     this.#deps.onPeerUp(from)
   }
@@ -187,8 +187,8 @@ export class PeerSessions {
     const wasUp = outbound.isUp
     outbound.isUp = false
     outbound.session = 0
-    const waitMs = (outbound.backoffMs / 2) * (1 + this.#deps.random.next())
-    outbound.backoffMs = Math.min(outbound.backoffMs * 2, BACKOFF_MAX_MS)
+    const waitMs = backoffMs(this.#deps.random, outbound.retries, RECONNECT_BACKOFF)
+    outbound.retries++
     this.#setTimer(outbound, waitMs, () => this.#dial(node))
     if (wasUp) this.#deps.onPeerDown(node)
   }
@@ -200,7 +200,7 @@ export class PeerSessions {
   #redial(node: NodeId): void {
     const outbound = this.#outbound.get(node)
     if (outbound === undefined) return
-    outbound.backoffMs = BACKOFF_MIN_MS
+    outbound.retries = 0
     if (outbound.session !== 0) return
     this.#dial(node)
   }

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../common/base/bounded.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { CommitId, PartitionContext, PartitionState } from '../../../model/consumer/partition.js'
 import type { Shard } from '../../owner/shard.js'
@@ -37,11 +38,12 @@ export class CrashGuard {
   /** How many of the next commits were in a batch that crashed, and the size of the batches to retry them in. */
   #suspicion: { commits: number; readonly batchSize: number } | null = null
   /** For each dead-lettered entity, the last revision that was handled without a crash. Retrying it needs no record. */
-  readonly #survived = new Map<string | null, number>()
+  readonly #survived: BoundedMap<string | null, number>
 
   constructor(shard: Shard, partition: GuardedPartition) {
     this.#shard = shard
     this.#partition = partition
+    this.#survived = new BoundedMap(shard.host.ports.limits.deadLetterEntitiesMax + 1)
   }
 
   /** Calls `handle`, or returns an error instead if the commits must be split up or dead-lettered. */
@@ -52,7 +54,7 @@ export class CrashGuard {
     const { unfinished, deadLetters } = await this.#partition.state()
     const isDeadLetter = deadLetters.some((each) => each.id === id)
     if (isDeadLetter ? this.#survived.get(id) === first.revision : !this.#isOnProbation) return handle()
-    const { router, ports } = this.#shard.host
+    const { router } = this.#shard.host
     const self = router.directory.self!
     // A partition leaves a blocked host long before the watchdog kills it, so an endless loop would block every host.
     const mayBeBlocked = (host: string) => router.responsiveLink(host) === null && router.mayBeWorking(host)
@@ -77,7 +79,6 @@ export class CrashGuard {
     )
     const result = await handle()
     await this.#partition.commit((ctx) => ctx.emit('callsCleared', [id]))
-    if (this.#survived.size > ports.limits.deadLetterEntitiesMax) this.#survived.clear()
     if (isDeadLetter) this.#survived.set(id, first.revision)
     if (deadLetters.some((each) => each.id === first.id)) return result
     this.#hasHandledNewCommit = true

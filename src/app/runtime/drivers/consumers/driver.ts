@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../../common/base/backoff.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
 import {
@@ -13,7 +14,7 @@ import { type EntityTypeRow, keys, type RowKey, type RowWrite } from '../../../m
 import { encode } from '../../../model/entity/values.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { AppPorts } from '../../base/ports.js'
-import { backoffMs, retryTransient } from '../../base/timing.js'
+import { retryTransient } from '../../base/timing.js'
 import type { Activation, ShardDriver } from '../../owner/activation.js'
 import { FencedError } from '../../owner/fence.js'
 import type { Shard } from '../../owner/shard.js'

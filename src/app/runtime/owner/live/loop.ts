@@ -1,3 +1,4 @@
+import { backoffMs } from '../../../../common/base/backoff.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
 import { Inputs, parseInput } from '../../../model/entity/live/inputs.js'
 import { LiveState } from '../../../model/entity/live/state.js'
@@ -5,7 +6,6 @@ import type { Checkpoint, LiveOrigin, StoredLiveState } from '../../../model/ent
 import type { EntityMachine } from '../../../model/entity/machine.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import { entityName, keys } from '../../../model/entity/rows.js'
-import { backoffMs } from '../../base/timing.js'
 import { HANDLER_BACKOFF } from '../timer-retries.js'
 import type { LiveActivation } from './services.js'
 import type { Ticking } from './ticker.js'

@@ -1,3 +1,4 @@
+import { nominalBackoffMs } from '../../../../common/base/backoff.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
 import type { PresenceChange } from '../../../model/entity/presence.js'
@@ -172,7 +173,7 @@ export class EntityPresence {
       return this.#endRetry(caller)
     }
     const failures = this.#retries.get(caller)?.failures ?? 0
-    const delayMs = Math.min(BACKOFF.maxMs, BACKOFF.initialMs * 2 ** failures)
+    const delayMs = nominalBackoffMs(failures, BACKOFF)
     this.#retries.set(caller, { handler, failures: failures + 1, atSweep: this.#leases.sweeps + sweepsIn(delayMs) })
   }
 

@@ -269,7 +269,7 @@ export class FunctionJob implements WorkerJob {
       error: uncaughtStep === undefined ? cause : `${uncaughtStep} has failed, and ${NO_REPAIR}: ${cause}`,
       failure: describeFailure(error),
       maxAttempts,
-      delayMs: retryDelayMs(this.#task.backoff, attempt, random.next()),
+      delayMs: retryDelayMs(this.#task.backoff, attempt, random),
       isDefinite: true,
       ...(repair && { uncaught: repair }),
       ...(this.#hasAbandonedSteps && { abandonsSteps: true }),

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../common/base/bounded.js'
 import type { RangeId } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
 import { type Random, randomBelow } from '../../../../common/base/ports.js'
@@ -26,7 +27,7 @@ export class RangeIdPool {
   /** Starts at a random number, so that answers to requests from before a restart are not accepted. */
   #request: number
   /** Unanswered requests with their counts, so that a repeated answer does not provide its ids twice. */
-  readonly #unanswered = new Map<number, number>()
+  readonly #unanswered = new BoundedMap<number, number>(UNANSWERED_MAX)
   #ticksUntilRepeat = 0
   readonly #limits: Limits
   readonly #requestIds: (request: number, count: number) => void
@@ -63,7 +64,6 @@ export class RangeIdPool {
     this.#request++
     const count = Math.max(IDS_PER_REQUEST, this.#waiting.length)
     this.#unanswered.set(this.#request, count)
-    if (this.#unanswered.size > UNANSWERED_MAX) this.#unanswered.delete(this.#unanswered.keys().next().value!)
     this.#requestIds(this.#request, count)
   }
 

@@ -1,3 +1,4 @@
+import { BoundedMap } from '../../../../common/base/bounded.js'
 import type { Version } from '../../../../common/base/ids.js'
 import type { HistoryDigest } from '../../../../common/protocol/changes.js'
 
@@ -5,11 +6,10 @@ const DIGESTS_MAX = 256
 
 /** The digests that a replica last sent to watchers. Their next requests can then be checked without a disk read. */
 export class RecentDigests {
-  readonly #digests = new Map<Version, number>()
+  readonly #digests = new BoundedMap<Version, number>(DIGESTS_MAX)
 
   add({ version, digest }: HistoryDigest): void {
     this.#digests.set(version, digest)
-    if (this.#digests.size > DIGESTS_MAX) this.#digests.delete(this.#digests.keys().next().value!)
   }
 
   at(version: Version): number | undefined {

@@ -1,3 +1,4 @@
+import { nominalBackoffMs } from '../../../../common/base/backoff.js'
 import type { Span } from '../../../../common/base/descriptor.js'
 import { type Key, NO_VERSION, type NodeId, type RangeId, type Version } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
@@ -15,8 +16,7 @@ import { INTERNAL_PROPOSAL, type Proposal } from '../../replica/proposals.js'
 import type { Replica } from '../../replica/replica.js'
 
 /** A lock is pushed at this age. The time doubles with each attempt of its transaction, so that a slow one can finish. */
-const PUSH_AFTER_MS = 1_000
-const PUSH_AFTER_MS_MAX = 8_000
+const PUSH_AFTER = { initialMs: 1_000, maxMs: 8_000 }
 const RETRY_MS = 300
 /** How long a resolved commit record waits for another command to share an entry with. */
 const FORGET_AFTER_MS = 1_000
@@ -260,7 +260,7 @@ export class Resolver {
     if (mustForget) this.#forget(replica)
     for (const lock of locks.values()) {
       const { seenMs, pushedMs } = this.#timesOf(lock)
-      const patienceMs = Math.min(PUSH_AFTER_MS * 2 ** (lock.priority.attempt - 1), PUSH_AFTER_MS_MAX)
+      const patienceMs = nominalBackoffMs(lock.priority.attempt - 1, PUSH_AFTER)
       if (nowMs >= (pushedMs === null ? seenMs + patienceMs : pushedMs + RETRY_MS)) this.#sendPush(lock)
     }
   }
