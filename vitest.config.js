@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
+import { WAIT } from './dist/test/support/wait.js'
 import { CONVENTIONS, ISOLATED, TIERS } from './tools/lib/tiers.mjs'
 
 const tier = process.env.HOLDFAST_TIER ?? 'default'
@@ -21,6 +22,7 @@ const settings = {
   // The timeouts only catch hangs. A slow machine must never reach them.
   testTimeout: tier === 'full' ? 900_000 : 300_000,
   hookTimeout: 300_000,
+  expect: { poll: WAIT },
   // Only test files go through Vitest's transformer. Node loads everything else natively, which is faster.
   server: { deps: { external: [/\/dist\/(?!.*\.test\.js$)/] } },
 }

@@ -1,7 +1,7 @@
 // Compares entities with plain puts and with the same logic written statelessly, on three node processes. This process
 // generates the load, and is also the host except in the "remote entity" workloads.
 
-import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import { type App, createApp } from '../../src/app/index.js'
 import { readAppRegistry } from '../../src/app/runtime/routing/directory.js'
@@ -110,7 +110,7 @@ async function measureMemory(db: Holdfast, scope: Scope, count: number): Promise
   const memory = new MemorySampler(() => [pid])
   scope.defer('the memory sampler', () => memory.stop())
   await forEachConcurrently(count, (n) => app.entity(Table, `t-${n}`).bet(10))
-  await eventually(`the host has ${count} entities in memory`, 300_000, async () => {
+  await waitUntil(`the host has ${count} entities in memory`, 300_000, async () => {
     await forEachConcurrently(count, (n) => app.entity(Table, `t-${n}`).query('round'))
     const [host] = (await readAppRegistry(db, 'memory')).hosts.values()
     if (host?.activations !== count) throw new Error(`the host has ${host?.activations} entities in memory`)

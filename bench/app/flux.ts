@@ -2,7 +2,7 @@
 // of every task.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { App } from '../../src/app/index.js'
 import { benchmarks, expectedValues } from '../lib/apps/flux.js'
@@ -44,7 +44,7 @@ await runCommand(
         process.kill(hosts.shift()!.pid, 'SIGKILL')
         await leader.kill('SIGKILL')
         leader.start()
-        await eventually('the killed node is ready again', 60_000, async () => (await leader.isReady()) || null)
+        await waitUntil('the killed node is ready again', 60_000, async () => (await leader.isReady()) || null)
         hosts.push(await addHost())
         await sleep(killInterval * 1_000)
       }

@@ -1,7 +1,7 @@
 // Measures a multiplayer game and idle sockets, on Holdfast and on Colyseus. Each server is one process, and Holdfast also
 // has three nodes. This process runs all players, with the real client library of each system.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { messageOf, runCommand, type Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { anonymousBytes } from '../lib/process-stats.js'
@@ -92,7 +92,7 @@ async function measureRooms({ db, start }: System, options: Options): Promise<Ro
   const bots = new Bots()
   try {
     await bots.join(server, options.rooms)
-    await eventually('all bots are playing', 60_000, async () => bots.arePlaying || null)
+    await waitUntil('all bots are playing', 60_000, async () => bots.arePlaying || null)
     await sleep(1_000 * options['warm-up'])
     const endObservation = bots.observe()
     const usage = await meter.measure(options.seconds)
@@ -110,7 +110,7 @@ async function measureRooms({ db, start }: System, options: Options): Promise<Ro
 
 /** Shows that the check of the writes can fail. */
 async function expectGoalToBeStored(db: Holdfast, bots: Bots): Promise<void> {
-  await eventually('a goal shows among the writes', 30_000, async () => {
+  await waitUntil('a goal shows among the writes', 30_000, async () => {
     bots.scoreGoal()
     const { otherKeys } = await StoreWrites.over(db, 0.5)
     return otherKeys.some((key) => key.includes('"room"')) || null

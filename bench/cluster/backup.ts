@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually, NodeProcess, ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+import { NodeProcess, ProcessCluster, runCli, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
@@ -111,7 +111,7 @@ function keepKilling(cluster: ProcessCluster, db: Holdfast, pauseMs: number): ()
       const node = await findBusiestLeader(cluster, db)
       await node.kill('SIGKILL')
       node.start()
-      await eventually('the killed node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
+      await waitUntil('the killed node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
     }
     return count
   })()
@@ -150,7 +150,7 @@ async function restoreCluster(
     )
   for (const node of nodes) node.start()
   for (const node of nodes)
-    await eventually('the restored node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
+    await waitUntil('the restored node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
   const db = await cluster.connect({ timeout: TIMEOUT_MS })
   scope.defer('new client', () => db.close())
   return db

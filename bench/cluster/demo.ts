@@ -3,7 +3,7 @@
 // a counter and a list with conditional puts, which would reveal a lost or duplicated write. Finally it reads
 // everything back and checks it.
 
-import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { type NodeProcess, ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { ConditionFailedError, type Holdfast } from '../../src/client/index.js'
 import { type AnnotationRecord, loadAnnotations } from '../lib/annotations.js'
@@ -129,7 +129,7 @@ async function appendToList(db: Holdfast, progress: Progress): Promise<number> {
 
 async function injectFaults(cluster: ProcessCluster, db: Holdfast, progress: Progress): Promise<string> {
   const waitForProgress = (fraction: number): Promise<boolean> =>
-    eventually(`${Math.round(100 * fraction)} % of the rows are imported`, 300_000, async () =>
+    waitUntil(`${Math.round(100 * fraction)} % of the rows are imported`, 300_000, async () =>
       progress.rows >= progress.records.length * fraction ? true : null,
     )
   const killed: NodeProcess[] = []

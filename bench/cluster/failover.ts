@@ -2,7 +2,7 @@
 // nodes are killed and immediately restarted. The pause is the longest time between two acknowledged writes of any one
 // writer.
 
-import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { type NodeProcess, ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { findDataLeader } from '../lib/leader.js'
@@ -73,7 +73,7 @@ class WriteLoad {
   async waitForProgress(): Promise<void> {
     const targets = this.#writers.map(({ acknowledged }) => acknowledged + 50)
     const hasProgressed = () => this.#writers.every(({ acknowledged }, index) => acknowledged >= targets[index]!)
-    await eventually('steady writes', 60_000, async () => (hasProgressed() ? true : null))
+    await waitUntil('steady writes', 60_000, async () => (hasProgressed() ? true : null))
   }
 
   async stop(): Promise<void> {
@@ -141,7 +141,7 @@ async function measurePause(fault: Fault, { cluster, db, load }: Harness): Promi
   await load.waitForProgress()
   load.reset()
   await faults[fault]({ leader, others: cluster.nodes.filter((node) => node !== leader), load })
-  await eventually('all nodes up', 60_000, async () => {
+  await waitUntil('all nodes up', 60_000, async () => {
     const { nodes } = await db.cluster.status()
     return nodes.every((node) => node.up) ? true : null
   })

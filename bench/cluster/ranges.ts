@@ -1,6 +1,6 @@
 // Splits a three-node cluster into more and more ranges, and repeats the same measurements at each size.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast, HoldfastError } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
@@ -197,7 +197,7 @@ async function measureFailover(cluster: ProcessCluster, db: Holdfast) {
   const termsAfterFailover = await fetchTerms()
   const startedMs = performance.now()
   victim.start()
-  await eventually('the node is ready', 120_000, () =>
+  await waitUntil('the node is ready', 120_000, () =>
     sleep(POLL_INTERVAL_MS).then(async () => (await victim.isReady()) || null),
   )
   const readyMs = Math.round(performance.now() - startedMs)

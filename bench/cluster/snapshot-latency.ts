@@ -4,7 +4,7 @@
 // comparison.
 import { setTimeout as sleep } from 'node:timers/promises'
 import { waitUntilHealthy } from '../../jepsen-like-tests/cluster/health.js'
-import { eventually, type ProcessCluster, runCli } from '../../jepsen-like-tests/cluster/processes.js'
+import { type ProcessCluster, runCli, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { Dataset, startLoadedCluster } from '../lib/dataset.js'
@@ -80,8 +80,8 @@ async function measureSnapshots(
   fetchCounters: () => Promise<SnapshotCounters>,
   totalSnapshots: number,
 ) {
-  const before = await eventually('the node serves metrics', TIMEOUT_MS, fetchCounters)
-  await eventually('the first chunk', TIMEOUT_MS, async () => (await fetchCounters()).bytes > before.bytes || null)
+  const before = await waitUntil('the node serves metrics', TIMEOUT_MS, fetchCounters)
+  await waitUntil('the first chunk', TIMEOUT_MS, async () => (await fetchCounters()).bytes > before.bytes || null)
   const firstChunkMs = performance.now()
   const snapshots = await load.measureDuring(async () => {
     while ((await fetchCounters()).done < totalSnapshots) await sleep(POLL_INTERVAL_MS)
@@ -118,7 +118,7 @@ async function measureWipe(cluster: ProcessCluster, db: Holdfast, load: FixedRat
   await node.kill('SIGTERM')
   node.start()
   await sleep(firstChunkMs - startedMs)
-  await eventually('the restart', TIMEOUT_MS, fetchCounters)
+  await waitUntil('the restart', TIMEOUT_MS, fetchCounters)
   console.log(`a plain restart: ${await measureBaseline(load, fetchCounters, durationMs)}`)
   return { snapshots, durationMs, baseline: await measureBaseline(load, fetchCounters, durationMs) }
 }

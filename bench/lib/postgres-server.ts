@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { promisify } from 'node:util'
 import postgres from 'postgres'
-import { eventually } from '../../jepsen-like-tests/cluster/processes.js'
+import { waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 
@@ -79,7 +79,7 @@ export async function startPostgres(
   await run('initdb', ['-D', 'primary', '-U', USER, '--auth=trust', '--no-locale', '--encoding=UTF8'])
   const primary = serve('primary', port)
   const address = ['-h', HOST, '-p', String(port), '-U', USER]
-  await eventually('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
+  await waitUntil('PostgreSQL accepts connections', START_TIMEOUT_MS, () => run('pg_isready', address))
   const url = `postgresql://${USER}@${HOST}:${port}/postgres`
   const pids = [primary]
   for (const [index, standbyPort] of standbyPorts.entries()) {
@@ -88,7 +88,7 @@ export async function startPostgres(
     pids.push(serve(directory, standbyPort))
   }
   const sql = connect(1)
-  await eventually("PostgreSQL's standbys are synchronous", START_TIMEOUT_MS, async () => {
+  await waitUntil("PostgreSQL's standbys are synchronous", START_TIMEOUT_MS, async () => {
     const rows = await sql`select 1 from pg_stat_replication where sync_state = 'quorum'`
     return rows.length === standbys ? rows : null
   })

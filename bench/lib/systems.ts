@@ -8,7 +8,7 @@ import { setImmediate as nextTick } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Etcd3 } from 'etcd3'
 import { Valkey } from 'iovalkey'
-import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
@@ -95,7 +95,7 @@ const etcd: System = {
       return spawn('etcd', [...args, '--initial-cluster-state', 'new'], { stdio: 'ignore' })
     })
     const client = new Etcd3({ hosts: [0, 1, 2].map((index) => `http://127.0.0.1:${ports[index]}`) })
-    await eventually('etcd serves', 30_000, async () => client.put('ready').value('1'))
+    await waitUntil('etcd serves', 30_000, async () => client.put('ready').value('1'))
     return {
       client: {
         put: async (key, value) => await client.put(key).value(Buffer.from(value)),

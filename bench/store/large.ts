@@ -1,7 +1,7 @@
 // Measures a cluster whose data is larger than its caches. The operating system's page cache is not limited, so on a
 // machine with enough memory this measures the CPU cost of a cache miss, and not the disk.
 import { join } from 'node:path'
-import { eventually, type NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { type NodeProcess, ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand, SkipError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { storageSizes } from '../../src/store/storage/sizing.js'
@@ -117,7 +117,7 @@ class LargeBenchmark {
   async #start(nodes: readonly NodeProcess[]): Promise<void> {
     for (const node of nodes) node.start()
     for (const node of nodes)
-      await eventually('the node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
+      await waitUntil('the node is ready', TIMEOUT_MS, async () => (await node.isReady()) || null)
     await this.#get()
   }
 
@@ -209,7 +209,7 @@ await runCommand(
 )
 
 function waitForCompaction(node: NodeProcess): Promise<NodeMetrics> {
-  return eventually('compaction has caught up', TIMEOUT_MS, async () => {
+  return waitUntil('compaction has caught up', TIMEOUT_MS, async () => {
     const metrics = await NodeMetrics.scrape(node.httpAddress)
     const pending = metrics.value('holdfast_compaction_backlog_bytes') + metrics.value('holdfast_write_buffer_bytes')
     return pending === 0 ? metrics : null

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises'
 import type { Profiler } from 'node:inspector'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { eventually, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
+import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
 import { findBusiestLeader } from '../lib/leader.js'
 import { fill, KEY_STRIDE, keyAt, VALUE } from '../lib/load.js'
@@ -69,7 +69,7 @@ await runCommand(
       const leader = await findBusiestLeader(cluster, db)
       const readProfile = async (pid: number): Promise<TimeByStep> => {
         const file = join(directory, `${pid}.json`)
-        const profile: Profiler.Profile = await eventually('a profile', 20_000, () =>
+        const profile: Profiler.Profile = await waitUntil('a profile', 20_000, () =>
           readFile(file, 'utf8').then((text) => JSON.parse(text)),
         )
         if (!profile.nodes.some(({ callFrame }) => callFrame.functionName === MAIN_LOOP)) {

@@ -14,18 +14,21 @@ import { type ExitStatus, type UnexpectedExit, unexpectedExit } from './exits.js
 /** How long a new cluster may take to start serving, even on a slow machine. */
 const START_TIMEOUT_MS = 120_000
 
-/** Retries `attempt` until it returns something other than null. On timeout, the last error becomes the `cause`. */
-export async function eventually<T>(
+/**
+ * Retries `attempt` until it returns something other than false, null or undefined. On timeout, the last error becomes
+ * the `cause`. This is for programs that run outside Vitest; tests use `expect.poll`.
+ */
+export async function waitUntil<T extends object | string | number | true>(
   description: string,
   timeoutMs: number,
-  attempt: () => Promise<T | null>,
+  attempt: () => Promise<T | false | null | undefined>,
 ): Promise<T> {
   const deadline = Date.now() + timeoutMs
   let lastError: unknown = null
   while (Date.now() < deadline) {
     try {
       const value = await attempt()
-      if (value !== null) return value
+      if (value !== false && value !== null && value !== undefined) return value
     } catch (error) {
       lastError = error
     }
@@ -270,9 +273,9 @@ export class ProcessCluster {
       ...splits,
       ...flag('--certs', this.#rootCerts),
     ]
-    await eventually('init', START_TIMEOUT_MS, () => runCli(init, this.nodes[0]!.build))
+    await waitUntil('init', START_TIMEOUT_MS, () => runCli(init, this.nodes[0]!.build))
     const db = await this.connect()
-    await eventually('first write', START_TIMEOUT_MS, () => db.put('ready', true))
+    await waitUntil('first write', START_TIMEOUT_MS, () => db.put('ready', true))
     await db.close()
   }
 

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises'
 import { waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
+import { type NodeProcess, runCli, waitUntil } from '../cluster/processes.js'
 import { diagnoseExit, runRepairCommand } from '../cluster/repair.js'
 import { CORRUPTION_MODES, corruptFile, listNodeFiles } from '../faults/bit-rot.js'
 import { pick } from '../runner/random.js'
@@ -81,7 +81,7 @@ async function rejoin(
   { id, others }: { id: number; others: readonly NodeProcess[] },
 ): Promise<void> {
   let attempt = 0
-  await eventually('node rejoin', RECOVERY_TIMEOUT_MS, () => {
+  await waitUntil('node rejoin', RECOVERY_TIMEOUT_MS, () => {
     const { peerAddress } = others[attempt++ % others.length]!
     return runCli(['node', 'rejoin', '--data-dir', node.directory, '--node', String(id), '--join', peerAddress])
   })
@@ -91,7 +91,7 @@ async function rejoin(
 /** Acts as an operator: restarts the node, and runs any repair command that it suggests, until it is ready. */
 async function recover(node: NodeProcess): Promise<void> {
   node.start()
-  await eventually('recovery of the corrupted node', RECOVERY_TIMEOUT_MS, async () => {
+  await waitUntil('recovery of the corrupted node', RECOVERY_TIMEOUT_MS, async () => {
     if (await node.isReady()) return true
     if (node.isUp) return null
     const { command } = await diagnoseExit(node)

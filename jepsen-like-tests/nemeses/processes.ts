@@ -1,4 +1,4 @@
-import { eventually, type NodeProcess } from '../cluster/processes.js'
+import { type NodeProcess, waitUntil } from '../cluster/processes.js'
 import { messageOf } from '../runner/command.js'
 import { chooseNodes, formatNodes, type NemesisTarget, processesOf, targets } from './targets.js'
 import type { ActiveFault, Nemesis, NemesisContext } from './types.js'
@@ -88,7 +88,7 @@ async function restartAll({ cluster }: NemesisContext): Promise<void> {
     await node.kill('SIGTERM')
     node.start()
     try {
-      await eventually('/readyz', READY_TIMEOUT_MS, async () => {
+      await waitUntil('/readyz', READY_TIMEOUT_MS, async () => {
         // Restart the node if a concurrent fault has made it exit.
         if (!node.isUp) node.start()
         return (await node.isReady()) ? true : null

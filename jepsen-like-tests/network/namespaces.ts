@@ -2,7 +2,7 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readlink } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { eventually, type NodeAddresses } from '../cluster/processes.js'
+import { type NodeAddresses, waitUntil } from '../cluster/processes.js'
 import type { Scope } from '../runner/command.js'
 import type { BlockedLink, Network, NetworkFaults, NetworkHost, NetworkOptions } from './types.js'
 
@@ -125,7 +125,7 @@ async function createNamespace(scope: Scope, number: number): Promise<ChildProce
     await exited
   })
   const own = await readlink('/proc/self/ns/net')
-  await eventually(`namespace of node ${number}`, 60_000, async () =>
+  await waitUntil(`namespace of node ${number}`, 60_000, async () =>
     (await readlink(`/proc/${keeper.pid}/ns/net`)) === own ? null : true,
   )
   await run('ip', ['link', 'add', `node${number}`, 'type', 'veth', 'peer', 'name', 'eth0', 'netns', String(keeper.pid)])

@@ -4,7 +4,7 @@ import { validateHistory } from '../../test/histories/check-history.js'
 import { HistoryRecorder } from '../clients/history.js'
 import { buildPatched, SHORT_RETENTION, THIS_BUILD } from '../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type ProcessCluster } from '../cluster/processes.js'
+import { type ProcessCluster, waitUntil } from '../cluster/processes.js'
 import type { Nemesis, NemesisContext } from '../nemeses/types.js'
 import type { Network } from '../network/types.js'
 import { register } from '../workloads/register.js'
@@ -158,7 +158,7 @@ class JepsenRun {
   }
 
   async #connect(cluster: ProcessCluster, timeout: number): Promise<Holdfast> {
-    const db = await eventually('a connection', STUCK_AFTER_MS, () => cluster.connect({ timeout }))
+    const db = await waitUntil('a connection', STUCK_AFTER_MS, () => cluster.connect({ timeout }))
     this.#scope.defer('a connection', () => db.close())
     return db
   }
@@ -247,7 +247,7 @@ class JepsenRun {
     const target = this.#history.counts(workload).ok + calls
     for (let remaining = calls; remaining > 0; remaining = target - this.#history.counts(workload).ok) {
       const description = `a successful call of ${workload} after healing (${calls - remaining} so far)`
-      await eventually(description, STUCK_AFTER_MS, async () =>
+      await waitUntil(description, STUCK_AFTER_MS, async () =>
         target - this.#history.counts(workload).ok < remaining ? true : null,
       )
     }
@@ -255,7 +255,7 @@ class JepsenRun {
 
   async #waitForCompletion(workload: RunningWorkload): Promise<void> {
     const whyIncomplete = (): string | null => workload.whyIncomplete?.() ?? null
-    await eventually('completion of the workload', STUCK_AFTER_MS, async () =>
+    await waitUntil('completion of the workload', STUCK_AFTER_MS, async () =>
       whyIncomplete() === null ? true : null,
     ).catch(() => {})
     const reason = whyIncomplete()

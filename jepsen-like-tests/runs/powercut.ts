@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import type { Holdfast } from '../../src/client/index.js'
 import { CallLoops, Ledger } from '../clients/ledger.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { type NodeProcess, ProcessCluster, waitUntil } from '../cluster/processes.js'
 import { LoopDisk } from '../faults/loop-disk.js'
 import type { Scope } from '../runner/command.js'
 
@@ -126,7 +126,7 @@ export class PowercutRun {
     const until = this.#ledger.acknowledged.size + bytes / VALUE_BYTES
     for (let last = this.#ledger.acknowledged.size; last < until; last = this.#ledger.acknowledged.size) {
       const description = `the next acknowledged write (${until - last} remaining)`
-      await eventually(description, STUCK_AFTER_MS, async () => this.#ledger.acknowledged.size > last || null)
+      await waitUntil(description, STUCK_AFTER_MS, async () => this.#ledger.acknowledged.size > last || null)
     }
   }
 

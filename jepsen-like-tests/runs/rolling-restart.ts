@@ -3,7 +3,7 @@ import { type Holdfast, HoldfastError } from '../../src/client/index.js'
 import { CallLoops, valueFor } from '../clients/ledger.js'
 import type { Build } from '../cluster/builds.js'
 import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { type NodeProcess, ProcessCluster, waitUntil } from '../cluster/processes.js'
 import type { Scope } from '../runner/command.js'
 
 const KEYS = 10_000
@@ -129,7 +129,7 @@ export class RollingRestart {
     node.build = build
     node.start()
     // Wait only for /readyz, as an operator would during a rolling upgrade.
-    await eventually('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
+    await waitUntil('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
     if (!node.isUp) throw new Error(`node ${report.id} ${node.unexpectedExits.at(-1)?.description}`)
     this.#restarts.push({
       node: report.id,

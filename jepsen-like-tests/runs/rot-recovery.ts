@@ -1,6 +1,6 @@
 import type { Holdfast } from '../../src/client/index.js'
 import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type NodeProcess, type ProcessCluster } from '../cluster/processes.js'
+import { type NodeProcess, type ProcessCluster, waitUntil } from '../cluster/processes.js'
 import { diagnoseExit, runRepairCommand } from '../cluster/repair.js'
 import { messageOf } from '../runner/command.js'
 
@@ -60,19 +60,20 @@ export async function whileLeading(
   await first.kill('SIGTERM')
   let isLeader = false
   let leaders = 'unknown'
-  const leadsAllRanges = async (): Promise<boolean | null> => {
+  const readLeadership = async (): Promise<{ leadsAllRanges: boolean } | null> => {
     // Wait for a quorum: a node without one briefly keeps reporting itself as leader.
     if (!(await second.isReady())) return null
     const { ranges, nodes } = await db.cluster.status({ timeout: 2_000 })
     const id = nodes.find(({ address }) => address === node.clientAddress)?.id
     leaders = ranges.map((range) => `range ${range.id}: ${range.leader ?? 'nobody'}`).join(', ')
     if (ranges.length === 0 || ranges.some(({ leader }) => leader === null)) return null
-    return ranges.every(({ leader }) => leader === id)
+    return { leadsAllRanges: ranges.every(({ leader }) => leader === id) }
   }
   for (let attempt = 0; attempt < 3 && !isLeader; attempt++) {
     await second.kill('SIGTERM')
     second.start()
-    isLeader = await eventually('a leader for every range', ELECTION_TIMEOUT_MS, leadsAllRanges).catch(() => false)
+    const elected = await waitUntil('a leader for every range', ELECTION_TIMEOUT_MS, readLeadership).catch(() => null)
+    isLeader = elected?.leadsAllRanges ?? false
   }
   if (isLeader) await action()
   first.start()

@@ -7,7 +7,7 @@ import type { Holdfast } from '../../src/client/index.js'
 import { CallLoops, Ledger, valueFor } from '../clients/ledger.js'
 import { LocalReplicaReader } from '../clients/local-replicas.js'
 import { STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type NodeProcess, ProcessCluster } from '../cluster/processes.js'
+import { type NodeProcess, ProcessCluster, waitUntil } from '../cluster/processes.js'
 import {
   corruptContent,
   corruptFile,
@@ -110,7 +110,7 @@ export class BitRotRun {
     await this.#stopAndFindFile(node, 'SIGTERM', 'state table')
     node.start()
     await waitUntilHealthy(this.#cluster, this.#db, STUCK_AFTER_MS)
-    const path = await eventually('a table to truncate', STUCK_AFTER_MS, () => this.#truncateTable(node))
+    const path = await waitUntil('a table to truncate', STUCK_AFTER_MS, () => this.#truncateTable(node))
     return this.#verifyRunningNode(node, `truncated while running: ${path}`)
   }
 
@@ -172,7 +172,7 @@ export class BitRotRun {
     const local = await verifyLocalReplicas({ db: this.#db, ledger: this.#ledger }, node).catch(messageOf)
     const differences = typeof local === 'string' ? null : local
     const exit =
-      differences === null ? await eventually('', EXIT_TIMEOUT_MS, async () => node.exitStatus).catch(() => null) : null
+      differences === null ? await waitUntil('', EXIT_TIMEOUT_MS, async () => node.exitStatus).catch(() => null) : null
     const outcome =
       exit === null
         ? `the node survived${differences === null ? ` and rejected the read: ${local}` : ''}`

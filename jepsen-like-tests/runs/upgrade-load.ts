@@ -7,7 +7,7 @@ import { HistoryRecorder } from '../clients/history.js'
 import { CallLoops } from '../clients/ledger.js'
 import type { Build } from '../cluster/builds.js'
 import { STUCK_AFTER_MS } from '../cluster/health.js'
-import { eventually } from '../cluster/processes.js'
+import { waitUntil } from '../cluster/processes.js'
 import { checkKeys } from '../runner/checker.js'
 import { messageOf, type Scope } from '../runner/command.js'
 import { seeded } from '../runner/random.js'
@@ -84,7 +84,7 @@ export class MixedLoad {
   async waitForProgress(calls: number): Promise<void> {
     const target = this.#history.total().ok + calls
     this.#pairs.clear()
-    await eventually('calls from every client to every host', STUCK_AFTER_MS + 10 * calls, async () => {
+    await waitUntil('calls from every client to every host', STUCK_AFTER_MS + 10 * calls, async () => {
       return (this.#history.total().ok >= target && this.#pairs.size === this.#options.builds.length ** 2) || null
     })
   }

@@ -1,7 +1,7 @@
 import { HistoryRecorder } from '../clients/history.js'
 import { type Build, THIS_BUILD } from '../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../cluster/health.js'
-import { eventually, type NodeProcess, runCli } from '../cluster/processes.js'
+import { type NodeProcess, runCli, waitUntil } from '../cluster/processes.js'
 import { checkKeys } from '../runner/checker.js'
 import { messageOf, type Scope } from '../runner/command.js'
 import { seeded } from '../runner/random.js'
@@ -48,7 +48,7 @@ async function mergeRanges(rolling: RollingRestart, { mergingBuild, timeoutMs }:
   await runCli(['placement', 'configure', '--merge-ranges', 'on', '--endpoints', cluster.nodes[0]!.clientAddress])
   const history = new HistoryRecorder()
   const running = await merge.start({ history, random: seeded(2), connection: () => db, abortRatio: 0, timeoutMs })
-  await eventually('merges', STUCK_AFTER_MS, async () => running.whyIncomplete?.() === null || null)
+  await waitUntil('merges', STUCK_AFTER_MS, async () => running.whyIncomplete?.() === null || null)
   await running.stop()
   const found = [...(await running.check(db)), ...checkKeys(history.operations).violations]
   await waitUntilHealthy(cluster, db, STUCK_AFTER_MS)
@@ -117,7 +117,7 @@ class UpgradeRun {
     const { cluster } = this.#rolling.db
     const to = await this.#rolling.restart(node, build)
     const makeLeader = (range: number) =>
-      eventually(`a leadership transfer to node ${to}`, STUCK_AFTER_MS, () =>
+      waitUntil(`a leadership transfer to node ${to}`, STUCK_AFTER_MS, () =>
         cluster.transferLeader({ range, to }, LONG_TIMEOUT).then(() => true),
       )
     await makeLeader(META_RANGE)
@@ -135,7 +135,7 @@ class UpgradeRun {
     await node.kill('SIGTERM')
     await runCli(['node', 'rejoin', '--data-dir', node.directory], node.build)
     node.start()
-    await eventually('a new voter of each range', STUCK_AFTER_MS, async () => {
+    await waitUntil('a new voter of each range', STUCK_AFTER_MS, async () => {
       const added = (await this.#voters()).filter((replica) => !before.includes(replica))
       return added.length === before.length / cluster.nodes.length || null
     })
@@ -158,7 +158,7 @@ class UpgradeRun {
     await node.kill(signal)
     node.build = this.#options.oldBuild
     node.start()
-    await eventually('the old build to exit', STUCK_AFTER_MS, async () => !node.isUp || null)
+    await waitUntil('the old build to exit', STUCK_AFTER_MS, async () => !node.isUp || null)
     this.#expect(
       `after ${signal} the older build ${node.unexpectedExits.pop()?.description}`,
       /start a newer version on this node/,

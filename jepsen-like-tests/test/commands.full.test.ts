@@ -1,5 +1,4 @@
 import { afterEach, describe, expect, it } from 'vitest'
-import { eventually } from '../cluster/processes.js'
 import { whyNoLoopDisks } from '../faults/loop-disk.js'
 import { Scope } from '../runner/command.js'
 import { seeded } from '../runner/random.js'
@@ -18,8 +17,7 @@ describe('short runs of the black-box commands', () => {
   it('no write is lost or duplicated while one in five replies is dropped', async () => {
     const storm = await RetryStorm.create({ scope, random: seeded(1), callers: 32, percent: 20 })
     storm.start()
-    for (let last = 0; last < 100; last = storm.dropped)
-      await eventually('one more lost reply', 60_000, async () => storm.dropped > last || null)
+    for (let last = 0; last < 100; last = storm.dropped) await expect.poll(() => storm.dropped).toBeGreaterThan(last)
     await storm.finish()
     expect(storm.violations).toEqual([])
   })

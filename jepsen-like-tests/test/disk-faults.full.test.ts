@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { startNode } from '../../src/server/index.js'
-import { eventually } from '../cluster/processes.js'
 import { fillDisk } from '../faults/disk-full.js'
 import { hangDisk, whyNoFsfreeze } from '../faults/disk-hang.js'
 import { deviceOf, slowDisk, whyNoSlowDisks } from '../faults/disk-slow.js'
@@ -130,10 +129,7 @@ describe.skipIf(noDisks !== null)(`a loop disk${skipNote(noDisks)}`, () => {
     scope.defer('thaw', thaw)
     const writing = child('dd', 'if=/dev/zero', `of=${join(disk.mountPoint, 'file')}`, 'bs=4096', 'count=1')
     const ended = once(writing, 'exit')
-    await eventually('the write waits', 10_000, async () => {
-      const status = await readFile(`/proc/${writing.pid}/status`, 'utf8')
-      return /^State:\tD/m.test(status) || null
-    })
+    await expect.poll(() => readFile(`/proc/${writing.pid}/status`, 'utf8')).toMatch(/^State:\tD/m)
     await thaw()
     expect((await ended)[0]).toBe(0)
   })

@@ -1,14 +1,14 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { WAIT } from '../../test/support/wait.js'
 import { type ExitStatus, unexpectedExit } from '../cluster/exits.js'
-import { eventually, NodeProcess } from '../cluster/processes.js'
+import { NodeProcess } from '../cluster/processes.js'
 import { expectedErrors } from '../nemeses/expected-errors.js'
 import { processNemeses } from '../nemeses/processes.js'
 import type { NemesisContext } from '../nemeses/types.js'
 
-const TIMEOUT_MS = 20_000
 const ERROR = (msg: string, more: object = {}): string => JSON.stringify({ level: 'error', msg, ...more })
 
 let directory: string
@@ -29,11 +29,11 @@ function scriptedNode(script: string): NodeProcess {
 }
 
 async function waitForOutput(node: NodeProcess, text: string): Promise<void> {
-  await eventually(text, TIMEOUT_MS, async () => ((await node.lastLines(1))[0] === text ? true : null))
+  await vi.waitFor(async () => expect(await node.lastLines(1)).toEqual([text]), WAIT)
 }
 
 async function waitForExit(node: NodeProcess): Promise<void> {
-  await eventually('the node to exit', TIMEOUT_MS, async () => (node.isUp ? null : true))
+  await vi.waitFor(() => expect(node.isUp).toBe(false), WAIT)
 }
 
 /** A script that prints "up", waits, and runs `onSigterm` when it receives SIGTERM. */

@@ -1,10 +1,11 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { HoldfastError } from '../../src/client/index.js'
 import { parseHistory } from '../../test/histories/history-file.js'
-import { eventually, type NodeProcess } from '../cluster/processes.js'
+import { WAIT } from '../../test/support/wait.js'
+import type { NodeProcess } from '../cluster/processes.js'
 import type { ActiveFault, Nemesis } from '../nemeses/types.js'
 import { ProxyNetwork } from '../network/proxies.js'
 import { findNemeses, findWorkloads } from '../runner/choices.js'
@@ -78,7 +79,7 @@ it(PASSED_OVER, async () => {
     onCallError(new HoldfastError('INTERNAL', 'broken invariant', { mayHaveBeenApplied: false }))
     const [node] = cluster.nodes as [NodeProcess]
     process.kill(node.pid, 'SIGABRT')
-    await eventually('the node to exit', 20_000, async () => (node.isUp ? null : true))
+    await expect.poll(() => node.isUp).toBe(false)
     node.start()
     return { description: 'crashed', heal: async () => {} }
   })
@@ -107,7 +108,7 @@ it('restarts a node that a fault makes exit during the final reads, without repo
         stop: () => running.stop(),
         check: async (db) => {
           process.kill(victim!.pid, 'SIGABRT')
-          await eventually('the node to exit', 60_000, async () => (victim!.isUp ? null : true))
+          await expect.poll(() => victim!.isUp).toBe(false)
           return running.check(db)
         },
       }
@@ -121,7 +122,7 @@ it('a failed run still saves its history', async () => {
   const nemeses = [
     nemesis('first', async () => ({ description: 'first', heal: async () => {} })),
     nemesis('fails', async ({ db, onCallError }) => {
-      await eventually('a put', 60_000, () => db.put('register/here', '1'))
+      await vi.waitFor(() => db.put('register/here', '1'), WAIT)
       onCallError(new HoldfastError('INTERNAL', 'broken invariant', { mayHaveBeenApplied: false }))
       throw new Error('nemesis failed')
     }),

@@ -3,14 +3,14 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { NodeProcess, ProcessCluster } from '../../jepsen-like-tests/cluster/processes.js'
 import { fillDisk } from '../../jepsen-like-tests/faults/disk-full.js'
 import { LoopDisk } from '../../jepsen-like-tests/faults/loop-disk.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
-import { eventually } from '../support/eventually.js'
 import { isFullVolume } from '../support/volume.js'
+import { WAIT } from '../support/wait.js'
 import { CliProcess, runHoldfast } from './cli-process.js'
 
 async function startFixture() {
@@ -80,7 +80,9 @@ describe('the backup of a TLS cluster', () => {
     const { version } = await db.put('z', 3)
     target = { version, entries: await all(db) }
     accident = (await db.delete('a')).version
-    await eventually(() => [...follower.out.matchAll(/version (\d+)/g)].some(([, to]) => Number(to) >= accident))
+    await expect
+      .poll(() => Math.max(...[...follower.out.matchAll(/version (\d+)/g)].map(([, to]) => Number(to))))
+      .toBeGreaterThanOrEqual(accident)
     expect(await follower.stop('SIGTERM')).toBe(0)
   })
 
@@ -197,7 +199,7 @@ if (isFullVolume) {
     const cutPower = async (argv: string[], isDue: () => boolean) => {
       await disk.writeCanaries()
       const process = new CliProcess(argv)
-      await eventually(() => isDue() || process.child.exitCode !== null)
+      await vi.waitUntil(() => isDue() || process.child.exitCode !== null, WAIT)
       await process.stop('SIGKILL')
       await disk.cutPower()
     }

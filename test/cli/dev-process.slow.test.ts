@@ -1,10 +1,10 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { choosePorts } from '../../cli/dev/ports.js'
 import type { ClusterStatus } from '../../src/client/index.js'
-import { eventually } from '../support/eventually.js'
+import { WAIT } from '../support/wait.js'
 import { CliProcess, isAlive, runHoldfast } from './cli-process.js'
 
 const STARTED = /Ctrl-C stops all nodes/
@@ -43,11 +43,12 @@ async function status(): Promise<ClusterStatus> {
  * election at any time, and a busy node is reported as down.
  */
 function statusOf(up: number): Promise<ClusterStatus> {
-  return eventually(async () => {
+  return vi.waitFor(async () => {
     const now = await status()
-    const isLed = now.ranges.every((range) => range.leader !== null)
-    return isLed && now.nodes.filter((node) => node.up).length === up ? now : null
-  })
+    expect(now.ranges.map(({ leader }) => leader)).not.toContain(null)
+    expect(now.nodes.filter((node) => node.up)).toHaveLength(up)
+    return now
+  }, WAIT)
 }
 
 /** One cluster for all tests: each one continues where the previous one ended. */
@@ -83,14 +84,14 @@ describe.sequential('holdfast dev', () => {
   it('reports the new leader, restarts a killed node after two seconds, and reports that', async () => {
     // A leader that was just elected may not be reported yet, or may lead again after its restart. Then the message
     // does not mention leaders.
-    await eventually(async () => {
+    await vi.waitUntil(async () => {
       const { nodes } = await statusOf(3)
       const victim = nodes.find((node) => node.leaders > 0)!
       process.kill(victim.pid, 'SIGKILL')
       await dev!.until(new RegExp(`node ${victim.id} died \\(SIGKILL\\): restarting it in 2 s`))
       await dev!.until(new RegExp(`node ${victim.id} is back \\(process (?!${victim.pid}\\))\\d+\\)`))
       return new RegExp(`range \\d+ is now led by node \\d \\(before: node ${victim.id}\\)`).test(dev!.out)
-    })
+    }, WAIT)
     expect((await at('get', 'greeting')).out).toBe('hello\n')
     await statusOf(3)
   })
@@ -127,7 +128,7 @@ describe.sequential('holdfast dev', () => {
   it('its nodes end when it is killed', async () => {
     const pids = (await statusOf(2)).nodes.filter((node) => node.up).map((node) => node.pid)
     await dev!.stop('SIGKILL')
-    await eventually(() => pids.every((pid) => !isAlive(pid)))
+    await expect.poll(() => pids.filter(isAlive)).toEqual([])
   })
 
   it('splits the data into the requested ranges when there is some, and reports that', async () => {
@@ -137,7 +138,7 @@ describe.sequential('holdfast dev', () => {
     writeFileSync(file, rows.join('\n'))
     expect((await at('import', file)).code).toBe(0)
     await running.until(/the data was split into 4 ranges/)
-    await eventually(async () => (await status()).ranges.length === 5)
+    await expect.poll(async () => (await status()).ranges).toHaveLength(5)
     const exported = await at('export', '--key-type', 'tuple')
     expect(exported.out.trim().split('\n')).toHaveLength(2_000)
   })
@@ -158,14 +159,16 @@ describe.sequential('holdfast dev', () => {
     await startDev()
     const conflict = await runHoldfast('dev', '--data-dir', folderOfCopy)
     expect(conflict.err).toContain('in use by another process: choose others with --port N')
-    const running = await eventually(async () => {
-      const [node] = await choosePorts({ nodes: 1, port: 0 })
-      copy = new CliProcess(['dev', '--data-dir', folderOfCopy, '--port', String(node!.port)])
-      // Another process may use a port next to it.
-      return copy
-        .until(STARTED)
-        .catch((error: Error) => (error.message.includes('in use by another') ? null : Promise.reject(error)))
-    }).then(() => copy!)
+    const running = await vi
+      .waitUntil(async () => {
+        const [node] = await choosePorts({ nodes: 1, port: 0 })
+        copy = new CliProcess(['dev', '--data-dir', folderOfCopy, '--port', String(node!.port)])
+        // Another process may use a port next to it.
+        return copy
+          .until(STARTED)
+          .catch((error: Error) => (error.message.includes('in use by another') ? null : Promise.reject(error)))
+      }, WAIT)
+      .then(() => copy!)
     const atCopy = ['-e', /-e (127\.0\.0\.1:\d+)/.exec(running.out)![1]!, '--timeout', '20000']
     expect((await runHoldfast('get', 'greeting', ...atCopy)).out).toBe('first\n')
     expect((await runHoldfast('put', 'greeting', 'second', ...atCopy)).code).toBe(0)

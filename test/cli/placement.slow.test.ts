@@ -12,12 +12,11 @@ beforeAll(async () => {
 })
 afterAll(() => fixture.clear())
 
-const LONG_WAIT = { timeout: 60_000 }
 const cli = new CliHarness((options) => connect({ ...options, endpoints }))
 const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '60000'])
 
 /** Repeats a command until its output matches, because on a slow machine a node may be suspect at first. */
-const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out, LONG_WAIT)
+const outOf = (line: string) => expect.poll(async () => (await holdfast(line)).out)
 
 describe('in a cluster of four nodes', () => {
   it('placement configure shows the new setting', async () => {
@@ -54,7 +53,7 @@ describe('a node that leaves', () => {
   it('is shown as draining after node drain', async () => {
     await outOf('node drain 3 --no-wait').toBe('node 3 is draining\n')
     await outOf('node list').toMatch(/^3 .* up, draining /m)
-    await expect.poll(() => watch.out, LONG_WAIT).toContain('draining')
+    await expect.poll(() => watch.out).toContain('draining')
   })
 
   it('names the right command to cancel its drain', async () => {
@@ -71,7 +70,7 @@ describe('a node that leaves', () => {
   it('is decommissioned once placement resumes, and status --watch shows the moves', async () => {
     await holdfast('placement resume')
     await outOf('node decommission 3').toContain('node 3 is decommissioned')
-    await expect.poll(() => watch.out, LONG_WAIT).toMatch(/from node 3 to node 4/)
+    await expect.poll(() => watch.out).toMatch(/from node 3 to node 4/)
   })
 
   it('cannot be followed by a node whose replicas would have no place to go', async () => {

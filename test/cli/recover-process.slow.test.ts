@@ -1,10 +1,10 @@
 import { existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { connect, initCluster, type RangeReport } from '../../src/client/index.js'
 import { reservePorts } from '../../src/common/process/free-ports.js'
-import { eventually } from '../support/eventually.js'
+import { WAIT } from '../support/wait.js'
 import { CliProcess, runHoldfast } from './cli-process.js'
 
 it('a cluster that lost two of three nodes is recovered, fences them out, and returns to three replicas', async () => {
@@ -45,7 +45,7 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   await running[1]!.stop('SIGKILL')
   rmSync(join(folder, '2'), { recursive: true })
 
-  await eventually(async () => (await recover('plan')).out.includes('holdfast recovery apply --lost 2,3'))
+  await expect.poll(async () => (await recover('plan')).out).toContain('holdfast recovery apply --lost 2,3')
   const applied = await recover('apply', '--lost', '2,3')
   expect(applied).toMatchObject({ code: 0, out: expect.stringContaining('range 2 on node 1') })
   expect(await db.get('a')).toBe('kept')
@@ -59,7 +59,7 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   renameSync(inSurvivor('wal'), join(folder, 'wal'))
   const emptied = start(0)
   await emptied.until(/state\/ and node\.json from aside-1\//)
-  await eventually(async () => existsSync(inSurvivor('state')))
+  await expect.poll(() => existsSync(inSurvivor('state'))).toBe(true)
   await emptied.stop('SIGKILL')
   const originals = { wal: '../wal', state: 'aside-1/state', 'node.json': 'aside-1/node.json' }
   for (const [name, original] of Object.entries(originals)) {
@@ -77,7 +77,11 @@ it('a cluster that lost two of three nodes is recovered, fences them out, and re
   expect(found.out).toContain('was declared lost')
   expect(await rejoin(1)).toMatchObject({ code: 0 })
   const hasThreeVoters = ({ members }: RangeReport) => members.filter(({ role }) => role === 'voter').length === 3
-  await eventually(async () => (await db.cluster.status()).ranges.every(hasThreeVoters))
+  await vi.waitFor(async () => {
+    const { ranges } = await db.cluster.status()
+    expect(ranges).not.toEqual([])
+    expect(ranges.filter((range) => !hasThreeVoters(range))).toEqual([])
+  }, WAIT)
   await survivor.stop('SIGKILL')
   expect(await db.get('a')).toBe('kept')
   expect((await runHoldfast('recovery', 'history', '-e', client(4))).out).toContain('lost: nodes 2, 3')

@@ -8,7 +8,6 @@ import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
 import { bugs, exportAll, exportRoom, Room, upload } from '../platform/console/chat.js'
-import { eventually } from '../support/eventually.js'
 import { CliHarness } from './harness.js'
 
 let cluster: LocalCluster
@@ -37,7 +36,7 @@ const holdfast = (line: string) => cli.run([...line.split(' '), '--timeout', '1m
 it('leads from the list of apps to every failing timer, its stack trace and its retry', async () => {
   for (const id of ['a', 'b']) await app.entity(Room, id).remind()
   await app.entity(Room, 'healthy').post('hi')
-  await eventually(async () => (await holdfast('app list')).out.includes('2 entities with failing timers'))
+  await expect.poll(async () => (await holdfast('app list')).out).toContain('2 entities with failing timers')
   const [, list] = /failing timers\n.*\n +see: holdfast (.*)/.exec((await holdfast('app list')).out)!
   const cause = 'the timer digest keeps failing: TypeError: the digest has no author'
   expect((await holdfast(list!)).out.trim().split('\n').sort()).toEqual([`room/a  ${cause}`, `room/b  ${cause}`])
@@ -46,14 +45,14 @@ it('leads from the list of apps to every failing timer, its stack trace and its 
   expect((await holdfast('entity resume room/a')).out).toBe('resumed\n')
   bugs.isFixed = true
   for (const id of ['a', 'b']) await holdfast(`entity resume room/${id}`)
-  await eventually(async () => (await holdfast(list!)).out === '')
+  await expect.poll(() => holdfast(list!)).toMatchObject({ exit: 0, out: '' })
 })
 
 it('shows who is present in an entity, and when they connected', async () => {
   const address = { type: 'table', id: 'a' }
   await app.entity(Table, 'a').open()
   leasesOf(app).acquire(address, { caller: 'ann', isResponsive: () => true, onRefused() {} })
-  await eventually(async () => (await holdfast('entity get table/a')).err.includes('present: ann'))
+  await expect.poll(async () => (await holdfast('entity get table/a')).err).toContain('present: ann')
   expect((await holdfast('entity history table/a')).out).toContain('ann connected')
 })
 
@@ -64,5 +63,5 @@ it('leads from a stuck run to the descendant whose step can be completed', async
   const [, child] = /holdfast workflow describe '(.*)'/.exec(err)!
   expect((await holdfast(`workflow describe ${child}`)).err).toContain('retry, override or complete')
   await holdfast(`workflow complete ${child} upload 1`)
-  await eventually(async () => (await holdfast('workflow result export-all/all')).out === '[1]\n')
+  await expect.poll(async () => (await holdfast('workflow result export-all/all')).out).toBe('[1]\n')
 })

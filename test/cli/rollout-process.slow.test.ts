@@ -3,7 +3,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type App, createApp, workflow } from '../../src/app/index.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { checkReplay, startLocalCluster } from '../../src/testing/index.js'
-import { eventually } from '../support/eventually.js'
 import { ProjectFolder } from '../support/project-folder.js'
 import { CliProcess } from './cli-process.js'
 import { CliHarness } from './harness.js'
@@ -90,7 +89,7 @@ describe.sequential('an app on two runners', () => {
     expect(await answers()).toEqual(['v2'])
     await db.put('finish', true)
     expect(await stream.text()).toBe('v1')
-    await eventually(() => db.get('flushed v1'))
+    await expect.poll(() => db.get('flushed v1')).toBe(true)
   })
 
   it('loses no request to a release that crashes after it has started, and rolls it back', () =>
@@ -104,7 +103,7 @@ describe.sequential('an app on two runners', () => {
 
   it('runs no old code after a deploy and a rollback while one runner is paused', async () => {
     const spread = /^host-\d+ +(\S+) +2 +ready.*\nhost-\d+ +(?!\1)\S+ +2 +ready/m
-    await eventually(async () => spread.test((await cli('app status shop')).out) || sleep(200, false))
+    await expect.poll(async () => (await cli('app status shop')).out, { interval: 200 }).toMatch(spread)
     await underLoad(async () => {
       process.kill(runners[1]!.pid, 'SIGSTOP')
       expect(await deploy(source('v4'))).toMatchObject({ exit: 0, err: '' })
@@ -119,7 +118,7 @@ describe.sequential('an app on two runners', () => {
     const file = project.write('app.ts', source('v5'))
     const argv = ['deploy', file, '--app', 'shop', '--min-healthy-time', '1h', '-e', cluster.endpoints.join()]
     const waiting = new CliProcess(argv, { cwd: project.path })
-    await eventually(async () => /Release: +5/.test((await cli('app status shop')).out) || sleep(200, false))
+    await expect.poll(async () => (await cli('app status shop')).out, { interval: 200 }).toMatch(/Release: +5/)
     await waiting.stop('SIGINT')
     expect(await deploy(source('v6'))).toMatchObject({ exit: 0 })
     expect(await answers()).toEqual(['v6'])
@@ -138,7 +137,7 @@ describe.sequential('an app on two runners', () => {
       )
     expect(await deploy(withStep('charge'))).toMatchObject({ exit: 0 })
     const run = await shop.start('order', undefined, { id: 'o-1' })
-    await eventually(async () => (await run.journal()).turns.length === 2)
+    await expect.poll(async () => (await run.journal()).turns).toHaveLength(2)
 
     expect(await deploy(withStep('charge', 'process.exit(3)'))).toMatchObject({
       exit: 5,

@@ -1,14 +1,14 @@
 import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { type App, createApp } from '../../src/app/index.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
 import { startLocalCluster } from '../../src/testing/index.js'
-import { eventually } from '../support/eventually.js'
 import { descendantsOf, haveEnded } from '../support/process-table.js'
 import { ProjectFolder } from '../support/project-folder.js'
 import { isFullVolume } from '../support/volume.js'
+import { WAIT } from '../support/wait.js'
 import { CliProcess } from './cli-process.js'
 import { CliHarness } from './harness.js'
 
@@ -83,7 +83,14 @@ const cli = (line: string, input?: string) =>
 const deploy = (source: string, file = 'app.ts') =>
   cli(`deploy ${project.write(file, source)} --app shop --min-healthy-time 0`)
 const prints = (line: string, pattern: RegExp) =>
-  eventually(async () => pattern.exec((await cli(line)).out) ?? sleep(200, null))
+  vi.waitFor(
+    async () => {
+      const { out } = await cli(line)
+      expect(out).toMatch(pattern)
+      return pattern.exec(out)!
+    },
+    { ...WAIT, interval: 200 },
+  )
 const page = async (url: string) => (await fetch(url, { method: 'POST' })).text()
 
 /** Calls a function, an entity and the HTTP port of the shop during `action`, and expects every call to succeed. */
@@ -210,7 +217,7 @@ describe.sequential('a runner and a project in an empty folder', () => {
     const [cache] = readdirSync(join(project.path, 'tmp'))
     expect([pids.length > 4, cache]).toEqual([true, expect.stringContaining('holdfast-runner-')])
     await runner.stop('SIGKILL')
-    await eventually(() => haveEnded(pids))
+    await expect.poll(() => haveEnded(pids)).toBe(true)
     expect(existsSync(join(project.path, 'tmp', cache!))).toBe(false)
   })
 })

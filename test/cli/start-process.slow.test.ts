@@ -15,8 +15,8 @@ import { createServer, type Server } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { eventually } from '../support/eventually.js'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
+import { WAIT } from '../support/wait.js'
 import { CliProcess, holdfast, runHoldfast } from './cli-process.js'
 
 let folder = ''
@@ -54,11 +54,11 @@ describe('one node', () => {
     const endpoint = await ready(first)
 
     // On a slow machine the command may time out before the node responds, so it is retried.
-    await eventually(async () => {
+    await vi.waitUntil(async () => {
       const early = await runHoldfast('get', 'a', '-e', endpoint, '--timeout', '500')
       expect(early.code).toBe(3)
       return early.err.includes('holdfast init')
-    })
+    }, WAIT)
 
     expect((await runHoldfast('init', '-e', endpoint)).code).toBe(0)
     expect((await runHoldfast('put', 'a', 'kept', '-e', endpoint)).code).toBe(0)

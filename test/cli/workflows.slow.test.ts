@@ -5,7 +5,7 @@ import { connect } from '../../src/client/index.js'
 import { toLeveledLogger } from '../../src/common/base/logger.js'
 import { silentLogger } from '../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
-import { eventually } from '../support/eventually.js'
+import { WAIT } from '../support/wait.js'
 import { CliHarness } from './harness.js'
 
 const greet = fn('greet', { shards: 1 }, (_, name: string) => `Hello, ${name.trim()}`)
@@ -68,9 +68,9 @@ describe('a limit', () => {
   const output = async (line: string) => (await holdfast(line)).out
   beforeAll(async () => {
     await holdfast('workflow start serial --id first --fairness-key ann')
-    await eventually(async () => (await output('limit list')).includes('ann'))
+    await vi.waitFor(async () => expect(await output('limit list')).toContain('ann'), WAIT)
     await holdfast('workflow start serial --id second --fairness-key ann --priority 1')
-    await eventually(async () => /shop +per-tenant +ann +1 +1 +1\n/.test(await output('limit list')))
+    await vi.waitFor(async () => expect(await output('limit list')).toMatch(/shop +per-tenant +ann +1 +1 +1\n/), WAIT)
   })
 
   it('is listed by name with its holders and waiters', async () => {

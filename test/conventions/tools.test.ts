@@ -95,7 +95,7 @@ describe('a command started by the tools', () => {
     const marker = join(folder, 'started')
     const program = `require('fs').writeFileSync(${JSON.stringify(marker)}, ''); setInterval(() => {}, 1000)`
     const ended = run(process.execPath, ['-e', program])
-    while (!existsSync(marker)) await new Promise((resolve) => setImmediate(resolve))
+    await expect.poll(() => existsSync(marker)).toBe(true)
     process.emit('SIGTERM')
     expect(await ended).toBe(143)
     expect(await run(process.execPath, ['-e', 'process.exit(3)'])).toBe(3)

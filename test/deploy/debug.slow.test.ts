@@ -1,14 +1,14 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { recoveriesWithoutKeys } from '../../cli/debug/cluster.js'
 import { LOG_LINES_MAX, readLog } from '../../cli/debug/log-lines.js'
 import { connect } from '../../src/client/index.js'
 import { AssertionError } from '../../src/common/base/assert.js'
 import { CliHarness } from '../cli/harness.js'
 import { TlsFixture } from '../common/security/fixture.js'
-import { eventually } from '../support/eventually.js'
+import { WAIT } from '../support/wait.js'
 
 const PLANTED = 'planted-by-a-user'
 
@@ -74,11 +74,11 @@ describe('holdfast debug', () => {
       ['recoveries'],
     ],
   ])('reports what %s is permitted to see, without secrets', async (_, holder, env, denied) => {
-    const report = await eventually(async () => {
+    const report = await vi.waitUntil(async () => {
       const attempt = await debug(holder, { env })
       // On a slow machine, loading the permissions may time out.
       return /status 503/.test(JSON.stringify(attempt.missing)) ? null : attempt
-    })
+    }, WAIT)
     expect(Object.keys(report.missing)).toEqual(denied)
     expect(report.status.ranges).toHaveLength(3)
     expect(report.placement.nodes).toHaveLength(3)
@@ -108,10 +108,10 @@ describe('holdfast debug', () => {
 
   it('writes a partial report without a majority, and with all nodes down', async () => {
     await Promise.all(fixture.nodes.slice(1).map((node) => node.stop({ drain: false })))
-    const partial = await eventually(async () => {
+    const partial = await vi.waitUntil(async () => {
       const attempt = await debug('user-root', { deadline: '1000' })
       return attempt.status && attempt.monitoring[0].metrics ? attempt : null
-    })
+    }, WAIT)
     expect(partial.status.nodes.filter(({ up }: { up: boolean }) => up)).toHaveLength(1)
 
     await fixture.nodes[0]!.stop({ drain: false })

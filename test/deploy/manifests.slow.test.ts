@@ -1,12 +1,13 @@
 import { join } from 'node:path'
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { issueCertificates } from '../../cli/admin/cert-folder.js'
 import { fetchPage } from '../../cli/debug/cluster.js'
 import { readStartSettings } from '../../cli/node/start-config.js'
 import { STOP_MS_MAX } from '../../cli/node/stop.js'
 import { CliProcess } from '../cli/cli-process.js'
 import { root } from '../conventions/project.js'
-import { eventually, freePort, ServerFixture } from '../server/support.js'
+import { freePort, ServerFixture } from '../server/support.js'
+import { WAIT } from '../support/wait.js'
 import {
   container,
   imageEnvironment,
@@ -98,12 +99,12 @@ it('three pods, moved to loopback, are live before init, ready after it, and end
     expect([await probe('startupProbe'), await probe('livenessProbe')]).toEqual([{ live: true }, { live: true }])
     expect(await probe('readinessProbe')).toEqual({ ready: false, reason: 'no cluster' })
   }
-  const init = await eventually(async () => {
+  const init = await vi.waitUntil(async () => {
     const attempt = new CliProcess(['init'], { env: pods[0]!.env })
     // A slow machine may miss the deadline.
     return [3, 4].includes((await attempt.ended).code!) ? null : attempt
-  })
+  }, WAIT)
   expect(init.out, init.err).toMatch(/with 3 nodes/)
-  for (const { probe } of pods) await eventually(async () => !('reason' in (await probe('readinessProbe'))))
+  for (const { probe } of pods) await expect.poll(() => probe('readinessProbe')).toMatchObject({ ready: true })
   expect(await pods[0]!.node.stop('SIGTERM')).toBe(0)
 })

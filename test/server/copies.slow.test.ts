@@ -1,10 +1,11 @@
 import { cp } from 'node:fs/promises'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import type { Holdfast } from '../../src/client/index.js'
 import { initCluster } from '../../src/client/index.js'
 import { forkNode, rejoinNode } from '../../src/server/index.js'
 import { callIdentify } from '../../src/server/peers/peer-calls.js'
-import { eventually, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
+import { WAIT } from '../support/wait.js'
+import { rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -76,11 +77,11 @@ describe('copies of the directories of a whole cluster', () => {
     expect(listed.map(({ address }) => address)).toEqual(copies.map(({ client }) => client))
     // Each node must learn the new addresses of the others.
     const addresses = copies.map(({ client }) => client).sort()
-    await eventually(async () => {
+    await vi.waitFor(async () => {
       const { nodes: reported } = await initCluster(copy.client)
       const now = reported.map(({ clientAddress }) => clientAddress).sort()
-      return now.join() === addresses.join() ? now : null
-    })
+      expect(now).toEqual(addresses)
+    }, WAIT)
   })
 
   test('then have the data of the original, and never affect it', async () => {

@@ -11,7 +11,8 @@ import { limits } from '../../src/common/base/limits.js'
 import type { Connector } from '../../src/common/grpc/connector-port.js'
 import { ClientLoad } from '../../src/server/api/client-load.js'
 import { TlsFixture } from '../common/security/fixture.js'
-import { eventually, freeAddress, rejectionOf, waitUntilServing } from './support.js'
+import { WAIT } from '../support/wait.js'
+import { freeAddress, rejectionOf, waitUntilServing } from './support.js'
 
 const fixture = new TlsFixture()
 beforeAll(() => fixture.start(3, { cart: ['read:cart*', 'write:cart*'] }))
@@ -109,12 +110,7 @@ it('a load balancer serves administration, and each write is applied once althou
   const db = await confinedTo(balancer.address, 'user-root')
   const { range } = await db.cluster.split('m')
   for (const node of [1, 2, 3]) {
-    await eventually(() =>
-      db.cluster.transferLeader({ range, to: node }).then(
-        () => true,
-        () => null,
-      ),
-    )
+    await vi.waitFor(() => db.cluster.transferLeader({ range, to: node }), WAIT)
     const increments = Array.from({ length: 10 }, () => db.increment('n'))
     setImmediate(balancer.reset)
     await Promise.all(increments)

@@ -1,19 +1,13 @@
 import { readdir, rm } from 'node:fs/promises'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { nodesTable, statusSummary } from '../../cli/output/status-tables.js'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { initCluster } from '../../src/client/index.js'
 import { rejoinNode } from '../../src/server/index.js'
 import { callIdentify, callJoin } from '../../src/server/peers/peer-calls.js'
+import { WAIT } from '../support/wait.js'
 import { protoClient } from './proto-client.js'
-import {
-  eventually,
-  ignoreUnavailable,
-  rejectionOf,
-  ServerFixture,
-  type TestNode,
-  waitUntilServing,
-} from './support.js'
+import { rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -24,12 +18,13 @@ describe('a cluster that starts with one node', () => {
     await fixture.init(first)
     const db = await fixture.connect([first])
     const untilUnderReplicated = (count: number) =>
-      eventually(async () => {
+      vi.waitFor(async () => {
         const metrics = await (await fetch(`http://${first.http}/metrics`)).text()
         const status = await db.cluster.status()
-        const isReached = status.replication?.underReplicated.length === count
-        return isReached && metrics.includes(`\nholdfast_ranges_under_replicated ${count}\n`) ? status : null
-      })
+        expect(status.replication?.underReplicated).toHaveLength(count)
+        expect(metrics).toContain(`\nholdfast_ranges_under_replicated ${count}\n`)
+        return status
+      }, WAIT)
     const alone = await untilUnderReplicated(2)
     expect(statusSummary(alone, null)).toContain(
       'Under-replicated: 2 ranges with fewer than 3 live replicas. Add 2 nodes',
@@ -83,10 +78,11 @@ describe('a node that joins after init', () => {
     test('routes a split', async () => {
       await viaJoiner.cluster.split('f')
       // The split takes effect immediately, but reaches the meta range a little later.
-      const starts = await eventually(async () => {
+      const starts = await vi.waitFor(async () => {
         const found = (await viaJoiner.cluster.ranges()).map(({ start }) => start).slice(2)
-        return found.length === 2 ? found : null
-      })
+        expect(found).toHaveLength(2)
+        return found
+      }, WAIT)
       expect(starts).toEqual(['f', 'm'])
     })
 
@@ -105,7 +101,7 @@ describe('a node that joins after init', () => {
     const joiner = await fixture.node([member!.peer])
     await joiner.start()
     await waitUntilServing(await fixture.connect([member!]), { nodes: 2, ranges: 2 })
-    await eventually(async () => ((await readdir(member!.directory)).includes('peers.json') ? true : null))
+    await expect.poll(() => readdir(member!.directory)).toContain('peers.json')
     await member!.stop()
     const dataDir = member!.directory
     // Its identity names only the nodes that it was initialised with.
@@ -127,10 +123,10 @@ describe('a node that joins after init', () => {
     await moved.start({ moved: true })
     expect(moved.id).toBe(id)
     const db = await fixture.connect([member!])
-    const listed = await eventually(async () => {
+    const listed = await vi.waitUntil(async () => {
       const { nodes } = await db.cluster.status()
-      return nodes.find(({ address, up }) => up && address === moved.client) ?? null
-    })
+      return nodes.find(({ address, up }) => up && address === moved.client)
+    }, WAIT)
     expect(listed.id).toBe(id)
     expect((await db.cluster.status()).nodes).toHaveLength(2)
     // Moving to an alias of the old address works too, although the node itself answers there.
@@ -143,8 +139,7 @@ describe('a node that joins after init', () => {
     const [member] = await fixture.cluster(1)
     const request = { token: 'f'.repeat(32), clientAddress: '127.0.0.1:1', peerAddress: '127.0.0.1:2', pid: 1 }
     // Retry, because a join fails while the meta range is still loading its nodes or reserving ids.
-    const requestJoin = (overrides = {}) =>
-      eventually(() => callJoin(member!.peer, { ...request, ...overrides }).catch(() => null))
+    const requestJoin = (overrides = {}) => vi.waitFor(() => callJoin(member!.peer, { ...request, ...overrides }), WAIT)
     const first = await requestJoin()
     const again = await requestJoin()
     const other = await requestJoin({ token: 'e'.repeat(32), peerAddress: '127.0.0.1:3' })
@@ -250,10 +245,7 @@ describe('a node that does not belong is rejected without crashing any node', ()
     expect(wiped.id).toBeNull()
     const db = await fixture.connect(nodes.slice(0, 2))
     await db.put('a', 1)
-    await eventually(async () => {
-      const status = await db.cluster.status().catch(ignoreUnavailable)
-      return status?.nodes.map(({ up }) => up).join() === 'true,true,false'
-    })
+    await expect.poll(async () => (await db.cluster.status()).nodes.map(({ up }) => up)).toEqual([true, true, false])
     // A member that starts now reports this too.
     await nodes[1]!.stop()
     await nodes[1]!.start()

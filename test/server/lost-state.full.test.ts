@@ -1,8 +1,9 @@
 import { randomBytes } from 'node:crypto'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterEach, describe, expect, test } from 'vitest'
-import { eventually, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
+import { afterEach, describe, expect, test, vi } from 'vitest'
+import { WAIT } from '../support/wait.js'
+import { rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -30,11 +31,14 @@ describe('a node whose state is lost', () => {
     await node!.lines.find(new RegExp(expectedLine))
     expect(node!.lines.count(/error: a replica has lost its state, a snapshot will replace it/)).toBe(2)
     await node!.lines.waitForCount(/info: snapshot installed/, 2)
-    const { ranges } = await eventually(async () => {
+    const { ranges } = await vi.waitFor(async () => {
       const status = await waitUntilServing(db, { nodes: 3, ranges: 2 })
-      const isConsistent = status.ranges.every(({ states }) => new Set(states.map(({ digest }) => digest)).size === 1)
-      return isConsistent && status.ranges.every(({ states }) => states.length === 3) ? status : null
-    })
+      for (const { states } of status.ranges) {
+        expect(states).toHaveLength(3)
+        expect(new Set(states.map(({ digest }) => digest)).size).toBe(1)
+      }
+      return status
+    }, WAIT)
     expect(ranges.map(({ members }) => members)).toEqual(initialMembers)
     // It is fetched only once: the next start finds it complete.
     await node!.stop()
@@ -97,10 +101,10 @@ describe('a node whose state is lost', () => {
       const limits = { timeout: 500 }
       for (const call of [() => db.get('a', limits), () => db.put('a', 2, limits)]) {
         // The deadline may end the last attempt before its answer arrives, so the message of the node can be missing.
-        const { message } = await eventually(async () => {
+        const { message } = await vi.waitUntil(async () => {
           const error = await rejectionOf(call())
           return error.code === 'UNAVAILABLE' ? error : null
-        })
+        }, WAIT)
         expect(message).toMatch(/the state of range \d+ is lost, and it has no other replica to fetch it from/)
       }
       await node!.stop()

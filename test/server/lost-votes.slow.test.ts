@@ -1,17 +1,11 @@
 import { cp, open, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest'
 import { rejoinNode } from '../../src/server/index.js'
 import { CliProcess, runHoldfast } from '../cli/cli-process.js'
 import { isFullVolume } from '../support/volume.js'
-import {
-  eventually,
-  ignoreUnavailable,
-  rejectionOf,
-  ServerFixture,
-  type TestNode,
-  waitUntilServing,
-} from './support.js'
+import { WAIT } from '../support/wait.js'
+import { ignoreUnavailable, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -28,7 +22,7 @@ const rangeCount = async (node: TestNode) => {
  */
 const waitUntilReplaced = async (nodes: readonly TestNode[], node: number) => {
   const db = await fixture.connect(nodes)
-  return eventually(async () => {
+  return vi.waitUntil(async () => {
     const { ranges } = (await db.cluster.status().catch(ignoreUnavailable)) ?? { ranges: [] }
     const isDone = ranges.every(({ members, states }) => {
       const own = members.filter((member) => member.node === node)
@@ -38,7 +32,7 @@ const waitUntilReplaced = async (nodes: readonly TestNode[], node: number) => {
       return isNew && isSettled && states.some((state) => state.node === node && state.applied >= commit)
     })
     return ranges.length === 2 && isDone ? db : null
-  })
+  }, WAIT)
 }
 
 describe('a data directory restored from an older copy', () => {

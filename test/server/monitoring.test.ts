@@ -16,7 +16,8 @@ import { readinessOf } from '../../src/server/monitoring/readiness.js'
 import { type StoreStats, storeStats } from '../../src/store/replicas/loop/stats.js'
 import { ReplicaMap } from '../../src/store/replicas/node/index/replica-map.js'
 import { root } from '../conventions/project.js'
-import { eventually, rejectionOf, ServerFixture, type TestNode } from './support.js'
+import { WAIT } from '../support/wait.js'
+import { rejectionOf, ServerFixture, type TestNode } from './support.js'
 
 const NATIVE_GLOBALS = [Request, Response]
 const fixture = new ServerFixture()
@@ -69,7 +70,7 @@ describe('the monitoring server', () => {
     const early = await httpRequest(http, '/readyz')
     expect([early.status, json(early)]).toEqual([503, { ready: false, reason: 'no cluster' }])
     await initCluster(node.client, {})
-    await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+    await expect.poll(async () => (await httpRequest(http, '/readyz')).status).toBe(200)
     expect(json(await httpRequest(http, '/readyz?verbose'))).toEqual({ ready: true })
     expect((await httpRequest(http, '/livez')).status).toBe(200)
   })
@@ -79,12 +80,13 @@ describe('the monitoring server', () => {
     await nodes[0]!.stop()
     const http = await startWithHttp(nodes[0]!)
     await initCluster(nodes[0]!.client, {})
-    await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+    await expect.poll(async () => (await httpRequest(http, '/readyz')).status).toBe(200)
     await Promise.all(nodes.slice(1).map((node) => node.stop()))
-    const response = await eventually(async () => {
+    const response = await vi.waitFor(async () => {
       const found = await httpRequest(http, '/readyz')
-      return found.status === 503 && found.body.includes('[1,2]') ? found : null
-    })
+      expect(found).toMatchObject({ status: 503, body: expect.stringContaining('[1,2]') })
+      return found
+    }, WAIT)
     expect(json(response)).toEqual({
       ready: false,
       reason: 'ranges without a known leader',
@@ -159,7 +161,7 @@ describe('the metrics of a node', () => {
       for (let i = 0; i < 5; i++) await db.put(`k${i}`, i)
       await db.get('k1')
       await rejectionOf(db.put('k1', 2, { ifAbsent: true }))
-      await eventually(async () => (await httpRequest(http, '/readyz')).status === 200)
+      await vi.waitFor(async () => expect((await httpRequest(http, '/readyz')).status).toBe(200), WAIT)
       metrics = await httpRequest(http, '/metrics')
     })
     afterAll(() => shared.clear())
@@ -233,7 +235,7 @@ describe('the metrics of a node', () => {
     const [one, other] = await Promise.all(nodes.map(startWithHttp))
     await initCluster(nodes[0]!.client, {})
     const leaders = async (http: string) => sampleOf((await httpRequest(http, '/metrics')).body, 'holdfast_leaders')
-    await eventually(async () => (await leaders(one!)) + (await leaders(other!)) === 2)
+    await expect.poll(async () => (await leaders(one!)) + (await leaders(other!))).toBe(2)
   })
 
   test('include the process metrics, whose collectors start only once and leave globals alone', async () => {

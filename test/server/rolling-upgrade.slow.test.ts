@@ -1,10 +1,11 @@
 import { cp, mkdir, readFile, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { afterEach, expect, test } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 import { RANGE_VERSION } from '../../src/common/base/range-version.js'
 import type { startNode } from '../../src/server/index.js'
-import { eventually, rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
+import { WAIT } from '../support/wait.js'
+import { rejectionOf, ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 afterEach(() => fixture.clear())
@@ -62,11 +63,12 @@ test('during a rolling upgrade, replicas stay identical; the new range version a
   }
   /** The digests of the data range, when all replicas have applied the same entries. */
   const digests = () =>
-    eventually(async () => {
+    vi.waitFor(async () => {
       const states = (await db.cluster.status()).ranges[1]!.states
-      const isCaughtUp = states.length === 3 && new Set(states.map(({ applied }) => applied)).size === 1
-      return isCaughtUp ? new Set(states.map(({ digest }) => digest)) : null
-    })
+      expect(states).toHaveLength(3)
+      expect(new Set(states.map(({ applied }) => applied)).size).toBe(1)
+      return new Set(states.map(({ digest }) => digest))
+    }, WAIT)
 
   await restart(nodes[0]!, next)
   await restart(nodes[1]!, next)
@@ -76,16 +78,21 @@ test('during a rolling upgrade, replicas stay identical; the new range version a
 
   await restart(nodes[2]!, next)
   // The leader learns of the last node's new build only once that node has reconnected to it.
-  await eventually(() =>
-    db.cluster.finalizeUpgrade().catch((error: Error) => {
-      expect(error.message).toContain('still reconnecting')
-      return null
-    }),
+  await vi.waitUntil(
+    () =>
+      db.cluster.finalizeUpgrade().then(
+        () => true,
+        (error: Error) => {
+          expect(error.message).toContain('still reconnecting')
+          return false
+        },
+      ),
+    WAIT,
   )
-  await eventually(async () => {
+  await vi.waitUntil(async () => {
     await db.put('a', 'two')
     return (await db.get('a')) === 'another'
-  })
+  }, WAIT)
   expect((await digests()).size).toBe(1)
 
   await nodes[1]!.stop()

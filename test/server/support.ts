@@ -1,14 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { expect, vi } from 'vitest'
 import { type ClusterStatus, connect, type Holdfast, HoldfastError, initCluster } from '../../src/client/index.js'
 import type { Logger } from '../../src/common/base/ports.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { type NodeOptions, type RunningNode, startNode } from '../../src/server/index.js'
 import { ConditionVariable } from '../support/condition-variable.js'
-import { eventually } from '../support/eventually.js'
-
-export { eventually }
+import { WAIT } from '../support/wait.js'
 
 export async function freePort(): Promise<number> {
   return (await freePorts(1))[0]!
@@ -182,13 +181,13 @@ export class ServerFixture {
 
 /** Resolves when this number of nodes answer and this number of ranges have leaders. */
 export function waitUntilServing(db: Holdfast, expected: { nodes: number; ranges: number }): Promise<ClusterStatus> {
-  return eventually(async () => {
-    const status = await db.cluster.status().catch(ignoreUnavailable)
-    if (status === null) return null
-    const isUp = status.nodes.length === expected.nodes && status.nodes.every(({ up }) => up)
-    const hasLeaders = status.ranges.length === expected.ranges && status.ranges.every(({ leader }) => leader !== null)
-    return isUp && hasLeaders ? status : null
-  })
+  return vi.waitFor(async () => {
+    const status = await db.cluster.status()
+    expect(status.nodes.map(({ up }) => up)).toEqual(Array(expected.nodes).fill(true))
+    expect(status.ranges).toHaveLength(expected.ranges)
+    expect(status.ranges.map(({ leader }) => leader)).not.toContain(null)
+    return status
+  }, WAIT)
 }
 
 /** Turns UNAVAILABLE into null. Just after `init`, all nodes may still be starting. */

@@ -1,11 +1,12 @@
 import grpc from '@grpc/grpc-js'
 import loader from '@grpc/proto-loader'
 import healthPackage from 'grpc-health-check'
-import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
 import { type ClusterStatus, type Holdfast, initCluster } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
+import { WAIT } from '../support/wait.js'
 import { codeOf, protoClient, protoWatch } from './proto-client.js'
-import { eventually, ServerFixture, type TestNode, waitUntilServing } from './support.js'
+import { ServerFixture, type TestNode, waitUntilServing } from './support.js'
 
 const fixture = new ServerFixture()
 let nodes: TestNode[] = []
@@ -154,7 +155,7 @@ describe('a client that knows one node and the .proto', () => {
     await alone.start({ advertise: '127.0.0.1:1' })
     await initCluster(alone.client)
     const call = protoClient(alone.client, fixture)
-    await eventually(async () => (await call('KeyValue', 'Put', { key: bytes('k') })).error === null)
+    await expect.poll(async () => (await call('KeyValue', 'Put', { key: bytes('k') })).error).toBeNull()
     expect((await call('KeyValue', 'Get', { key: bytes('k') })).reply).toMatchObject({ entry: { key: bytes('k') } })
     await alone.stop()
   })
@@ -184,11 +185,11 @@ describe('a client that knows one node and the .proto', () => {
     const to = replicas.find((node) => node !== leader)!
     // A node with slow syncs may take longer than the half second for which a leader waits: then the caller must try
     // again.
-    await eventually(async () => {
+    await vi.waitUntil(async () => {
       const answer = await call('Admin', 'TransferLeader', { range: id, node: to })
       if (answer.error !== null) expect(codeOf(answer)).toMatch(/^(OUTCOME_UNKNOWN|UNAVAILABLE)$/)
       return answer.error === null && (await db.cluster.status()).ranges.find((range) => range.id === id)?.leader === to
-    })
+    }, WAIT)
     const nobody = await call('Admin', 'TransferLeader', { range: id, node: 99 })
     expect(codeOf(nobody)).toBe('FAILED_PRECONDITION')
     expect(nobody.error?.details).toContain(`node 99 holds no voter of range ${id}`)

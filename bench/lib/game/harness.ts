@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
-  eventually,
   type NodeAddresses,
   type NodeProcess,
   type ProcessCluster,
+  waitUntil,
 } from '../../../jepsen-like-tests/cluster/processes.js'
 import { ProxyNetwork } from '../../../jepsen-like-tests/network/proxies.js'
 import { noFaults } from '../../../jepsen-like-tests/network/types.js'
@@ -47,7 +47,7 @@ async function restart(victim: Victim, signal: 'SIGKILL' | 'SIGTERM'): Promise<v
 
 async function start(victim: Victim): Promise<void> {
   victim.start()
-  await eventually('the process is ready', READY_TIMEOUT_MS, async () => (await victim.isReady()) || null)
+  await waitUntil('the process is ready', READY_TIMEOUT_MS, async () => (await victim.isReady()) || null)
 }
 
 async function pause({ pid }: Victim): Promise<void> {
@@ -102,7 +102,7 @@ export class GameHarness {
 
   /** Returns the leader of the range that holds the game's data. */
   leader(): Promise<NodeProcess> {
-    return eventually('a leader', READY_TIMEOUT_MS, async () => {
+    return waitUntil('a leader', READY_TIMEOUT_MS, async () => {
       const [{ nodes }, ranges] = await Promise.all([this.#db.cluster.status(), this.#db.cluster.ranges()])
       const address = nodes.find(({ id }) => id === ranges.at(-1)!.leader)?.address
       return this.cluster.nodes.find(({ clientAddress }) => clientAddress === address) ?? null

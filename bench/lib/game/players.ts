@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parentPort, workerData } from 'node:worker_threads'
 import { play } from '../../../examples/cards/bot.js'
 import { BREAK_MS } from '../../../examples/cards/table.js'
-import { eventually } from '../../../jepsen-like-tests/cluster/processes.js'
+import { waitUntil } from '../../../jepsen-like-tests/cluster/processes.js'
 import { createApp } from '../../../src/app/index.js'
 import { connect } from '../../../src/client/index.js'
 import { Referee } from './referee.js'
@@ -75,7 +75,7 @@ for await (const [request] of on(parentPort!, 'message')) {
 
 async function endPeriod(): Promise<PeriodStats> {
   const requestedMs = performance.now()
-  await eventually(
+  await waitUntil(
     'a turn at every table',
     TIMEOUT_MS,
     async () => tables.every(({ lastTurnMs }) => lastTurnMs > requestedMs) || null,

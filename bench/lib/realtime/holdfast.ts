@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { WebSocket } from 'ws'
-import { eventually, type ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
+import { type ProcessCluster, waitUntil } from '../../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../../jepsen-like-tests/runner/command.js'
 import { type Client, connect } from '../../../src/browser/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
@@ -40,7 +40,7 @@ export async function startDeployed({ cluster, db }: Store, app: string, scope: 
   runner.stdout.resume()
   const bundle = { ...(await bundleApp(pathOf('../apps/realtime.js'))), author: 'bench' }
   await deploy({ db, clock, app }, bundle, { minHealthyTime: 0 })
-  const hostPid = await eventually('the runner has one host', 10_000, async () => {
+  const hostPid = await waitUntil('the runner has one host', 10_000, async () => {
     const hosts = withChildren([runner.pid!]).filter(isHost)
     return hosts.length === 1 ? hosts[0]! : null
   })

@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import type { Holdfast } from '../../../src/client/index.js'
 import { freePorts } from '../../../src/common/process/free-ports.js'
 import { STUCK_AFTER_MS } from '../../cluster/health.js'
-import { eventually } from '../../cluster/processes.js'
+import { waitUntil } from '../../cluster/processes.js'
 import type { Scope } from '../../runner/command.js'
 import type { Installation } from './installation.js'
 
@@ -104,7 +104,7 @@ export class Environment {
     closeSync(log)
     scope.defer(kind, () => child.kill('SIGKILL'))
     const isReady = () => readFileSync(logFile, 'utf8').includes('"ready"')
-    await eventually(kind, STUCK_AFTER_MS, async () => isReady() || child.exitCode !== null || null)
+    await waitUntil(kind, STUCK_AFTER_MS, async () => isReady() || child.exitCode !== null || null)
     if (!isReady()) throw new Error(`${kind} did not start: ${readFileSync(logFile, 'utf8')}`)
     return new Service(child)
   }

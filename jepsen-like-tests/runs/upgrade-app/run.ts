@@ -6,7 +6,7 @@ import type { Holdfast } from '../../../src/client/index.js'
 import { freePorts } from '../../../src/common/process/free-ports.js'
 import { type Build, THIS_BUILD } from '../../cluster/builds.js'
 import { differingDigests, STUCK_AFTER_MS, waitUntilHealthy } from '../../cluster/health.js'
-import { eventually, NodeProcess, ProcessCluster, runCli } from '../../cluster/processes.js'
+import { NodeProcess, ProcessCluster, runCli, waitUntil } from '../../cluster/processes.js'
 import type { Scope } from '../../runner/command.js'
 import { APPS, becomes, Caller } from './caller.js'
 import { Checks } from './checks.js'
@@ -372,6 +372,6 @@ class AppUpgrade {
 }
 
 async function waitUntilReady(node: NodeProcess): Promise<void> {
-  await eventually('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
+  await waitUntil('/readyz', STUCK_AFTER_MS, async () => !node.isUp || (await node.isReady()) || null)
   if (!node.isUp) throw new Error(`a node ${node.unexpectedExits.at(-1)?.description}`)
 }

@@ -1,15 +1,15 @@
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { beforeAll, expect, it, onTestFinished } from 'vitest'
+import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp, type RunningApp, task } from '../../../src/app/index.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { packageRoot } from '../../../src/common/process/package.js'
 import { startLocalCluster } from '../../../src/testing/index.js'
-import { eventually } from '../../support/eventually.js'
 import { haveEnded } from '../../support/process-table.js'
 import { ProjectFolder } from '../../support/project-folder.js'
+import { WAIT } from '../../support/wait.js'
 import * as tasks from './isolated-tasks.js'
 
 const urlOf = (path: string) => pathToFileURL(join(packageRoot(), 'dist', path)).href
@@ -21,7 +21,7 @@ let db: Holdfast
 let app: RunningApp
 
 const pidOf = async (id: string) =>
-  Number((await eventually(() => lines.find(({ runId }) => runId === id) ?? null)).text)
+  Number((await vi.waitUntil(() => lines.find(({ runId }) => runId === id), WAIT)).text)
 const probe = (action: tasks.Action) => app.invoke(tasks.probe, action, { id: action, timeout: '1m' })
 
 beforeAll(async () => {
@@ -85,7 +85,7 @@ it('forwards a cancellation to the signal', async () => {
   await pidOf('cancelled')
   await run.cancel()
   await expect(run.result()).rejects.toThrow('CANCELLED')
-  await eventually(() => lines.some(({ text }) => text === 'aborted'))
+  await expect.poll(() => lines.map(({ text }) => text)).toContain('aborted')
 })
 
 it('counts a leak and an exit as failed attempts', async () => {
@@ -96,7 +96,7 @@ it('counts a leak and an exit as failed attempts', async () => {
 it('receives heartbeats from an endless loop, and kills it at its timeout', async () => {
   await expect(app.invoke(tasks.spin, undefined, { id: 'spin', timeout: '1m' })).rejects.toThrow('timed out after 3000')
   const pid = await pidOf('spin')
-  await eventually(() => haveEnded([pid]))
+  await expect.poll(() => haveEnded([pid])).toBe(true)
 })
 
 it('says at start what a self-managed host lacks', async () => {
@@ -122,10 +122,10 @@ it('a deployed host isolates a task that was lost with two hosts, and leaves no 
   for (const isIsolated of [false, false, true]) {
     const host = spawn(process.execPath, [program], { stdio: 'ignore' })
     onTestFinished(() => void host.kill('SIGKILL'))
-    const pid = await eventually(async () => (await db.get<number>('poison')) ?? null)
+    const pid = await vi.waitUntil(() => db.get<number>('poison'), WAIT)
     await db.delete('poison')
     expect(pid !== host.pid).toBe(isIsolated)
     host.kill('SIGKILL')
-    await eventually(() => haveEnded([pid]))
+    await expect.poll(() => haveEnded([pid])).toBe(true)
   }
 })

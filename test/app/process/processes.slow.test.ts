@@ -9,8 +9,6 @@ import { type LocalCluster, startLocalCluster } from '../../../src/testing/index
 import { CliHarness } from '../../cli/harness.js'
 import { errorOf, List, upTo } from '../runtime/entities/fixtures.js'
 
-const LONG_WAIT = { timeout: 120_000 }
-
 let cluster: LocalCluster
 beforeAll(async () => {
   cluster = await startLocalCluster()
@@ -102,9 +100,7 @@ describe('a host process', () => {
     const run = await (await openHere('loop')).start('bad', 'loop', { id: 'r' })
     expect(await errorOf(run.result())).toMatch(/^STUCK.*blocked the event loop for 2000 ms/)
     const killed = () => hosts.filter(({ signalCode }) => signalCode !== null).map(({ log }) => log())
-    await expect
-      .poll(killed, LONG_WAIT)
-      .toEqual([expect.stringContaining('task brief@1 of bad/r blocked the event loop')])
+    await expect.poll(killed).toEqual([expect.stringContaining('task brief@1 of bad/r blocked the event loop')])
   })
 
   it('runs a task once although it computes for 4 s', async () => {
@@ -128,7 +124,7 @@ describe('a host process', () => {
     const host = await startHost('careless')
     const app = await openHere('careless')
     await app.entity(List, 'a').add(1)
-    await expect.poll(host.log, LONG_WAIT).toMatch(/consumer careless .*list\/a.* did not await a promise.*stray/)
+    await expect.poll(host.log).toMatch(/consumer careless .*list\/a.* did not await a promise.*stray/)
     expect(await errorOf((await app.start('bad', 'reject', { id: 'r' })).result())).toMatch(/^STUCK.*stray/)
     for (const command of ['describe', 'history'])
       expect((await holdfast(`workflow ${command} bad/r --app careless`)).out).toMatch(

@@ -40,7 +40,7 @@ export interface World extends Client {
   /** Everything that the host has logged, across restarts. */
   readonly log: readonly string[]
   /** Repeats `check` until it passes, or rethrows its last error. */
-  eventually(check: () => unknown): Promise<void>
+  waitFor(check: () => void | Promise<void>): Promise<void>
   /** Kills the host, and starts the given release of the code. */
   restart(release: Release): Promise<void>
 }

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, test, vi } from 'vitest'
 import { Certificates } from '../../../src/common/security/certificates.js'
-import { eventually, ServerFixture } from '../../server/support.js'
+import { ServerFixture } from '../../server/support.js'
 
 await import('reflect-metadata')
 const x509 = await import('@peculiar/x509')
@@ -71,7 +71,7 @@ test('a chain that peers would reject is not reloaded', async () => {
   const certificates = await Certificates.open(await writeChain(await fixture.folder(), {}), NODE, { log })
   const before = certificates.current
   await writeChain(certificates.folder, { intermediateMs: -5_000 })
-  await eventually(async () => (certificates.current !== before || log.mock.calls.length > 0 ? true : null))
+  await expect.poll(() => log).toHaveBeenCalled()
   expect(log).toHaveBeenCalledWith('warn', expect.stringContaining('which expired on'))
   expect(certificates.current).toBe(before)
 })

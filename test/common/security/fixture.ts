@@ -3,6 +3,7 @@ import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { vi } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { expose, RUN_PERMISSIONS, type RunOperation } from '../../../src/app/http/expose.js'
 import { type CreateAppOptions, createApp, entity, graph, NonRetryableError, task } from '../../../src/app/index.js'
@@ -10,7 +11,8 @@ import { dialerOptionsFor } from '../../../src/client/credentials.js'
 import { type ConnectOptions, connect, type Holdfast, initCluster } from '../../../src/client/index.js'
 import { Dialer } from '../../../src/common/grpc/dialer.js'
 import { CliHarness } from '../../cli/harness.js'
-import { eventually, RecordingLogger, ServerFixture, waitUntilServing } from '../../server/support.js'
+import { RecordingLogger, ServerFixture, waitUntilServing } from '../../server/support.js'
+import { WAIT } from '../../support/wait.js'
 
 export const PASSWORD = 'a secret that is long enough'
 export const DEADLINE_MS = 120_000
@@ -132,7 +134,7 @@ export class TlsFixture extends ServerFixture {
 
   /** Makes an HTTPS request, retrying while the server cannot refresh its permissions in time. */
   https(certName: string, url: string, options: { method?: string; headers?: Record<string, string> } = {}) {
-    return eventually(async () => {
+    return vi.waitUntil(async () => {
       const response = await new Promise<IncomingMessage>((resolve, reject) => {
         request(url, { ...this.files(certName), ...options, agent: false }, resolve)
           .on('error', reject)
@@ -140,7 +142,7 @@ export class TlsFixture extends ServerFixture {
       })
       const answer = { status: response.statusCode, location: response.headers.location, body: await text(response) }
       return answer.status === 503 ? null : answer
-    })
+    }, WAIT)
   }
 
   logged(message: 'audit' | 'access denied'): Record<string, unknown>[] {

@@ -9,7 +9,8 @@ import { encode } from '../../../src/app/model/entity/values.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import type { Dialer } from '../../../src/common/grpc/dialer.js'
 import { parseAddress } from '../../../src/common/process/addresses.js'
-import { eventually, freeAddress } from '../../server/support.js'
+import { freeAddress } from '../../server/support.js'
+import { WAIT } from '../../support/wait.js'
 import { Box, TlsFixture, waiting } from './fixture.js'
 import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
 
@@ -33,7 +34,7 @@ afterAll(() => fixture.clear())
 
 /** Retries while the server cannot refresh its permissions in time. */
 const retryUnavailable = (attempt: () => Promise<string>) =>
-  eventually(() => attempt().then((code) => code !== 'UNAVAILABLE' && code))
+  vi.waitUntil(() => attempt().then((code) => code !== 'UNAVAILABLE' && code), WAIT)
 
 /** These write references, so that a few bytes stand for a cycle, or for a tree of any size. */
 const linking = {
@@ -146,7 +147,7 @@ it('reusing the id of a cancelled read cannot hide a write from the audit log', 
   let isOver = false
   stream.on('end', () => (isOver = true))
   stream.on('data', (bytes: Buffer) => (isOver ||= bytes.includes('could not be read within')))
-  await eventually(async () => isOver || (await fixture.root.getEntry('unseen')) !== undefined)
+  await vi.waitUntil(async () => isOver || (await fixture.root.getEntry('unseen')) !== undefined, WAIT)
   expect(await fixture.root.getEntry('unseen')).toBeUndefined()
 })
 

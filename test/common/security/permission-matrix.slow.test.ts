@@ -1,5 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
 import { consumer } from '../../../src/app/model/consumer/consumer.js'
 import { definitionOf } from '../../../src/app/model/entity/definition.js'
@@ -14,7 +14,8 @@ import { operations } from '../../../src/common/protocol/operations.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { routes } from '../../../src/platform/console/console.js'
 import { MONITORING_PERMISSIONS } from '../../../src/server/monitoring/http.js'
-import { eventually, freeAddress } from '../../server/support.js'
+import { freeAddress } from '../../server/support.js'
+import { WAIT } from '../../support/wait.js'
 import { Box, fails, TlsFixture, waiting } from './fixture.js'
 import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
 
@@ -96,7 +97,10 @@ beforeAll(async () => {
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
   const stuck = await host.start(waiting, true, { id: 'to retry' })
-  await eventually(async () => (await stuck.graph()).nodes.some(({ status }) => status === 'sidelined'))
+  await vi.waitFor(
+    async () => expect((await stuck.graph()).nodes.map(({ status }) => status)).toContain('sidelined'),
+    WAIT,
+  )
   const tls = {
     certificates: await Certificates.open(fixture.certs('host-app')),
     allowsPlaintext: false,
@@ -317,7 +321,10 @@ async function cellsOf({ verb, attempt }: Row): Promise<string[]> {
   const users = [`${verb}.wrong`, verb, `${verb}.short`].map((name) => (name in USERS ? `user-${name}` : null))
   const certNames = ['client', ...(verb === 'node' ? ['user-root', 'node-all', null] : users)]
   const cell = (certName: string) =>
-    eventually(() => attempt(certName).then((code) => (code === 'UNAVAILABLE' ? null : (WORDS[code] ?? 'served'))))
+    vi.waitUntil(
+      () => attempt(certName).then((code) => (code === 'UNAVAILABLE' ? null : (WORDS[code] ?? 'served'))),
+      WAIT,
+    )
   const cells: string[] = []
   // The authorized user goes last, because a successful call may change the state that the others need.
   for (const at of [0, 1, 3, 2]) cells[at] = certNames[at] ? await cell(certNames[at]) : ''

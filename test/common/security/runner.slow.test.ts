@@ -1,11 +1,10 @@
 import { cpSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { startRunnerService } from '../../../src/platform/runner/node/service.js'
-import { eventually } from '../../support/eventually.js'
+import { WAIT } from '../../support/wait.js'
 import { TlsFixture } from './fixture.js'
 
 const SOURCE = `
@@ -87,7 +86,7 @@ describe('a deployed app with tables', () => {
     expect(await fixture.cli('user-root', `role put app host:app ${grants.join(' ')}`)).toMatchObject({ exit: 0 })
     await fixture.root.cluster.split(['own'])
     const hanging = deploy({ migrate: "db.put(['own', 'hangs'], true).then(() => new Promise(() => {}))" })
-    await eventually(async () => (await fixture.root.get(['own', 'hangs'])) === true)
+    await expect.poll(() => fixture.root.get(['own', 'hangs'])).toBe(true)
     expect(await deploy()).toMatchObject({ exit: 0, err: '' })
     expect((await hanging).err).toContain('another deploy has started')
   })
@@ -151,9 +150,9 @@ describe('with TLS and only their own permissions', () => {
   })
 
   it('a caller wakes the app, which acts as its own user', async () => {
-    await eventually(() =>
-      fixture.cli('user-ci', 'logs app').then(({ out }) => out.includes('the host stopped') || sleep(500, false)),
-    )
+    await expect
+      .poll(async () => (await fixture.cli('user-ci', 'logs app')).out, { interval: 500 })
+      .toContain('the host stopped')
     expect(await fixture.cli('user-ann', 'invoke who --app app')).toMatchObject({ json: ['app'] })
   })
 
@@ -168,11 +167,12 @@ describe('with TLS and only their own permissions', () => {
 
   it('a monitoring user reads the metrics of the runner and its hosts', async () => {
     // On a slow machine, the app can fall asleep between a call and the scrape.
-    const body = await eventually(async () => {
+    const body = await vi.waitFor(async () => {
       await fixture.cli('user-ann', 'invoke who --app app')
       const response = await fixture.https('user-scraper', started.runner.metricsUrl!)
-      return response.body.includes('holdfast_host_') && response.body
-    })
+      expect(response.body).toContain('holdfast_host_')
+      return response.body
+    }, WAIT)
     expect(body).toContain('holdfast_runner_hosts{app="app"}')
     expect(body).toContain('holdfast_host_task_attempts_total{task="who@1"')
   })

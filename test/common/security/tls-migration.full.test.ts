@@ -1,8 +1,9 @@
-import { afterAll, expect, it } from 'vitest'
+import { afterAll, expect, it, vi } from 'vitest'
 import type { CreateAppOptions } from '../../../src/app/index.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import type { NodeOptions } from '../../../src/server/index.js'
-import { eventually, waitUntilServing } from '../../server/support.js'
+import { waitUntilServing } from '../../server/support.js'
+import { WAIT } from '../../support/wait.js'
 import { Box, DEADLINE_MS, TlsFixture } from './fixture.js'
 
 const USERS = { ann: ['read:*', 'write:*', 'call:app/box'] }
@@ -34,7 +35,8 @@ it('a plaintext cluster migrates to TLS in three steps, and no call fails or run
       expect(new Set(counts)).toEqual(new Set([++rounds]))
     }
   })()
-  const expectProgress = (from = rounds) => Promise.race([load, eventually(() => rounds > from + 2)])
+  const expectProgress = (from = rounds) =>
+    Promise.race([load, vi.waitFor(() => expect(rounds).toBeGreaterThan(from + 2), WAIT)])
   const restartNodes = async (watcher: Holdfast, options: Partial<NodeOptions>) => {
     for (const node of fixture.nodes) {
       await node.stop()
@@ -58,10 +60,10 @@ it('a plaintext cluster migrates to TLS in three steps, and no call fails or run
     expect(await keyed.add()).toEqual(first)
   }
   const postPlain = () =>
-    eventually(async () => {
+    vi.waitUntil(async () => {
       const response = await fetch(`${hosts[0]!.app.url!.replace('https', 'http')}/box/front/add`, { method: 'POST' })
       return response.ok ? response.json() : response.status !== 503 && response.status
-    })
+    }, WAIT)
   const modes = async () => (await fixture.root.cluster.status()).nodes.map(({ security }) => security)
 
   await restartNodes(caller.db, { insecure: true })
@@ -78,5 +80,5 @@ it('a plaintext cluster migrates to TLS in three steps, and no call fails or run
   await restartNodes(fixture.root, {})
   isOver = true
   await load
-  await eventually(async () => (await modes()).join() === 'tls,tls,tls')
+  await expect.poll(() => modes()).toEqual(['tls', 'tls', 'tls'])
 })

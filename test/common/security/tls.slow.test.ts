@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream'
 import tls from 'node:tls'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { serveConsole } from '../../../cli/admin/apps.js'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { realClock } from '../../../src/client/real-ports.js'
@@ -15,8 +15,9 @@ import { AuditLog } from '../../../src/common/access/audit.js'
 import { createCa, issueCertificate } from '../../../src/common/security/ca.js'
 import { Certificates } from '../../../src/common/security/certificates.js'
 import { callIdentify } from '../../../src/server/peers/peer-calls.js'
-import { eventually, freeAddress, RecordingLogger, waitUntilServing } from '../../server/support.js'
+import { freeAddress, RecordingLogger, waitUntilServing } from '../../server/support.js'
 import { isFullVolume } from '../../support/volume.js'
+import { WAIT } from '../../support/wait.js'
 import { Box, DEADLINE_MS, TlsFixture } from './fixture.js'
 import { STREAM, send } from './wire.js'
 
@@ -157,12 +158,13 @@ it('certificates, and then the CA, are rotated without a restart or a failed cal
   const shows = async (folder: string) => {
     const { fingerprint } = new X509Certificate(await readFile(join(folder, 'node-all/tls.crt')))
     for (const { client } of fixture.nodes) {
-      await eventually(async () => {
+      await vi.waitUntil(async () => {
         const socket = secure(client, { rejectUnauthorized: false })
         await once(socket, 'secureConnect')
         const isNew = socket.getPeerCertificate().fingerprint === fingerprint
-        return socket.destroy() && isNew
-      })
+        socket.destroy()
+        return isNew
+      }, WAIT)
     }
   }
   await writeFile(join(fixture.certs('node-all'), 'tls.key'), 'half written')
@@ -177,7 +179,7 @@ it('certificates, and then the CA, are rotated without a restart or a failed cal
   await cp(next, fixture.certs(), { recursive: true })
   await Promise.all([shows(next), closed])
   const seen = added
-  await Promise.race([load, eventually(() => added > seen + 10)])
+  await Promise.race([load, vi.waitFor(() => expect(added).toBeGreaterThan(seen + 10), WAIT)])
   isOver = true
   await load
 })

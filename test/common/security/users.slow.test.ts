@@ -1,9 +1,9 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { AuthConnection } from '../../../src/client/grpc/auth-connection.js'
 import type { Policy } from '../../../src/common/access/policy.js'
 import { formatAuthorization } from '../../../src/common/security/credentials.js'
-import { eventually } from '../../server/support.js'
+import { WAIT } from '../../support/wait.js'
 import { Box, PASSWORD, TlsFixture, waiting } from './fixture.js'
 import { STREAM, send } from './wire.js'
 
@@ -54,7 +54,7 @@ it.concurrent('open watches receive nothing that is written after their permissi
   }
   const box = (await fixture.open(cay)).entity(Box, 'cay')
   const watchers = Promise.allSettled([collect(cay.watch({ prefix: 'cay' })), collect(box.watch({ view: ['n'] }))])
-  await eventually(() => seen.length >= 2)
+  await vi.waitFor(() => expect(seen.length).toBeGreaterThanOrEqual(2), WAIT)
   await fixture.root.auth.putRole('cay', ['call:app/box'])
   await Promise.all([fixture.root.put('cay', 1), host.entity(Box, 'cay').add()])
   const denied = { reason: { code: 'PERMISSION_DENIED' } }
@@ -101,8 +101,9 @@ it.concurrent('sessions and idempotency keys are scoped to their user', async ()
   const idempotencyKey = host.idempotencyKey()
   for (const certName of ['user-ann', 'user-bob', 'user-ann']) {
     const dialer = await fixture.dialer(certName)
-    await eventually(
+    await vi.waitUntil(
       async () => (await send(dialer, fixture.endpoints[0]!, { path: STREAM, message, codeOf })) !== 'UNAVAILABLE',
+      WAIT,
     )
     await (await fixture.open(await fixture.as(certName))).entity(Box, 'keyed').withOptions({ idempotencyKey }).add()
   }
@@ -112,7 +113,7 @@ it.concurrent('sessions and idempotency keys are scoped to their user', async ()
 it.concurrent('an auth call succeeds even if connecting takes longer than its timeout', async () => {
   const access = new AuthConnection(await fixture.dialer('user-bob'), () => fixture.endpoints)
   fixture.onCleanup(async () => access.close())
-  expect(await eventually(() => access.call('whoAmI', {}, 0).catch(() => null))).toMatchObject({ user: 'bob' })
+  expect(await vi.waitFor(() => access.call('whoAmI', {}, 0), WAIT)).toMatchObject({ user: 'bob' })
 })
 
 it('the audit names who changed what, and no key, value or password', async () => {
@@ -129,7 +130,7 @@ it('the audit names who changed what, and no key, value or password', async () =
   for (const ran of await Promise.all(lines.map((line) => fixture.cli('user-ops', line, `hush ${PASSWORD}`))))
     expect(ran).toMatchObject({ exit: 0 })
   const done = () => fixture.logged('audit').filter(({ user, outcome }) => user === 'ops' && outcome === 'OK')
-  await eventually(() => done().some(({ action }) => action === 'write'))
+  await expect.poll(() => done().map(({ action }) => action)).toContain('write')
   expect([...new Set(done().map(({ action }) => action as string))].sort()).toEqual([
     'call',
     'configure',

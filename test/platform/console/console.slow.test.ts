@@ -19,7 +19,7 @@ import { startRunnerService } from '../../../src/platform/runner/node/service.js
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { errorOf, List, take, upTo } from '../../app/runtime/entities/fixtures.js'
 import { CliHarness } from '../../cli/harness.js'
-import { eventually } from '../../support/eventually.js'
+import { WAIT } from '../../support/wait.js'
 import * as chat from './chat.js'
 import * as orders from './checkout.js'
 import * as trips from './trip.js'
@@ -414,9 +414,9 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     it.each(['all-r', 'export-all/all-rooms'])('finds a run by %s, with its children', async (query) => {
       await chatHost.start(chat.exportAll, ['sales', 'lobby'], { id: 'all-rooms' })
       await errorOf(chatHost.getRun(chat.exportAll, 'all-rooms').result())
-      await eventually(
-        async () => (await chatHost.getRun(chat.exportAll, 'all-rooms').graph()).nodes[0]!.children!.completed === 1,
-      )
+      await expect
+        .poll(async () => (await chatHost.getRun(chat.exportAll, 'all-rooms').graph()).nodes[0]!.children!.completed)
+        .toBe(1)
       await follow('runs')
       await submit('Run ID', query, 'Find')
       expect(await text('tbody')).toMatch(
@@ -580,7 +580,7 @@ describe('dead-lettered messages', () => {
   const reasons = async () => (await take(9, shop.listDeadLetters(List))).map(({ reason }) => reason)
   beforeAll(async () => {
     await shop.entity(List, 'a').tell('b', 'reject', ['w', 'x', 'y', 'z'])
-    await eventually(async () => (await reasons()).length === 4)
+    await vi.waitFor(async () => expect(await reasons()).toHaveLength(4), WAIT)
   })
 
   it('are listed by the console', async () => {

@@ -4,7 +4,6 @@ import { createApp, fn, graph, type RunningApp, workflow } from '../../../src/ap
 import { currentHandlerScope } from '../../../src/app/process/async-context.js'
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
-import { eventually } from '../../support/eventually.js'
 
 const options = { shards: 1 }
 const logFields = () => ({ ...currentHandlerScope()?.logFields })
@@ -57,6 +56,6 @@ it('labels the lines of a root run with that run alone', async () => {
 it.each(['failing-task', 'failing-function'])('labels the line that reports the error of %s', async (name) => {
   failedRuns.length = 0
   await app.start(name, undefined, { id: 'c' })
-  await eventually(() => failedRuns.length > 0)
+  await expect.poll(() => failedRuns.length).toBeGreaterThan(0)
   expect(failedRuns[0]).toBe(`${name}/c`)
 })

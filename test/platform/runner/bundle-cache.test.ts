@@ -7,7 +7,6 @@ import { realClock } from '../../../src/client/real-ports.js'
 import { CHUNK_BYTES, encodeIndex, type FileIndex, hashChunk } from '../../../src/platform/deploy/file-index.js'
 import { BundleCache } from '../../../src/platform/runner/node/bundle-cache.js'
 import type { ReleaseSource } from '../../../src/platform/runner/ports.js'
-import { eventually } from '../../support/eventually.js'
 
 const IN_USE = new Promise(() => {})
 const UNUSED = Promise.resolve()
@@ -114,7 +113,7 @@ it.each([
   const cacheFolder = dirname(await fetch(release({})))
   const corrupt = { ...release({ logo: 'logo' }), openChunks: async () => async () => [chunk] }
   await expect(fetch(corrupt, UNUSED)).rejects.toMatchObject({ code: 'DATA_LOSS' })
-  await eventually(() => readdirSync(cacheFolder).join() === '1,node_modules,owner')
+  await expect.poll(() => readdirSync(cacheFolder)).toEqual(['1', 'node_modules', 'owner'])
   expect(read(await fetch(release({ logo: 'logo' })), 'logo')).toBe('logo')
 })
 
@@ -132,6 +131,6 @@ it.each([
   const folders: string[] = []
   for (const [at, unused] of [IN_USE, UNUSED, UNUSED].entries())
     folders.push(await fetch(release({ data: String(at).repeat(10_000) }), unused))
-  await eventually(() => !existsSync(folders[1]!))
+  await expect.poll(() => existsSync(folders[1]!)).toBe(false)
   expect(folders.map(existsSync)).toEqual([true, false, true])
 })

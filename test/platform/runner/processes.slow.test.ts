@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp } from '../../../src/app/index.js'
 import { readHosts } from '../../../src/app/runtime/storage/inspect/lists.js'
 import { connect, type Holdfast } from '../../../src/client/index.js'
@@ -11,10 +11,10 @@ import { encryptSecret, generateSecretsKey, SecretsKey } from '../../../src/plat
 import { mergeMetrics } from '../../../src/platform/runner/node/metrics.js'
 import { NodeProcesses } from '../../../src/platform/runner/node/processes.js'
 import { startLocalCluster } from '../../../src/testing/index.js'
-import { eventually } from '../../support/eventually.js'
 import { haveEnded } from '../../support/process-table.js'
 import { ProjectFolder } from '../../support/project-folder.js'
 import { releaseSourceOf } from '../../support/release-source.js'
+import { WAIT } from '../../support/wait.js'
 
 const APP = "import { fn, task } from 'holdfast/app'\nexport const a = fn('a', () => 1), b = fn('b', () => 2)\n"
 const project = new ProjectFolder()
@@ -154,7 +154,8 @@ it('runs only the named tasks of an old release; after a crash, keeps its last l
     const launch = { ...source, id: 1, generation: 1, memoryMb: 512, tasks: ['b@1'], graceMs: 0 }
     processes.start(launch, { onReady() {}, onLoad() {}, onExit })
   })
-  const loggedPid = async (pattern: RegExp) => Number((await eventually(() => pattern.exec(JSON.stringify(lines))))[1])
+  const loggedPid = async (pattern: RegExp) =>
+    Number((await vi.waitUntil(() => pattern.exec(JSON.stringify(lines)), WAIT))[1])
   const pid = await loggedPid(/as process (\d+)/)
   const [host] = await readHosts(db, ['shop'], Date.now())
   expect([host!.entityTypes, Object.keys(host!.tasks)]).toEqual([[], ['b@1']])
@@ -162,7 +163,7 @@ it('runs only the named tasks of an old release; after a crash, keeps its last l
   process.kill(pid, 'SIGUSR2')
   expect(await exited).toMatch(/Error: boom\n.*app\.ts:4:/)
   const subprocess = await loggedPid(/spawned (\d+)/)
-  await eventually(() => haveEnded([pid, subprocess]))
+  await expect.poll(() => haveEnded([pid, subprocess])).toBe(true)
 })
 
 it('a host advertises a name without listening on it', async () => {
@@ -207,7 +208,7 @@ it('masks secrets in errors, and reports the metrics of a host and the memory of
     await expect(run.result()).rejects.toThrow('bad [secret]')
     expect(JSON.stringify([await run.graph(), await run.history()])).not.toContain('hunter2')
   }
-  await eventually(() => subprocessMb > 20)
+  await expect.poll(() => subprocessMb).toBeGreaterThan(20)
 
   const [text] = await processes.scrapeHosts()
   const merged = mergeMetrics([text!, '', text!.replaceAll('host-1', 'host-2')])

@@ -4,7 +4,6 @@ import { expect, it, onTestFinished } from 'vitest'
 import { listenOn } from '../../../src/app/http/server.js'
 import { HttpProxy } from '../../../src/platform/runner/node/proxy.js'
 import type { Runner } from '../../../src/platform/runner/types.js'
-import { eventually } from '../../support/eventually.js'
 
 const ANY_PORT = { host: '127.0.0.1', port: 0 }
 
@@ -19,7 +18,7 @@ it('holds a bounded number of connections until a host is up, and skips a dead h
   const { proxy, url } = await startProxy(async () => addresses, 60_000)
   const body = 'x'.repeat(200_000)
   const held = fetch(url, { method: 'POST', body })
-  await eventually(() => proxy.waiting === 1)
+  await expect.poll(() => proxy.waiting).toBe(1)
   expect((await fetch(url)).status).toBe(503)
 
   const host = createServer((request, response) => request.pipe(response))

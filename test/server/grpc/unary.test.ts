@@ -9,7 +9,6 @@ import { limits } from '../../../src/common/base/limits.js'
 import { loadDefinitions } from '../../../src/common/grpc/proto-files.js'
 import type { Entry } from '../../../src/common/protocol/generated/holdfast.js'
 import type { UnaryHandler } from '../../../src/server/api/unary/handlers.js'
-import { eventually } from '../../support/eventually.js'
 import { CLUSTER, fakeNode, Mailbox, NODE, serve, unaryCall } from './support.js'
 
 const cleanups: (() => unknown)[] = []
@@ -330,7 +329,7 @@ describe('an error', () => {
     expect(error?.metadata.get('holdfast-code')).toEqual(['TOO_LARGE'])
     expect(error?.details).toMatch(/has 5242880 bytes or more, and a message holds 5177344: ask for less/)
     expect(held).toBe(4)
-    await eventually(async () => stats().requestBytes === 0)
+    await expect.poll(() => stats().requestBytes).toBe(0)
   })
 
   test('says that a result is larger than a message', async () => {

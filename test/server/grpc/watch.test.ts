@@ -2,7 +2,6 @@ import { once } from 'node:events'
 import type grpc from '@grpc/grpc-js'
 import { expect, onTestFinished, test } from 'vitest'
 import type { Key, Version } from '../../../src/common/base/ids.js'
-import { eventually } from '../../support/eventually.js'
 import { protoWatch } from '../proto-client.js'
 import { fakeNode, serve } from './support.js'
 
@@ -35,12 +34,12 @@ test('a Watch caller that stops reading pauses the source, misses nothing later,
   const stream = protoWatch(server.address, {})
   // Before its first read, a client of grpc-js buffers without a limit.
   stream.read(0)
-  await eventually(() => closed > 0)
+  await expect.poll(() => closed).toBeGreaterThan(0)
   expect(produced).toBeLessThan(50)
 
   const cursors: number[] = []
   stream.on('data', ({ cursor }) => cursors.push(Number(cursor)))
-  await eventually(() => cursors.length > 60)
+  await expect.poll(() => cursors.length).toBeGreaterThan(60)
   const [[error]] = await Promise.all([once(stream, 'error'), server.close(30_000)])
   expect((error as grpc.ServiceError).details).toMatch(/the node is stopping/)
   expect(cursors).toEqual(cursors.map((_, at) => at + 1))

@@ -3,12 +3,12 @@ import { once } from 'node:events'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { encodeChecksummedJson } from '../../../src/store/storage/checksummed-json.js'
 import { openDataDirectory } from '../../../src/store/storage/data-directory.js'
 import { newIdentity, writeIdentity } from '../../../src/store/storage/identity.js'
-import { eventually } from '../../support/eventually.js'
 import { canUsePidNamespace, PID_NAMESPACE_PREFIX } from '../../support/pid-namespace.js'
+import { WAIT } from '../../support/wait.js'
 
 let parent: string
 let path: string
@@ -160,7 +160,7 @@ describe('a data directory', () => {
       expect(other.output).toContain('in another container or on another machine (process 1 there)')
       await holder.kill()
       // The process was a child of the killed one, and ends a little later.
-      await (await eventually(() => openDataDirectory(path).catch(() => null))).release()
+      await (await vi.waitFor(() => openDataDirectory(path), WAIT)).release()
     },
   )
 

@@ -5,7 +5,6 @@ import type { Files } from '../../../src/store/storage/files.js'
 import { type PeerClaim, PeerIncarnations } from '../../../src/store/storage/peer-incarnations.js'
 import { rejoinMark } from '../../../src/store/storage/rejoin-mark.js'
 import { FakeClock } from '../../client/fake-clock.js'
-import { eventually } from '../../support/eventually.js'
 import { memoryFiles } from './wal/support.js'
 
 /**
@@ -128,7 +127,7 @@ describe('PeerIncarnations', () => {
     peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 70 })
     expect(await writtenBatch()).toBe(50)
     clock.advance(1)
-    await eventually(async () => (await writtenBatch()) === 70)
+    await expect.poll(() => writtenBatch()).toBe(70)
     peers.onFrame({ node: NODE, incarnation: INCARNATION, batch: 80 })
     await peers.close()
     files.crash()

@@ -7,7 +7,6 @@ import { type LocalCluster, startLocalCluster } from '../../../../src/testing/in
 import { CliHarness } from '../../../cli/harness.js'
 import { openApp, post } from '../../http/fixtures.js'
 
-const LONG_WAIT = { timeout: 60_000 }
 const signals = { pay: z.number(), note: z.string() }
 const order = workflow('order', { shards: 1, input: z.number(), signals }, async (ctx, items) => {
   for (let item = 0; item < items; item++) await ctx.step('price', ({ write }) => write('pricing'))
@@ -87,7 +86,7 @@ describe('over HTTP', () => {
   ])('POST %s', async (operation, body, status) => {
     await pay(operation, -1)
     expect((await request(`/${operation}/${operation}`, post(body))).status).toBe(200)
-    await expect.poll(async () => (await app.getRun(order, operation).graph()).status, LONG_WAIT).toBe(status)
+    await expect.poll(async () => (await app.getRun(order, operation).graph()).status).toBe(status)
   })
 })
 
@@ -118,7 +117,7 @@ describe('in the CLI', () => {
 
 it('the metrics count the holders and waiters of a limit', async () => {
   for (let count = 0; count < 3; count++) await app.start(serial)
-  await expect.poll(async () => (await holdfast('limit list --json')).out, LONG_WAIT).toMatch(/"waiting": ?2/)
+  await expect.poll(async () => (await holdfast('limit list --json')).out).toMatch(/"waiting": ?2/)
   const page = await (await fetch(app.metricsUrl!)).text()
   expect(page).toMatch(/^holdfast_host_limit_holders\{.*limit="single".*\} 1$/m)
   expect(page).toMatch(/^holdfast_host_limit_waiters\{.*limit="single".*\} 2$/m)

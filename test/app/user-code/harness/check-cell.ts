@@ -20,7 +20,7 @@ export function hostCellsOf(place: Place, world: 'simulated' | 'real') {
 /** Checks that the code runs for a well-behaved user, and that its output is stored. */
 export async function expectServed(world: World, user: string): Promise<void> {
   expect(await callAs(world, user)).toMatch(/^ok/)
-  await world.eventually(async () => expect(await storedFor(world, user)).toBe('own data'))
+  await world.waitFor(async () => expect(await storedFor(world, user)).toBe('own data'))
 }
 
 /** Checks a cell's outcome, and then that the users before and after the culprits are unharmed. */
@@ -45,8 +45,8 @@ async function checkOutcome(world: World, { sees, stored }: OutcomeCell, user: s
   // The host may still be retrying the failures of earlier users.
   const isAboutOthers = (line: string) => !line.includes(user) && USERS.some((other) => line.includes(other))
   const report = () => [result, ...world.log.slice(loggedBefore).filter((line) => !isAboutOthers(line))].join('\n')
-  await world.eventually(() => expect(report()).toMatch(sees))
-  await world.eventually(async () => expect(await storedFor(world, user)).toBe(stored))
+  await world.waitFor(() => expect(report()).toMatch(sees))
+  await world.waitFor(async () => expect(await storedFor(world, user)).toBe(stored))
   return result
 }
 
@@ -54,7 +54,7 @@ async function checkOutcome(world: World, { sees, stored }: OutcomeCell, user: s
 async function checkSharing(world: World, cell: OutcomeCell, first: string, second: string): Promise<void> {
   const isServed = (await callAs(world, first)).startsWith('ok')
   const expectOwnData = async () => expect(await storedFor(world, first)).toBe('own data')
-  if (isServed) await world.eventually(expectOwnData)
+  if (isServed) await world.waitFor(expectOwnData)
   expect(await checkOutcome(world, cell, second)).not.toContain(first)
   if (isServed) await expectOwnData()
 }
@@ -65,7 +65,7 @@ async function checkDeploy(world: World, cell: OutcomeCell, before: string, afte
   await world.restart('changed')
   expect(await storedFor(world, before)).toBe(cell.stored)
   expect(await callAs(world, after)).toMatch(cell.sees)
-  await world.eventually(() => expect(world.log).toContain(`the changed code ran for ${after}`))
+  await world.waitFor(() => expect(world.log).toContain(`the changed code ran for ${after}`))
   await world.restart('first')
 }
 
@@ -84,8 +84,8 @@ function storedFor(world: World, user: string): Promise<string> {
   return world.program.read(world, user).then(describe, ({ code, message }) => code ?? message)
 }
 
-/** Implements `World.eventually`. The pauses grow, so that a check that fails is not repeated too often. */
-export async function retry(check: () => unknown, sleep: (ms: number) => Promise<unknown>): Promise<void> {
+/** Implements `World.waitFor`. The pauses grow, so that a check that fails is not repeated too often. */
+export async function retry(check: () => void | Promise<void>, sleep: (ms: number) => Promise<unknown>): Promise<void> {
   for (let pauseMs = 20; ; pauseMs *= 1.2) {
     try {
       await check()

@@ -53,7 +53,7 @@ export class RealWorld implements World {
     return fetch(url + path, init)
   }
 
-  eventually(check: () => unknown): Promise<void> {
+  waitFor(check: () => void | Promise<void>): Promise<void> {
     return retry(check, sleep)
   }
 

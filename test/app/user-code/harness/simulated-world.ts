@@ -59,7 +59,7 @@ export class SimulatedWorld implements World {
     return handler.fetch(new Request(`http://localhost${path}`, init))
   }
 
-  eventually(check: () => unknown): Promise<void> {
+  waitFor(check: () => void | Promise<void>): Promise<void> {
     return retry(check, (ms) => this.#cluster.clock.sleep(ms))
   }
 
