@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { entity } from '../../src/app/model/entity/definition.js'
 import { type SimulatedHost, simulate } from '../../src/testing/index.js'
+import { sweep } from '../support/sweep.js'
 
 const Counter = entity(
   'counter',
@@ -39,7 +40,7 @@ const faults: Record<string, (host: SimulatedHost) => Promise<() => unknown>> = 
 }
 
 describe('a simulated host', () => {
-  it.each(Object.keys(faults))('does not answer while it is %s, and answers again afterwards', async (name) => {
+  sweep(it).each(Object.keys(faults))('does not answer while it is %s, and answers again afterwards', async (name) => {
     const cluster = simulate({ seed: 1, nodes: 1 })
     await cluster.run(async () => {
       const host = await cluster.host(options)

@@ -7,6 +7,7 @@ import { CallerAuthenticator } from '../../../src/common/security/callers.js'
 import { TOKEN_LIFETIME_MS } from '../../../src/common/security/tokens.js'
 import { UserStore } from '../../../src/common/security/users.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { sweep } from '../../support/sweep.js'
 
 const CALL = { timeout: 60_000 }
 const ANN = { user: 'ann', authorization: null }
@@ -44,31 +45,34 @@ function policyNumberOf(identity: Identity): number | null {
 }
 
 describe('users and roles', () => {
-  it.each([1, 2, 3])('no node or host uses old permissions once a change has returned (seed %i)', async (seed) => {
-    const { cluster, node, change } = await startCluster(seed)
-    const { users, clock, state } = node()
-    const callers = new CallerAuthenticator(clock, async (claim) => {
-      const { user, permissions } = await users.identify(claim, '', { app: 'a' })
-      const answer = { user, permissions: permissions().texts, rejection: null, expiresInMs: users.remainingMs }
-      await new Promise<void>((resolve) => clock.setTimer(100 * seed, resolve))
-      return answer
-    })
-    const identities = await cluster.run(() => Promise.all([users.identify(ANN, ''), callers.identify(ANN)]))
-    every(clock, 50, () => identities.map(policyNumberOf))
-    for (let n = 1; n <= 9; n++) {
-      const leader = cluster.leaderOf(1)!
-      state.isCutOff = n % 3 === 1
-      if (n % 3 === 2) cluster.crash(leader)
-      await change(numberedPolicy(n))
-      for (const identity of identities) expect([n, null]).toContain(policyNumberOf(identity))
-      if (state.isCutOff) expect(identities.map(policyNumberOf)).toEqual([null, null])
-      state.isCutOff = false
-      if (n % 3 === 2) cluster.restart(leader)
-      await cluster.runFor(2_000 + 37 * n)
-      expect(identities.map(policyNumberOf)).toEqual([n, n])
-    }
-    expect(cluster.violations).toEqual([])
-  })
+  sweep(it).each([1, 2, 3])(
+    'no node or host uses old permissions once a change has returned (seed %i)',
+    async (seed) => {
+      const { cluster, node, change } = await startCluster(seed)
+      const { users, clock, state } = node()
+      const callers = new CallerAuthenticator(clock, async (claim) => {
+        const { user, permissions } = await users.identify(claim, '', { app: 'a' })
+        const answer = { user, permissions: permissions().texts, rejection: null, expiresInMs: users.remainingMs }
+        await new Promise<void>((resolve) => clock.setTimer(100 * seed, resolve))
+        return answer
+      })
+      const identities = await cluster.run(() => Promise.all([users.identify(ANN, ''), callers.identify(ANN)]))
+      every(clock, 50, () => identities.map(policyNumberOf))
+      for (let n = 1; n <= 9; n++) {
+        const leader = cluster.leaderOf(1)!
+        state.isCutOff = n % 3 === 1
+        if (n % 3 === 2) cluster.crash(leader)
+        await change(numberedPolicy(n))
+        for (const identity of identities) expect([n, null]).toContain(policyNumberOf(identity))
+        if (state.isCutOff) expect(identities.map(policyNumberOf)).toEqual([null, null])
+        state.isCutOff = false
+        if (n % 3 === 2) cluster.restart(leader)
+        await cluster.runFor(2_000 + 37 * n)
+        expect(identities.map(policyNumberOf)).toEqual([n, n])
+      }
+      expect(cluster.violations).toEqual([])
+    },
+  )
 
   it('concurrent changes through different nodes all take effect', async () => {
     const { cluster, node } = await startCluster(4)

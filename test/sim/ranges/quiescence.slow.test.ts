@@ -3,6 +3,7 @@ import { META_RANGE } from '../../../src/common/base/ids.js'
 import { Raft } from '../../../src/store/raft/raft.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
+import { sweep } from '../../support/sweep.js'
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${10 + at}`)
 
@@ -50,7 +51,7 @@ describe('quiescent ranges', () => {
     expect([activeCount(1, 2, 3), terms(), cluster.violations]).toEqual([0, before.terms, []])
   })
 
-  it.each([
+  sweep(it).each([
     { fault: 'kill', heal: 'restart', withinMs: 100 },
     { fault: 'pause', heal: 'resume', withinMs: 600 },
   ] as const)(
@@ -75,7 +76,7 @@ describe('quiescent ranges', () => {
     },
   )
 
-  it.each(['candidate', 'leader'])(
+  sweep(it).each(['candidate', 'leader'])(
     'need six messages to fail over and quiesce again, even if a %s waits 150 ms for replies',
     async (waiting) => {
       const { cluster, rafts, activeCount } = await startQuiescentCluster({ unquiescingMax: 500 })
@@ -97,7 +98,7 @@ describe('quiescent ranges', () => {
     },
   )
 
-  it.each([
+  sweep(it).each([
     { when: 'the write that unquiesced them', isPartitioned: false },
     { when: 'writes that did not reach one follower', isPartitioned: true },
   ])('fail over in one term if their leader is killed after $when', async ({ isPartitioned }) => {
@@ -135,7 +136,7 @@ describe('quiescent ranges', () => {
     expect(rafts(2, 3).filter(({ role }) => role === 'leader')).toHaveLength(rafts(2).length)
   })
 
-  it.each([60, 150])('fail over in one term even if a survivor runs only every %i ms', async (everyMs) => {
+  sweep(it).each([60, 150])('fail over in one term even if a survivor runs only every %i ms', async (everyMs) => {
     const { cluster, rafts, terms } = await startQuiescentCluster()
     const expected = rafts(1).map(({ term, role }) => term + (role === 'leader' ? 1 : 0))
     cluster.kill(1)
@@ -179,7 +180,7 @@ it('busy ranges elect leaders in one term as soon as the leases of a killed node
   expect([terms(), cluster.violations]).toEqual([expected, []])
 })
 
-it.each([
+sweep(it).each([
   { fault: 'kill', withinMs: 1_500 },
   { fault: 'pause', withinMs: 2_000 },
 ] as const)(

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
+import { sweep } from '../../support/sweep.js'
 import { isFullVolume } from '../../support/volume.js'
 import { expectValues, fill, replicasOf } from '../helpers.js'
 
@@ -59,7 +60,7 @@ describe('a node that skips a split by receiving a later snapshot', () => {
     expect(cluster.violations).toEqual([])
   })
 
-  it.each([[['m']], [['t', 'm']], [['m', 't']]])(
+  sweep(it).each([[['m']], [['t', 'm']], [['m', 't']]])(
     'restores the quorum of the children (split at %j) if another node has lost its disk meanwhile',
     async (splitKeys) => {
       const cluster = await startCluster(`stranded ${splitKeys}`)

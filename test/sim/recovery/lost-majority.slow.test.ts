@@ -4,6 +4,7 @@ import { encodeKey } from '../../../src/client/data/keys.js'
 import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
+import { sweep } from '../../support/sweep.js'
 import { isFullVolume } from '../../support/volume.js'
 import { expectValues, fill } from '../helpers.js'
 import { Disaster } from './disaster.js'
@@ -141,7 +142,7 @@ describe('a recovery from a lost majority', () => {
     await expectValues(cluster, written)
   })
 
-  it.each([false, true])(
+  sweep(it).each([false, true])(
     'keeps a replication factor that was raised from one to three (settings lost too: %s)',
     async (areSettingsLost) => {
       const cluster = new SimCluster({ seed: 'grown', replicas: 1 })

@@ -2,6 +2,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { placementText } from '../../../cli/output/placement-tables.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
+import { sweep } from '../../support/sweep.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
 
 const RANGES = 6
@@ -90,7 +91,7 @@ describe('a leader preference', () => {
     ],
   ]
 
-  it.each(outages)('falls back to its next entry while the first node is %s', (_, begin, end) =>
+  sweep(it).each(outages)('falls back to its next entry while the first node is %s', (_, begin, end) =>
     withPlacementFixture(options, async (fixture) => {
       await prefer(fixture, ['region=eu,zone=a', 'region=eu'])
       expect(ledBy(fixture, 1)).toBe(RANGES + 1)
@@ -168,7 +169,7 @@ describe('a leader preference', () => {
       expect(fixture.cluster.leaderOf(2)).toBe(3)
     }))
 
-  it.each([
+  sweep(it).each([
     [['region=asia'], /region=asia matches no node.* are: region=eu,zone=a,host=node1; /],
     [['region=eu', 'region=us,zone=a'], /region=us,zone=a matches no node/],
     [['eu'], /"eu".*such as region=eu/],

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { RangeId } from '../../../src/common/base/ids.js'
 import { SimCluster, type SimClusterOptions } from '../../../src/testing/simulator/cluster.js'
 import { Client, split } from '../../store/replicas/requests.js'
+import { sweep } from '../../support/sweep.js'
 import { expectValues, fill, replicasOf } from '../helpers.js'
 
 const DATA = 2
@@ -63,7 +64,7 @@ describe('a node that was down for too long', () => {
   })
 
   // See issue 18055 of etcd.
-  it.each(['crashed', 'cut off'])(
+  sweep(it).each(['crashed', 'cut off'])(
     'ends with the data of two consecutive snapshots if it is %s between them',
     async (how) => {
       const cluster = await startCluster({ seed: `twice ${how}`, limits: { logRetainedForFollowersBytes: 40_000 } })
@@ -108,7 +109,7 @@ describe('a node that was down for too long', () => {
 })
 
 describe('replica replacement', () => {
-  it.each([1, 2, 3, 4, 5, 6])(
+  sweep(it).each([1, 2, 3, 4, 5, 6])(
     'completes without data loss while random nodes crash repeatedly (seed %i)',
     async (seed) => {
       const cluster = await startCluster({
@@ -144,7 +145,7 @@ describe('replica replacement', () => {
     },
   )
 
-  it.each([1, 2, 3])(
+  sweep(it).each([1, 2, 3])(
     'is finished by the next leader if the leader crashes at every membership change (seed %i)',
     async (seed) => {
       const cluster = await startCluster({ seed: `leader ${seed}` })

@@ -9,7 +9,7 @@ const YIELD_AFTER_MS = 100
  * If an open iterator, get or getMany needs an older version of a physical key, a compaction keeps both versions. It
  * may split them across two tables and later move only the newer one down a level. The older version then reappears, or
  * a neighbour of a deleted key vanishes. Records are written once, so only a delete creates a second version, and if no
- * read overlaps the delete, no read needs the older one. test/store/storage/state-churn.slow.test.ts fails without this
+ * read overlaps the delete, no read needs the older one. test/store/storage/state-churn.full.test.ts fails without this
  * class.
  *
  * A single read can take seconds, because an iterator steps over deleted rows beyond its bounds until it finds a live

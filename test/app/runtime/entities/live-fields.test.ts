@@ -3,6 +3,7 @@ import { entity } from '../../../../src/app/index.js'
 import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
+import { sweep } from '../../../support/sweep.js'
 import { scenario } from './fixtures.js'
 import { SHARD } from './live-fixture.js'
 import { join } from './presence-fixture.js'
@@ -85,7 +86,7 @@ const moved: Release = {
 }
 
 describe('a running match gets a new live field', () => {
-  it.each<[string, Release, Release['start'], object]>([
+  sweep(it).each<[string, Release, Release['start'], object]>([
     [
       'in a nested object',
       { start: () => ({ ball: { x: 0 } }), play: (world) => world.ball.x++ },
@@ -139,7 +140,7 @@ describe('a restart with the same code adds nothing', () => {
     Object.fromEntries([...'abcdefghijklmnop'].filter(() => Math.random() < 0.3).map((cell) => [cell, 1]))
   const clear = (world: World) => Object.keys(world).map((key) => delete world[key])
 
-  it.each<[string, Release['start']]>([
+  sweep(it).each<[string, Release['start']]>([
     ['if ticks have deleted fields', () => ({ gold: 1, silver: 2 })],
     ['if the durable state has grown', (seats) => Object.fromEntries(byName(seats, () => 1))],
     ['if the keys are random', randomWalls],
@@ -153,7 +154,7 @@ describe('the ticks fail, and keep the live state,', () => {
     start: (seats) => ({ runners: seats.map((_, seat) => of(seat)) }),
   })
 
-  it.each<[string, Release, string]>([
+  sweep(it).each<[string, Release, string]>([
     [
       'if a new field differs between items',
       runners((team) => ({ x: 0, team })),

@@ -1,6 +1,7 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { check, fn, graph, type Workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
+import { sweep } from '../../../support/sweep.js'
 import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
 import { loop } from './earlier-builder.js'
@@ -36,7 +37,7 @@ describe('a child run', () => {
     })
   })
 
-  it.each([
+  sweep(it).each([
     ['cancel', 'cancelled'],
     ['terminate', 'terminated'],
   ] as const)("ends after its parent's %s()", (action, status) =>
@@ -63,7 +64,7 @@ describe('a child run', () => {
     })
   })
 
-  it.each([
+  sweep(it).each([
     ['nap', /^naps\/p: it waits for nap\/\$.*never report/],
     ['naps', /^nap\/\$.*its parent naps\/p does not wait/],
   ])('is reported by check() if the rows of %s are lost', (type, problem) =>
@@ -96,7 +97,7 @@ describe('a map', () => {
       expect(await errorOf(app.invoke(naps, upTo(10_001)))).toMatch(/10001 items/)
     }))
 
-  it.each([
+  sweep(it).each([
     ['retry', 0],
     ['cancel', 1],
   ] as const)('takes each completed item into account on %s()', (action, balance) =>

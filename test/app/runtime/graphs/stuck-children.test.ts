@@ -10,6 +10,7 @@ import {
 } from '../../../../src/app/index.js'
 import { type Commit, keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
+import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario, take } from '../entities/fixtures.js'
 import { loop } from './earlier-builder.js'
 import { Account, balanceOf } from './fixtures.js'
@@ -67,7 +68,7 @@ async function expectStatus(cluster: SimulatedCluster, run: Run, status: RunStat
 const SHAPES = ['child', 'grandchild', 'map', 'loop']
 
 describe('a run with a stuck descendant', () => {
-  it.each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
+  sweep(it).each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
     const { world, top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
@@ -178,7 +179,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  it.each(SHAPES)('is cancelled without reporting the old cause: %s', (shape) => {
+  sweep(it).each(SHAPES)('is cancelled without reporting the old cause: %s', (shape) => {
     const { top, modules } = fixture()
     return scenario({ modules }, async ({ app, cluster }) => {
       const run = await app.start(top, [shape, 'leaf'])
@@ -189,7 +190,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  it.each(
+  sweep(it).each(
     SHAPES.flatMap(
       (shape) =>
         [

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { fn, graph, limit, type Priority, task } from '../../../../src/app/index.js'
+import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario, upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
@@ -60,7 +61,7 @@ describe('a limit on whole runs', () => {
   )
 })
 
-describe.each([
+sweep(describe).each([
   ['in the state', 128],
   ['in rows', 2],
 ])('waiters %s', (_, inlineWaitersMax) => {
@@ -79,7 +80,7 @@ describe.each([
       expect(calls.labels.filter((label) => label !== 'first').join(' ')).toBe('c1 a3 b3 c3 A3 B3 á3 a5')
     }))
 
-  it.each(['cancel', 'terminate'] as const)('leave the queue on %s', (end) =>
+  sweep(it).each(['cancel', 'terminate'] as const)('leave the queue on %s', (end) =>
     withApp(app(), async ({ calls, cluster, start, sleep }) => {
       const holder = await start('holder', 10_000)
       const endAtOnce = async () => (await start('waiter', 1))[end]()

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { graph, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
+import { sweep } from '../../../support/sweep.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { Wallet, withHost } from './fixtures.js'
 
@@ -115,7 +116,7 @@ const mistakes: [string, Mistake, RegExp][] = [
 ]
 
 describe('a function becomes stuck, and cannot catch that, if it', () => {
-  it.each(mistakes)('%s', (_, mistake, message) =>
+  sweep(it).each(mistakes)('%s', (_, mistake, message) =>
     withHost([echo, other, Wallet], async ({ app, cluster, addHost }) => {
       const careless = workflow('careless', async (ctx, _: unknown) => {
         try {

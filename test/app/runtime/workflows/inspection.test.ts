@@ -5,11 +5,12 @@ import { graphOf } from '../../../../src/app/model/workflow/run-views.js'
 import { readRecentOutput } from '../../../../src/app/runtime/storage/inspect/output.js'
 import { readRun } from '../../../../src/app/runtime/storage/inspect/runs.js'
 import { readStepPage } from '../../../../src/app/runtime/storage/inspect/step-pages.js'
+import { sweep } from '../../../support/sweep.js'
 import { graphWhen, hasStep, PRODUCTION, withHost } from './fixtures.js'
 
 const key: EntityKey = { shard: ['test', 'order', 0], id: 'a' }
 
-it.each([1, 7])('the pages of a function list each step once and in order, with %i steps at a time', (width) => {
+sweep(it).each([1, 7])('the pages of a function list each step once and in order, with %i steps at a time', (width) => {
   const names = Array.from({ length: 210 }, (_, index) => `item ${index}`)
   const order = workflow('order', { shards: 1 }, async (ctx) => {
     for (let done = 0; done < names.length; done += width)

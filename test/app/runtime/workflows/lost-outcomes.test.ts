@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
+import { sweep } from '../../../support/sweep.js'
 import { errorOf } from '../entities/fixtures.js'
 import { stepsOf, withHost } from './fixtures.js'
 
@@ -29,7 +30,7 @@ describe('a signal that comes after its wait has lost a race', () => {
     }
   const loses = thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.sleep('limit', '1s')]))
 
-  it.each<[string, Part]>([
+  sweep(it).each<[string, Part]>([
     ['a timer', loses],
     ['a task, in Promise.any', thenSleep((ctx) => Promise.any([ctx.run(echo, 1), ctx.waitForSignal('go')]))],
     ['a failure', thenSleep((ctx) => Promise.race([ctx.waitForSignal('go'), ctx.run(fail)]).catch(() => {}))],
@@ -56,7 +57,7 @@ describe('a signal that comes after its wait has lost a race', () => {
       if (when === 'after') await use(wait, ctx)
     }
 
-  it.each<[string, Part]>([
+  sweep(it).each<[string, Part]>([
     ['is awaited again before the signal', losesAnd((wait) => wait, 'before')],
     ['is awaited again after the signal', losesAnd((wait) => wait, 'after')],
     ['wins another race', losesAnd((wait, ctx) => Promise.race([wait, ctx.sleep('again', '1h')]), 'before')],
@@ -153,7 +154,7 @@ describe('a function that returns before its branch has ended', () => {
     }),
   )
 
-  it.each<[string, Part]>([
+  sweep(it).each<[string, Part]>([
     ['a timer has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.sleep('limit', '1h').then(() => 0)])],
     ['nothing awaits the step', async (ctx) => void ctx.run(echo, 1)],
     ['the step itself has lost a race', (ctx) => Promise.race([ctx.run(echo, 1), ctx.run(echo, 2)])],

@@ -9,6 +9,7 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { checkReplay } from '../../../../src/testing/index.js'
+import { sweep } from '../../../support/sweep.js'
 import { errorOf, take } from '../entities/fixtures.js'
 import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, Wallet, withHost } from './fixtures.js'
 
@@ -41,7 +42,7 @@ describe.each([
   ['replays eagerly', {}],
   ['caches executions', PRODUCTION],
 ])('on a host that %s, a restart', (_, options) => {
-  it.each([
+  sweep(it).each([
     ['c', 'a1 b1 c2'],
     ['b', 'a1 b2 c2'],
     ['a', 'a2 b2 c2'],
@@ -85,7 +86,7 @@ describe.each([
     ['the timeout of a wait', (ctx) => ctx.waitForSignal('never', { timeout: '1s' }), undefined],
   ]
 
-  it.each(earlier)('delivers %s of an earlier step again, however often it is repeated', (_, first, value) => {
+  sweep(it).each(earlier)('delivers %s of an earlier step again, however often it is repeated', (_, first, value) => {
     const count = counter()
     const part: Part = async (ctx) => [await first(ctx), await count(ctx, 'b')]
     return withRun(
@@ -260,7 +261,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
     ['a task that was asked for with it', (ctx) => Promise.all([from(ctx), ctx.run(echo, 1)]), 'echo'],
   ]
 
-  it.each(repeating)('%s', (_, part, name) =>
+  sweep(it).each(repeating)('%s', (_, part, name) =>
     withRun(part, async (run) => {
       await run.result()
       expect(await errorOf(run.restart('from'))).toMatch(new RegExp(`^INVALID_STATE.*would repeat ${name},.*--force`))
@@ -330,7 +331,7 @@ describe('even a forced restart is rejected', () => {
     ],
   ]
 
-  it.each(rejected)('%s', (_, part, step, message) =>
+  sweep(it).each(rejected)('%s', (_, part, step, message) =>
     withRun(part, async (run, { cluster }) => {
       await cluster.clock.sleep('10s')
       const before = await run.graph()

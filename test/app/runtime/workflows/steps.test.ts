@@ -2,6 +2,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { graph, NonRetryableError, SkipBranch, StepFailedError, task, workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
+import { sweep } from '../../../support/sweep.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
 import { PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
 
@@ -267,7 +268,7 @@ describe('a step that fails permanently', () => {
     ],
   ]
 
-  it.each(cases)('rejects with StepFailedError if it is %s', (_, ask, expected) => {
+  sweep(it).each(cases)('rejects with StepFailedError if it is %s', (_, ask, expected) => {
     const careful = workflow('careful', async (ctx) => {
       const error = await ask(ctx).catch((thrown) => thrown)
       await ctx.sleep('replay', 1)

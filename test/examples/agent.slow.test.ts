@@ -3,6 +3,7 @@ import * as agent from '../../examples/agent/agent.js'
 import { model } from '../../examples/agent/model.js'
 import { tools } from '../../examples/agent/tools.js'
 import { simulate } from '../../src/testing/index.js'
+import { sweep } from '../support/sweep.js'
 
 const COMPLAINT = 'Order 1042 arrived broken'
 
@@ -25,7 +26,7 @@ async function start() {
 }
 
 describe('the support agent', () => {
-  it.each([
+  sweep(it).each([
     { isApproved: true, refunds: 1, answer: /^Done/ },
     { isApproved: false, refunds: 0, answer: /not refunded/ },
   ])(

@@ -4,6 +4,7 @@ import { META_RANGE, type RangeId } from '../../../src/common/base/ids.js'
 import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { PeerDispatcher } from '../../../src/store/replicas/loop/peer-dispatcher.js'
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
+import { sweep } from '../../support/sweep.js'
 import { dropReports, LONG_MS, MergeFixture } from './merge-fixture.js'
 
 /** A node that was down catches up by snapshots, and so skips merges and splits. */
@@ -38,7 +39,7 @@ const INDEXED = {
 
 describe('a merged range splits, and the only node that has applied the split stays down', () => {
   // The absorbed range starts at 'r', and node 3 still has its replica.
-  it.each<{ indexed: keyof typeof INDEXED; at: string; earlier?: string }>([
+  sweep(it).each<{ indexed: keyof typeof INDEXED; at: string; earlier?: string }>([
     { indexed: 'neither half', at: 'r' },
     { indexed: 'both halves', at: 's' },
     { indexed: 'only the child', at: 's' },
@@ -124,7 +125,7 @@ describe('a leader proposes a split, and is deposed without noticing', () => {
 })
 
 describe('a range merges, splits and is emptied while a node is down, and the index still lists an absorbed range', () => {
-  it.each([
+  sweep(it).each([
     { hidden: 'its only child', boundaries: ['t'] },
     { hidden: 'the first of its two children', boundaries: ['t', 'r'] },
   ])('that node can vote for $hidden, which the outdated row hides', async ({ boundaries }) => {

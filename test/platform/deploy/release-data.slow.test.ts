@@ -9,6 +9,7 @@ import { chunksNamed, storedChunks } from '../../sim/serverless/chunks.js'
 import { intercept } from '../../sim/serverless/machine.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
 import { APP, type Platform, withRunner } from '../../sim/serverless/platform.js'
+import { sweep } from '../../support/sweep.js'
 
 const working = () => [task('work', () => {})]
 
@@ -73,7 +74,7 @@ it('a refused deploy leaves no chunk', () =>
     expect(await storedChunks(platform.context())).toEqual([])
   }))
 
-it.each(['deploy', 'deletion'])(
+sweep(it).each(['deploy', 'deletion'])(
   'a deploy keeps the chunks of a release that is deleted at any step of the %s',
   (paused) =>
     withRunner(async (platform) => {
