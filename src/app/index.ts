@@ -9,6 +9,7 @@
 export type { Duration } from '../common/base/duration.js'
 export type { LeveledLogger } from '../common/base/logger.js'
 export type { Schema } from '../common/base/schema.js'
+export type { ClientLimits, ClientQuota } from './http/admission/client-limits.js'
 export {
   type ExposeEntityOptions,
   type ExposeWorkflowOptions,
@@ -17,9 +18,16 @@ export {
   type HttpAccess,
   type RunOperation,
 } from './http/expose.js'
-export type { HttpHandler } from './http/handler.js'
+export type { AttachOptions, HttpHandler } from './http/handler.js'
 export { fromNodeHandler } from './http/node-handler.js'
-export type { Authentication, CorsOptions, FetchContext, HttpHandlerOptions, HttpOptions } from './http/options.js'
+export type {
+  Authentication,
+  ClientInfo,
+  CorsOptions,
+  FetchContext,
+  HttpHandlerOptions,
+  HttpOptions,
+} from './http/options.js'
 export type {
   App,
   AppDefinitions,

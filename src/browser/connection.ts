@@ -40,6 +40,10 @@ export class Connection {
   #previous: Link | null = null
   /** The last socket that was greeted. It still tells the time after it has closed. */
   #newest: Link | null = null
+  /** The token of the current socket. */
+  #token = ''
+  /** Whether a socket has had a named caller since the page last called `reconnect`. */
+  #hadLogin = false
   #failures = 0
   #attachedMs = 0
   /** Cancels the timeout of the attempt, or the wait before the next one. */
@@ -63,6 +67,7 @@ export class Connection {
 
   reconnect(): void {
     if (this.status === 'closed') return
+    this.#hadLogin = false
     this.#disconnect()
     this.#connect()
   }
@@ -70,6 +75,16 @@ export class Connection {
   close(): void {
     this.#disconnect()
     this.#setStatus('closed')
+  }
+
+  /**
+   * If the socket is anonymous although the page has a token or had a login, the token has probably expired. This then
+   * waits for a new one, and returns true.
+   */
+  maybeAwaitLogin(): boolean {
+    if (this.caller !== null || (this.#token === '' && !this.#hadLogin)) return false
+    if (this.#attempt === null) this.#pollToken(this.#token)
+    return true
   }
 
   finishMove(): void {
@@ -97,7 +112,8 @@ export class Connection {
     const { token } = attempt
     if (!this.#user.hasRequests()) return this.#rest()
     if (token === undefined) return this.#retry()
-    if (token === refusedToken) return this.#pollToken(token)
+    // An anonymous socket may have been lost while it waited for a new token, and must then be replaced anyway.
+    if (token === refusedToken && this.status !== 'connecting') return this.#pollToken(token)
     try {
       const link: Link = new Link(this.#ports, protocolsFor(token), {
         onMessage: (message) => this.#onMessage(link, token, message),
@@ -111,14 +127,14 @@ export class Connection {
 
   #onMessage(link: Link, token: string, message: ServerMessage): void {
     if (link === this.#previous) return
-    if (message.op === 'hello') this.#attach(link, message.caller)
+    if (message.op === 'hello') this.#attach(link, token, message.caller)
     else if (message.op === 'move') void this.#open()
     else if (message.op !== 'refused') this.#user.onResponse(message)
     else if (message.error.isRetryable) this.#retry()
     else this.#refuse(new ClientError(message.error), token)
   }
 
-  #attach(link: Link, caller: string | null): void {
+  #attach(link: Link, token: string, caller: string | null): void {
     this.#attempt = null
     this.#cancelTimer()
     this.finishMove()
@@ -128,6 +144,9 @@ export class Connection {
     this.link = link
     this.#newest = link
     this.caller = caller
+    this.#token = token
+    this.#hadLogin ||= caller !== null
+    if (this.#hadLogin) this.maybeAwaitLogin()
     this.#attachedMs = this.#ports.clock.monotonicMs()
     this.#user.onAttached()
     this.#setStatus('connected')

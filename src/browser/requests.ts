@@ -129,7 +129,8 @@ export class Requests {
         pending.caller = caller
         pending.hasUpdate = false
         this.#inFlight.set(pending.n, pending)
-        link.send({ ...pending.spec.fields(), n: pending.n, key: pending.key, after })
+        // The number comes first, so that the server can refuse a request without parsing it.
+        link.send({ n: pending.n, ...pending.spec.fields(), key: pending.key, after })
       }
       after = pending.n
     }
@@ -199,6 +200,12 @@ export class Requests {
     const error = errorOf(wire)
     if (wire.isOutcome) pending.mayHaveRun = false
     if (wire.mayHaveBeenApplied) pending.mayHaveRun = true
+    const isDenied = wire.code === 'PERMISSION_DENIED' || wire.code === 'UNAUTHENTICATED'
+    if (isDenied && pending.spec.onInterrupted !== undefined && this.connection.maybeAwaitLogin()) {
+      // The request stays in its queue, so the next socket sends it again.
+      const report = pending.spec.onViewError ?? pending.spec.onInterrupted
+      return report(error)
+    }
     if (!wire.isRetryable) return this.#fail(pending, error)
     if (wire.code === 'OUT_OF_ORDER') {
       pending.mustBeFirst = true

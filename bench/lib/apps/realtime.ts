@@ -38,6 +38,8 @@ export const Lobby = entity(
 )
 
 export const httpOptions = {
+  // All bots share one address.
+  clientLimits: { perAddress: false } as const,
   authenticate: (request: Request) => request.headers.get('authorization')?.slice('Bearer '.length) ?? null,
   expose: [
     expose(Room, { commands: ['open'], live: { views: ['world'], input: true } }),

@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { AppVerb } from '../../common/access/permissions.js'
 import { ANONYMOUS } from '../../common/access/policy.js'
@@ -5,12 +6,13 @@ import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
-import { RejectedError } from '../model/entity/outcome.js'
-import { every } from '../runtime/base/timing.js'
+import type { Feed } from './admission/account.js'
+import type { Ticket } from './admission/ticket.js'
 import type { ServiceState } from './exchange.js'
 import type { ExposeOptions, HttpAccess } from './expose.js'
 import type { GatewayGuard } from './guard.js'
-import { callHook } from './hooks.js'
+import { callAccessHook } from './hooks.js'
+import type { Login } from './login.js'
 import type { HttpHandlerOptions } from './options.js'
 import { hasOwner, isOwnedBy } from './run-ids.js'
 import type { Transport } from './transport.js'
@@ -19,6 +21,10 @@ import type { Transport } from './transport.js'
 export interface RequestSource {
   readonly shared: ServiceState
   readonly transport: Pick<Transport, 'request' | 'native'>
+  readonly ticket: Ticket
+  readonly login: Login
+  /** The JSON text of a view's arguments, as the client has sent it. Empty for other requests. */
+  readonly viewArguments: string
   readBody?(): Promise<Buffer>
 }
 
@@ -29,11 +35,16 @@ export interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'a
   readonly permission: AppVerb
 }
 
+/** The server and the entity's host keep a feed's arguments in several forms. */
+const FEED_BYTES_PER_CHARACTER = 16
 const CHANGED_INPUT = 'authorize changed its input, which is only a copy; check the input, and refuse a wrong one'
 
-export type Action = Omit<HttpAccess, 'caller' | 'isOwner'>
+export type Action = Omit<HttpAccess, 'caller' | 'address' | 'isOwner'>
 
-/** Authenticates and authorizes one request, with the cluster's permissions and then with the app's own hooks. */
+/**
+ * Admits one request, whichever transport it has come by. It applies the cluster's permissions, the caller's limits and
+ * the app's own hooks.
+ */
 export class Access {
   caller: string | null = null
   #expiresAtMs = Number.POSITIVE_INFINITY
@@ -58,13 +69,18 @@ export class Access {
   /** Identifies the caller and returns the body. Every route starts with this. */
   async admit(): Promise<Buffer> {
     const { guard, permission, type } = this.#policy
-    const { transport } = this.#exchange
+    const { transport, ticket, viewArguments } = this.#exchange
+    const { viewArgumentsLengthMax } = this.shared.limits
+    if (viewArguments.length > viewArgumentsLengthMax)
+      throw new HoldfastError('TOO_LARGE', `the arguments of a view exceed ${viewArgumentsLengthMax} characters`)
     // Check the permission before buffering the body, and everything afterwards: a client could delay its body until
     // its access is revoked.
     this.#principal = await guard?.admit(transport.native as IncomingMessage, permission, type)
     const hasBody = !['GET', 'HEAD'].includes(transport.request.method)
     const body = (hasBody ? await this.#exchange.readBody?.() : undefined) ?? Buffer.alloc(0)
     this.caller = await this.#authenticate()
+    ticket.admitCaller(this.caller)
+    if (body.length > 0) ticket.trackMemory(ticket.admitInput(body.toString('latin1')))
     await this.expectValid()
     return body
   }
@@ -75,6 +91,7 @@ export class Access {
     const native = this.#exchange.transport.native as IncomingMessage
     if (authenticate === undefined) this.#principal = await guard?.identify(native)
     const caller = await this.#authenticate()
+    this.#exchange.ticket.admitCaller(caller)
     this.#expectUnexpired()
     return caller
   }
@@ -107,17 +124,27 @@ export class Access {
     await this.authorize(action)
   }
 
-  /** Calls `renew` periodically. A check that hangs counts as failed. Returns a function that stops this. */
-  keepRenewing(action: Action, onDenied: (error: unknown) => void): () => void {
-    const { clock, limits } = this.shared
+  /**
+   * Admits an authorized stream, and calls `renew` periodically. A check that hangs counts as failed. Returns the function
+   * to call when the stream has ended.
+   *
+   * @throws HoldfastError `OVERLOADED` if the client has too many watches or feeds.
+   */
+  admitStream(action: Action, onDenied: (error: unknown) => void): () => void {
+    const { ticket, login } = this.#exchange
+    const release = ticket.admitWatch(this.#feedOf(action))
     let isChecking = false
-    return every(clock, limits.reauthenticateMs, () => {
+    const stopRenewing = login.onRenewal(() => {
       if (isChecking) return onDenied(new HoldfastError('UNAVAILABLE', "the caller's access was not confirmed in time"))
       isChecking = true
       this.renew(action).then(() => {
         isChecking = false
       }, onDenied)
     })
+    return () => {
+      stopRenewing()
+      release()
+    }
   }
 
   /** Whether an admitted client has a further permission on the same type. Only a gateway with TLS can deny one. */
@@ -134,6 +161,13 @@ export class Access {
     return guard?.audited(this.#principal!, { type, id: action.id, name, permission }, call) ?? call()
   }
 
+  #feedOf({ id, name }: Action): Feed | null {
+    const { viewArguments } = this.#exchange
+    if (viewArguments === '' || viewArguments === '[]') return null
+    const view = createHash('sha256').update(`${name} ${viewArguments}`).digest('base64')
+    return { entity: `${this.#policy.type}/${id}`, view, bytes: FEED_BYTES_PER_CHARACTER * viewArguments.length }
+  }
+
   async #isAuthorized(action: Action): Promise<boolean> {
     const { authenticate, authorize } = this.#policy
     const { id, operation } = action
@@ -144,9 +178,14 @@ export class Access {
     if (isForeign && operation === 'start') return false
     // Without `authenticate`, callers are users of the cluster, whose permissions cover all runs of a workflow.
     if (authorize === undefined) return !isForeign || authenticate === undefined
-    const verdict = await this.#callHook('authorize', async () => {
+    const verdict = await callAccessHook(this.shared, 'authorize', async () => {
       const hasChanged = watchForChanges(action.input)
-      const result = await authorize({ ...action, caller: this.caller, isOwner })
+      const result = await authorize({
+        ...action,
+        caller: this.caller,
+        address: this.#exchange.ticket.address,
+        isOwner,
+      })
       if (hasChanged()) throw new HoldfastError('COMMAND_FAILED', CHANGED_INPUT)
       return result
     })
@@ -155,28 +194,16 @@ export class Access {
 
   async #authenticate(): Promise<string | null> {
     const { authenticate } = this.#policy
-    const { request, native } = this.#exchange.transport
     if (authenticate === undefined) {
       const user = this.#principal?.user ?? ANONYMOUS
       return user === ANONYMOUS || user === ANYBODY.user ? null : user
     }
-    const result = (await this.#callHook('authenticate', () => authenticate(request, native as never))) ?? null
+    const result = (await this.#exchange.login.check(authenticate)) ?? null
     if (result === null) return null
     const { caller, expiresAt } =
       typeof result === 'object' ? result : { caller: result, expiresAt: Number.POSITIVE_INFINITY }
     expectCaller(caller)
     this.#expiresAtMs = Number(expiresAt)
     return caller
-  }
-
-  async #callHook<T>(name: string, hook: () => T | Promise<T>): Promise<T> {
-    try {
-      return await callHook(this.#exchange.shared, `the ${name} hook`, hook)
-    } catch (error) {
-      if (error instanceof RejectedError)
-        throw new HoldfastError(error.code === 'UNAUTHENTICATED' ? error.code : 'PERMISSION_DENIED', error.code)
-      this.#exchange.shared.logError(error)
-      throw new HoldfastError('UNAVAILABLE', "the caller's access could not be checked; see the server's log")
-    }
   }
 }

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { getMimeType, mimes } from 'hono/utils/mime'
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { Exchange } from './exchange.js'
+import { hasNeedlessEscape } from './request.js'
 import { type ByteRange, type Digest, digestOf, type StaticContent, sendStatic } from './static-content.js'
 
 const TYPES = { ...mimes, md: 'text/markdown; charset=utf-8', m4a: 'audio/mp4', ogg: 'audio/ogg', wav: 'audio/wav' }
@@ -56,7 +57,7 @@ export class Assets {
     try {
       const name = decodeURIComponent(encodedPath)
       // A proxy or middleware that guards a subfolder might not recognize another spelling of its path.
-      if (!isPublic(name) || /\/\/|%2f/i.test(encodedPath)) return null
+      if (!isPublic(name) || /\/\/|%2f/i.test(encodedPath) || hasNeedlessEscape(encodedPath)) return null
       const path = realpathSync.native(join(this.#folder, name))
       // A link must not lead out of the folder, or to a hidden file.
       if (!isPublic(relative(realpathSync.native(this.#folder), path))) return null

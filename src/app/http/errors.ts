@@ -18,7 +18,7 @@ export async function notFound(): Promise<never> {
   const routes = `POST /TYPE/ID/COMMAND, GET /TYPE/ID/VIEW, ${runs}`
   throw new HoldfastError(
     'NOT_FOUND',
-    `there is no such route with this method; only what the expose option lists is served, at routes such as ${routes}`,
+    `there is no such route; only what the expose option lists is served, at routes such as ${routes}`,
   )
 }
 

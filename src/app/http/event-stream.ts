@@ -41,16 +41,17 @@ export function sendStream(exchange: Exchange, stream: ViewStream): Promise<void
 export async function sendEvents(exchange: Exchange, stream: EventStream): Promise<void> {
   const { clock, limits, streamMsMax } = exchange.shared
   let denial: unknown
-  await begin(exchange)
+  exchange.ticket.admitConnection()
+  const endStream = stream.access.admitStream(stream.action, (error) => {
+    denial ??= error
+    exchange.interrupt()
+  })
   const timerCancels = [
     every(clock, limits.keepAliveMs, () => void exchange.send('write', ':\n\n')),
     clock.setTimer(streamMsMax, () => exchange.interrupt()),
-    stream.access.keepRenewing(stream.action, (error) => {
-      denial ??= error
-      exchange.interrupt()
-    }),
   ]
   try {
+    await begin(exchange)
     for await (const text of stream.texts) {
       await stream.access.expectValid()
       if (exchange.signal.aborted) break
@@ -58,6 +59,7 @@ export async function sendEvents(exchange: Exchange, stream: EventStream): Promi
       if (text !== '') await exchange.send('write', text)
     }
   } finally {
+    endStream()
     for (const cancel of timerCancels) cancel()
   }
   if (denial !== undefined) throw denial

@@ -1,28 +1,21 @@
 import { onAbort } from '../../common/base/abort.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { HookDeps } from './hooks.js'
+import type { Admission } from './admission/admission.js'
+import type { TrustedProxies } from './admission/client-address.js'
+import type { Ticket } from './admission/ticket.js'
+import type { AccessHookDeps } from './hooks.js'
+import { Login } from './login.js'
 import type { ResponseHeaders, Transport } from './transport.js'
 
-/** An upload that has taken less time than this is not dropped to make room for other requests. */
-const SLOW_UPLOAD_MS = 1_000
 /** A long body is written in parts of this size, so that `stallMs` limits each part and not the whole. */
 const WRITE_BYTES_MAX = 64 * 1024
 
-/** A request body that is still arriving, or the buffers of a socket. */
-export interface Upload {
-  readonly startedMs: number
-  bytes: number
-  /** Fails the request, and frees its bytes. */
-  drop(error: unknown): void
-}
-
-/** State shared by all requests of one service, including their total memory use. */
-export interface ServiceState extends HookDeps {
+/** State shared by all requests of one service. */
+export interface ServiceState extends AccessHookDeps {
   readonly streamMsMax: number
-  heldBytes: number
-  readonly uploads: Set<Upload>
+  readonly admission: Admission
+  readonly proxies: TrustedProxies
   newRunId(): string
-  logError(error: unknown): void
   nowMs(): number
 }
 
@@ -33,6 +26,8 @@ export interface ServiceState extends HookDeps {
 export class Exchange {
   readonly shared: ServiceState
   readonly transport: Transport
+  readonly ticket: Ticket
+  readonly login: Login
   /** The headers of the response. */
   readonly headers: Record<string, string> = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
   /** Null until the response has been started. */
@@ -42,14 +37,16 @@ export class Exchange {
   readonly #interrupted = new AbortController()
   /** Resolves each write in progress. */
   readonly #writes = new Set<() => void>()
-  #heldBytes = 0
   #isClosed = false
-  #upload: Upload | null = null
+  /** Set while the body is arriving. */
+  #failUpload: ((error: unknown) => void) | null = null
 
   constructor(shared: ServiceState, transport: Transport) {
     this.shared = shared
     this.transport = transport
-    this.trackMemory(shared.limits.requestBytes)
+    const address = shared.proxies.clientAddress(transport.hops)
+    this.ticket = shared.admission.issue(address, (error) => this.#onEvicted(error))
+    this.login = new Login(shared, transport, address)
     void transport.closed.then(() => {
       this.#isClosed = true
       this.interrupt()
@@ -59,6 +56,11 @@ export class Exchange {
 
   get request(): Request {
     return this.transport.request
+  }
+
+  get viewArguments(): string {
+    const { url } = this.request
+    return url.includes('?') ? (new URL(url).searchParams.get('args') ?? '') : ''
   }
 
   /** Aborted when the client disconnects or the service closes. */
@@ -72,18 +74,13 @@ export class Exchange {
 
   /** Prepares for shutdown. Streams and waits end at once, but a body that is still arriving is read and served. */
   drain(): void {
-    if (this.#upload === null) this.interrupt()
+    if (this.#failUpload === null) this.interrupt()
     else this.headers.Connection = 'close'
   }
 
-  /** Counts `bytes` toward the service's memory limit until `release`. A negative number gives memory back earlier. */
+  /** Counts `bytes` toward the memory limits until the response has ended. A negative number gives memory back earlier. */
   trackMemory(bytes: number): void {
-    this.#heldBytes += bytes
-    this.shared.heldBytes += bytes
-  }
-
-  release(): void {
-    this.trackMemory(-this.#heldBytes)
+    this.ticket.trackMemory(bytes)
   }
 
   /**
@@ -93,7 +90,14 @@ export class Exchange {
    */
   admit(): void {
     if (this.signal.aborted) throw stoppingError()
-    if (!makeRoom(this.shared, this.#upload)) throw overloadedError()
+    this.ticket.admitWork()
+  }
+
+  /** Like `admit`, for the request itself, which counts toward its client's rate. */
+  admitCall(): void {
+    if (this.signal.aborted) throw stoppingError()
+    this.ticket.admitCall()
+    this.trackMemory(this.ticket.admitInput(this.viewArguments))
   }
 
   /** Waits for `work`, but throws `UNAVAILABLE` as soon as the exchange is interrupted. */
@@ -106,51 +110,49 @@ export class Exchange {
 
   /** Reads the body within the size and memory limits. */
   readBody(): Promise<Buffer> {
-    const { clock, uploads, limits } = this.shared
-    const { bodyBytesMax } = limits
+    const { bodyBytesMax } = this.shared.limits
     const chunks: Uint8Array[] = []
+    let bytes = 0
     const body = new Promise<Buffer>((resolve, reject) => {
-      const upload: Upload = {
-        startedMs: clock.monotonicMs(),
-        bytes: 0,
-        drop: (error) => {
-          this.#endUpload()
-          this.trackMemory(-upload.bytes)
-          chunks.length = 0
-          reject(error)
-        },
+      const fail = (error: unknown) => {
+        this.#failUpload = null
+        this.trackMemory(-bytes)
+        chunks.length = 0
+        reject(error)
       }
-      this.#upload = upload
-      uploads.add(upload)
+      this.#failUpload = fail
       const onChunk = (chunk: Uint8Array) => {
-        if (this.#upload === null) return false
+        if (this.#failUpload === null) return false
         try {
-          if (upload.bytes + chunk.length > bodyBytesMax)
+          if (bytes + chunk.length > bodyBytesMax)
             throw new HoldfastError('TOO_LARGE', `the request body exceeds the limit of ${bodyBytesMax} bytes`)
           this.admit()
           this.trackMemory(chunk.length)
-          upload.bytes += chunk.length
+          bytes += chunk.length
           chunks.push(chunk)
           return true
         } catch (error) {
-          upload.drop(error)
+          fail(error)
           return false
         }
       }
       this.transport.readBody(onChunk).then(() => resolve(Buffer.concat(chunks)), reject)
     })
-    return this.unlessInterrupted(body).finally(() => this.#endUpload())
+    return this.unlessInterrupted(body).finally(() => {
+      this.#failUpload = null
+    })
   }
 
-  #endUpload(): void {
-    if (this.#upload !== null) this.shared.uploads.delete(this.#upload)
-    this.#upload = null
+  /** Only a request that has not started its work can be told that it has changed nothing. */
+  #onEvicted(error: HoldfastError): void {
+    if (this.#failUpload === null) this.transport.destroy()
+    else this.#failUpload(error)
   }
 
   writeHead(status: number, headers: ResponseHeaders = {}): void {
     this.status = status
     if (this.signal.aborted) this.headers.Connection = 'close'
-    if (status === 503) this.headers['Retry-After'] = '1'
+    if (status === 429 || status === 503) this.headers['Retry-After'] = '1'
     // The user's own responses have their names in lower case.
     const defaults = Object.entries(this.headers).filter(([name]) => !(name.toLowerCase() in headers))
     const time = String(this.shared.nowMs())
@@ -205,27 +207,6 @@ export class Exchange {
       this.transport.send(method, text, done)
     })
   }
-}
-
-/**
- * Drops the largest slow uploads until the service is within its memory limit, and returns whether it is. Otherwise a few
- * clients could hold all memory by trickling the ends of large bodies. A quota per address would not help, because behind
- * a proxy all clients have the same one.
- */
-export function makeRoom(shared: ServiceState, own: Upload | null): boolean {
-  const isFull = () => shared.heldBytes > shared.limits.heldBytesMax
-  if (!isFull()) return true
-  const slowBeforeMs = shared.clock.monotonicMs() - SLOW_UPLOAD_MS
-  const slow = [...shared.uploads].filter(({ startedMs, bytes }) => startedMs <= slowBeforeMs && bytes > 0)
-  for (const upload of slow.sort((a, b) => b.bytes - a.bytes)) {
-    if (upload === own || !isFull()) break
-    upload.drop(overloadedError())
-  }
-  return !isFull()
-}
-
-export function overloadedError(): HoldfastError {
-  return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
 }
 
 function stoppingError(): HoldfastError {

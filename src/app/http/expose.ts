@@ -52,6 +52,8 @@ export const RUN_PERMISSIONS = {
 export interface HttpAccess {
   /** The name that `authenticate` returned, or null for an anonymous client. */
   readonly caller: string | null
+  /** The client's IP address, after any `trustedProxies`. It is null if your own server does not tell it. */
+  readonly address: string | null
   /** The id of the entity or run. It is empty for `list`. */
   readonly id: string
   /** Whether `id` is that of a run which this caller starts, or has started, with `POST`. False if it is anonymous. */

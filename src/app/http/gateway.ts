@@ -6,7 +6,7 @@ import { type HostPort, isLoopback, parseAddress } from '../../common/process/ad
 import type { TlsAcceptor } from '../../common/security/acceptor.js'
 import { withTls } from '../../common/security/http.js'
 import { Access } from './access.js'
-import { notFound } from './errors.js'
+import { GatewayConnections } from './admission/connections.js'
 import type { Exchange } from './exchange.js'
 import { serveFetch } from './fetch-route.js'
 import { nodeRequestLine } from './handler.js'
@@ -17,8 +17,11 @@ import { OriginPolicy } from './origins.js'
 import { rejectUnknownHost } from './request.js'
 import { createLimitedServer, listenOn } from './server.js'
 import { type HttpDeps, HttpService } from './service.js'
+import { setRequestHeader } from './socket/handshake-headers.js'
 import type { SocketUpgrades } from './socket/upgrades.js'
-import { NodeTransport } from './transport.js'
+import { hopsOf, NodeTransport } from './transport.js'
+
+const FORWARDING_HEADERS = ['x-forwarded-for', 'x-real-ip', 'forwarded']
 
 /** Returns the address to listen on, or null if no gateway is configured. */
 export function gatewayAddress(options: HttpOptions, hasTls = false): HostPort | null {
@@ -36,6 +39,8 @@ export function gatewayAddress(options: HttpOptions, hasTls = false): HostPort |
 
 interface GatewayDeps extends HttpDeps {
   readonly db: Holdfast
+  /** The secret with which runners vouch for the addresses of their clients. Only a deployed app has one. */
+  readonly proxyKey?: string | undefined
 }
 
 /** The HTTP gateway: runs the HTTP service on a server of its own, with the cluster's TLS and permissions. */
@@ -45,6 +50,7 @@ export class HttpGateway {
   readonly #service: HttpService
   readonly #origins: OriginPolicy
   readonly #server: Server
+  readonly #connections: GatewayConnections
   readonly #tlsAcceptor: TlsAcceptor | null
 
   constructor(deps: GatewayDeps, options: HttpOptions) {
@@ -57,7 +63,11 @@ export class HttpGateway {
     this.sockets.precheck = (request) => rejectUnknownHost(request, options.publicOrigins ?? [])
     // This comes first, because it needs the server's own connection listener, which `withTls` replaces.
     this.sockets.attach(this.#server)
+    // A connection passes the next three steps in reverse order.
+    this.#connections = new GatewayConnections({ ...deps, ...this.#service.shared })
+    this.#connections.restoreAddresses(this.#server)
     this.#tlsAcceptor = withTls(this.#server, deps.guard?.tls)
+    this.#connections.admitTo(this.#server)
   }
 
   get server(): Server {
@@ -78,6 +88,7 @@ export class HttpGateway {
   /** Stops listening, ends event streams and sockets, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#server.close()
+    this.#connections.close()
     this.#tlsAcceptor?.close()
     await this.#service.close()
     this.#server.closeAllConnections()
@@ -89,20 +100,23 @@ export class HttpGateway {
     response.once('close', () => {
       if (!this.#server.listening) this.#server.closeIdleConnections()
     })
+    this.#correctForwardingHeaders(request)
     return this.#service.serve(new NodeTransport(request, response), async (exchange) => {
       rejectUnknownHost(request, publicOrigins)
-      const respond = this.#service.match(nodeRequestLine(request))
+      const line = nodeRequestLine(request)
+      const respond = this.#service.match(line)
       if (respond !== null) return respond(exchange)
       // A cache must not give another site a response that was made without CORS headers.
       if (cors !== undefined) exchange.headers.Vary = 'Origin'
       if (request.headers.origin !== undefined) this.#origins.admitToOwnRoute(exchange.request, exchange.headers)
       const isPreflight = request.method === 'OPTIONS' && 'access-control-request-method' in request.headers
       if (isPreflight) return exchange.sendNoContent()
-      exchange.admit()
+      exchange.admitCall()
+      if (fetch === undefined) return this.#service.fallback(line)(exchange)
       if (typeof fetch === 'function') return serveFetch(exchange, fetch, this.#fetchContext(exchange))
       for (const [name, value] of Object.entries(exchange.headers)) response.setHeader(name, value)
       response.setHeader('Holdfast-Time', exchange.shared.nowMs())
-      const handler = fetch?.['~nodeHandler'] ?? notFound
+      const handler = fetch['~nodeHandler']
       const handled = callWithoutTimeout(exchange.shared, 'the node:http handler', () => handler(request, response))
       // A handler that never returns must not keep its request in the memory budget after the client has left.
       await Promise.race([handled, exchange.transport.closed])
@@ -110,10 +124,18 @@ export class HttpGateway {
     })
   }
 
+  /** Libraries read a client's address from these headers, so a forged one must not reach the app's code. */
+  #correctForwardingHeaders(request: IncomingMessage): void {
+    const present = FORWARDING_HEADERS.filter((name) => name in request.headers)
+    if (present.length === 0) return
+    const address = this.#service.shared.proxies.clientAddress(hopsOf(request))
+    for (const name of present) setRequestHeader(request, name, name === 'forwarded' ? null : address)
+  }
+
   #fetchContext(exchange: Exchange): FetchContext {
     const { app, db, guard } = this.#deps
     const { authenticate } = this.#options
     const access = new Access(exchange, { guard, authenticate, type: '*', permission: 'call' })
-    return { app, db, authenticate: () => access.identify() }
+    return { app, db, address: exchange.ticket.address, authenticate: () => access.identify() }
   }
 }

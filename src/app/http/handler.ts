@@ -2,11 +2,20 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Server } from 'node:net'
 import { invalidArgument } from '../../common/base/arguments.js'
+import { definitionOf } from '../model/entity/definition.js'
 import { CLIENT_PATH } from './client-route.js'
-import { notFound } from './errors.js'
 import type { HttpService, RequestLine } from './service.js'
 import { SOCKET_PATH } from './socket/upgrades.js'
 import { FetchTransport, type NodeRequest, NodeTransport } from './transport.js'
+
+/** The options of {@link HttpHandler.attach}. */
+export interface AttachOptions {
+  /**
+   * The entity types and workflows that sockets may use. A socket's requests have no URL, so middleware on a path such as
+   * `/api/payroll` never sees them. List only what `authenticate` and `authorize` protect by themselves.
+   */
+  readonly bypassRouteMiddleware: readonly { readonly type: string }[]
+}
 
 /** Serves the exposed parts of an app inside your own server. All other requests are left to that server. */
 export interface HttpHandler {
@@ -29,9 +38,9 @@ export interface HttpHandler {
    * your middleware like any request. The server's other WebSockets keep working.
    *
    * @param server - The result of Express's `listen` or of Hono's `serve`, or the property `server` of Fastify.
-   * @throws HoldfastError `INVALID_ARGUMENT` unless it is a server of Node.
+   * @throws HoldfastError `INVALID_ARGUMENT` unless it is a server of Node, and all that is listed is exposed.
    */
-  attach(server: Server): void
+  attach(server: Server, options: AttachOptions): void
   /** Returns the OpenAPI 3.1 description of the routes. */
   openapi(): object
   /** Ends all streams and sockets, and waits up to 10 s for requests in flight. Later ones get 503. `app.close()` calls this. */
@@ -61,15 +70,17 @@ interface FastifyInstance {
 export function createHandler(service: HttpService): HttpHandler {
   const fetch: HttpHandler['fetch'] = (request, native) => {
     const transport = new FetchTransport(request, native)
-    void service.serve(transport, service.match(fetchRequestLine(request)) ?? notFound)
+    const line = fetchRequestLine(request)
+    void service.serve(transport, service.match(line) ?? service.fallback(line))
     return transport.response
   }
   return {
     fetch,
     node(request, response, next) {
-      const respond = service.match(nodeRequestLine(request))
+      const line = nodeRequestLine(request)
+      const respond = service.match(line)
       if (respond === null && next !== undefined) next()
-      else void service.serve(new NodeTransport(request, response), respond ?? notFound)
+      else void service.serve(new NodeTransport(request, response), respond ?? service.fallback(line))
     },
     fastify: async (instance) => registerWithFastify(service, instance as FastifyInstance),
     async hono(context, next) {
@@ -80,14 +91,23 @@ export function createHandler(service: HttpService): HttpHandler {
       const { url, method, headers, signal } = raw
       return fetch(new Request(url, { method, headers, signal, body: await context.req.text() }), context)
     },
-    attach(server) {
+    attach(server, options) {
       if (!(server instanceof Server))
         throw invalidArgument('the server', server, 'an http.Server, such as the result of listen() or fastify.server')
+      service.restrictSockets(socketTypesOf(options))
       service.upgrades.attach(server)
     },
     openapi: () => service.openapi(),
     close: () => service.close(),
   }
+}
+
+function socketTypesOf(options: AttachOptions | undefined): string[] {
+  const listed = options?.bypassRouteMiddleware
+  if (Array.isArray(listed)) return listed.map((each) => definitionOf(each, 'an item of bypassRouteMiddleware').type)
+  const expected =
+    'the entity types and workflows that sockets may use, although middleware on their routes does not run'
+  throw invalidArgument('the option bypassRouteMiddleware of attach', listed, expected)
 }
 
 /** Registers real routes, and a wildcard only for assets, so that the server's hooks run and its own routes are unaffected. */
@@ -96,18 +116,16 @@ function registerWithFastify(service: HttpService, fastify: FastifyInstance): vo
   fastify.removeAllContentTypeParsers()
   fastify.addContentTypeParser('*', async () => {})
   fastify.addHook('preClose', () => service.close())
-  const routes = service.routes.map(({ method, path }) => ({ method, url: service.basePath + path }))
+  const urls = new Set(service.routes.map(({ path }) => service.basePath + path))
   for (const url of [service.basePath + SOCKET_PATH, service.basePath + CLIENT_PATH]) {
     // As in other frameworks, the first of several handlers at one path serves these.
-    if (!fastify.hasRoute({ method: 'GET', url: fastify.prefix.replace(/\/$/, '') + url }))
-      routes.push({ method: 'GET', url })
+    if (!fastify.hasRoute({ method: 'GET', url: fastify.prefix.replace(/\/$/, '') + url })) urls.add(url)
   }
-  if (service.assets !== null) routes.push({ method: 'GET', url: '/*' })
-  for (const url of new Set(routes.map((route) => route.url))) {
-    const methods = routes.filter((route) => route.url === url).map(({ method }) => method)
+  if (service.assets !== null) urls.add('/*')
+  for (const url of urls) {
     fastify.route({
-      // Fastify's CORS plugin has a wildcard route for OPTIONS.
-      method: url === '/*' ? methods : ['OPTIONS', ...methods],
+      // Fastify's CORS plugin has a wildcard route for OPTIONS. The service answers a wrong method with 405.
+      method: url === '/*' ? ['GET'] : ['OPTIONS', 'GET', 'POST', 'PUT', 'PATCH', 'DELETE'],
       url,
       handler(request, reply) {
         const respond = service.match({ ...nodeRequestLine(request.raw), mountPath: fastify.prefix.replace(/\/$/, '') })

@@ -1,6 +1,7 @@
 import { HoldfastError } from '../../common/base/errors.js'
 import { protectBuiltIns } from '../model/entity/isolation/built-ins.js'
 import { expectUnshared } from '../model/entity/isolation/shared-objects.js'
+import { RejectedError } from '../model/entity/outcome.js'
 import { callHandler, logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { AppPorts, HandlerScope } from '../runtime/base/ports.js'
 import type { GatewayLimits } from './limits.js'
@@ -22,6 +23,22 @@ export function callHook<T>(deps: HookDeps, description: string, hook: () => T |
     })
     void callWithoutTimeout(deps, description, hook).then(resolve, reject).finally(cancel)
   })
+}
+
+export interface AccessHookDeps extends HookDeps {
+  logError(error: unknown): void
+}
+
+/** Like `callHook`, for `authenticate` and `authorize`. It turns their errors into those that a client may see. */
+export async function callAccessHook<T>(deps: AccessHookDeps, name: string, hook: () => T | Promise<T>): Promise<T> {
+  try {
+    return await callHook(deps, `the ${name} hook`, hook)
+  } catch (error) {
+    if (error instanceof RejectedError)
+      throw new HoldfastError(error.code === 'UNAUTHENTICATED' ? error.code : 'PERMISSION_DENIED', error.code)
+    deps.logError(error)
+    throw new HoldfastError('UNAVAILABLE', "the caller's access could not be checked; see the server's log")
+  }
 }
 
 /** Like `callHook`, for code that may take as long as its client waits. */

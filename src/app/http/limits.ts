@@ -1,11 +1,16 @@
 const KiB = 1024
 const MiB = 1024 * KiB
 
+/** The limits of a whole server and of a single request. Those of each client are in admission/client-limits.ts. */
 export const gatewayLimits = {
   /** Large enough for the largest arguments of a call, encoded in base64. */
   bodyBytesMax: 2 * MiB,
+  /** The JSON text of a view's arguments. They have to fit into a URL, and a watch keeps them in memory. */
+  viewArgumentsLengthMax: 8 * KiB,
   /** Connections beyond this number are closed immediately. */
   connectionsMax: 12_000,
+  /** The sockets and event streams of all clients. The other connections are for ordinary requests. */
+  streamsMax: 11_000,
   /**
    * The total memory of open requests: bodies, unsent responses, the last value of each patch stream, and
    * `requestBytes` of overhead each.
@@ -24,20 +29,15 @@ export const gatewayLimits = {
   keepAliveMs: 15_000,
   /** How often the caller of an open stream is authenticated and authorized again. */
   reauthenticateMs: 5_000,
-  /** The open requests and watches of one socket. */
-  socketRequestsMax: 256,
-  /** Above this much memory, a socket's requests get `OVERLOADED`. At twice as much, it is closed. */
-  socketBytesMax: 16 * MiB,
   /** Reading from a socket pauses above this rate. An empty frame counts as a message, and so does every 4 KiB. */
   socketMessagesPerSecondMax: 1_000,
   /** A socket without requests or watches is closed after this time, so that it does not keep a deployed app awake. */
   socketIdleMs: 30_000,
-  /** The sockets of all anonymous callers together. The rest of `connectionsMax` is for named callers and requests. */
-  anonymousSocketsMax: 8_000,
-  /** The sockets of one named caller. */
-  callerSocketsMax: 32,
-  /** The distinct views and arguments with which one caller watches one entity. */
-  callerFeedsMax: 16,
 }
 
 export type GatewayLimits = Readonly<typeof gatewayLimits>
+
+/** The limits of a deployed host, which is killed if it uses more than `memoryMb`. */
+export function gatewayLimitsFor(memoryMb: number): GatewayLimits {
+  return { ...gatewayLimits, heldBytesMax: Math.min(gatewayLimits.heldBytesMax, (memoryMb * MiB) / 4) }
+}

@@ -2,6 +2,7 @@ import type { Holdfast } from '../../client/types.js'
 import type { ExpectedType } from '../../common/base/arguments.js'
 import type { Duration } from '../../common/base/duration.js'
 import type { App } from '../model/app-types.js'
+import type { ClientLimits } from './admission/client-limits.js'
 import type { Exposure } from './expose.js'
 import type { WrappedNodeHandler } from './node-handler.js'
 
@@ -10,6 +11,15 @@ import type { WrappedNodeHandler } from './node-handler.js'
  * `expiresAt`, in milliseconds since the Unix epoch, the caller's streams end at that time.
  */
 export type Authentication = string | null | { readonly caller: string; readonly expiresAt: number | Date }
+
+/** Where a request comes from. */
+export interface ClientInfo {
+  /**
+   * The client's IP address, after any `trustedProxies`. It is null only in your own server, if that does not tell it, as
+   * in `api.fetch(request)` without a second argument.
+   */
+  readonly address: string | null
+}
 
 /** Lets the pages of other sites use the API. */
 export interface CorsOptions {
@@ -20,6 +30,13 @@ export interface CorsOptions {
    * @defaultValue false
    */
   readonly credentials?: boolean | undefined
+  /**
+   * Whether those pages may open sockets although `credentials` is false. A browser sends its cookies with every
+   * handshake. Holdfast hides them from your code, but a login proxy in front of it would accept them, so set this only if
+   * no proxy decides who may use the app.
+   * @defaultValue false
+   */
+  readonly sockets?: boolean | undefined
 }
 
 /** The options of `app.httpHandler`. */
@@ -42,12 +59,25 @@ export interface HttpHandlerOptions {
    * `native` is the request object of Node, Express or Fastify, or the context of Hono. Declare its type to use it.
    * @defaultValue the authenticated cluster user at a gateway with TLS, and otherwise null
    */
-  readonly authenticate?: ((request: Request, native: never) => Authentication | Promise<Authentication>) | undefined
+  readonly authenticate?:
+    | ((request: Request, native: never, client: ClientInfo) => Authentication | Promise<Authentication>)
+    | undefined
   /**
    * The origins at which browsers reach this server through a reverse proxy, such as `'https://shop.example.com'`.
    * @defaultValue only the origin that the Host header names
    */
   readonly publicOrigins?: readonly string[] | undefined
+  /**
+   * The addresses or subnets of your reverse proxies, such as `['127.0.0.1', '10.0.0.0/8']`. Each must append its client's
+   * address to `X-Forwarded-For`. A runner's port need not be listed.
+   * @defaultValue `X-Forwarded-For` is ignored
+   */
+  readonly trustedProxies?: readonly string[] | undefined
+  /**
+   * What each caller and each address may use, such as `{ perCaller: { callsPerSecond: 20 } }`.
+   * @defaultValue limits that suit the open internet, and an office behind one address
+   */
+  readonly clientLimits?: ClientLimits | undefined
   /**
    * The other sites whose pages may use the API, the assets, and a gateway's `fetch`.
    * @defaultValue requests from other sites get 403
@@ -73,7 +103,7 @@ export interface HttpHandlerOptions {
 }
 
 /** The second argument of the `fetch` option. */
-export interface FetchContext {
+export interface FetchContext extends ClientInfo {
   /** Calls entities and starts runs. Such calls have no `ctx.caller`, unless you use a handle's `as`. */
   readonly app: App
   /** The app's client of the store. */
@@ -118,6 +148,8 @@ export const HANDLER_OPTION_TYPES = {
   basePath: 'a string or undefined',
   authenticate: 'a function or undefined',
   publicOrigins: 'an array of strings or undefined',
+  trustedProxies: 'an array of strings or undefined',
+  clientLimits: 'an object or undefined',
   cors: 'an object or undefined',
   maxStreamDuration: 'a duration or undefined',
   openapi: 'true or false or undefined',

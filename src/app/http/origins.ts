@@ -12,7 +12,11 @@ export class OriginPolicy {
   readonly #cors: CorsOptions
 
   constructor({ publicOrigins = [], cors = { origins: [] } }: HttpHandlerOptions) {
-    expectOptions(cors, { origins: 'an array of strings', credentials: 'true or false or undefined' })
+    expectOptions(cors, {
+      origins: 'an array of strings',
+      credentials: 'true or false or undefined',
+      sockets: 'true or false or undefined',
+    })
     if (cors.credentials && cors.origins.includes('*'))
       throw invalidArgument('cors.origins', cors.origins, 'a list of sites, because credentials is true')
     for (const origin of [...publicOrigins, ...cors.origins.filter((each) => each !== '*')]) {
@@ -50,7 +54,10 @@ export class OriginPolicy {
     this.admit(request, {})
     const origin = request.headers.get('origin')
     const isOwn = origin === null || isSameOrigin(request) || this.#isOwn(origin, request.url)
-    return { allowsCredentials: isOwn || this.#cors.credentials === true }
+    const allowsCredentials = isOwn || this.#cors.credentials === true
+    if (allowsCredentials || this.#cors.sockets) return { allowsCredentials }
+    const problem = `a socket from ${formatArgument(origin)} would pass a login proxy with the visitor's cookies`
+    throw new HoldfastError('PERMISSION_DENIED', `${problem}; if there is no such proxy, set cors.sockets`)
   }
 
   #isOwn(origin: string, url: string): boolean {

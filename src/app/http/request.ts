@@ -43,6 +43,12 @@ export function rejectCrossOrigin(request: IncomingMessage): void {
 export function decodeId(segment: string, url: string): string {
   if (/[\\#]|^(\.|%2e){1,2}$/i.test(segment))
     throw invalidArgument('the id', segment, 'a result of encodeURIComponent other than "." and ".."')
+  if (hasNeedlessEscape(segment))
+    throw invalidArgument(
+      'the id',
+      segment,
+      'a result of encodeURIComponent, which leaves letters and digits as they are',
+    )
   try {
     // URLSearchParams would silently accept a malformed query.
     decodeURIComponent(url)
@@ -50,6 +56,12 @@ export function decodeId(segment: string, url: string): string {
   } catch {
     throw invalidArgument('the URL', url, 'valid percent-encoding, as produced by encodeURIComponent')
   }
+}
+
+/** Middleware that guards `/admin` does not recognize `/%61dmin`, and no ordinary client spells it that way. */
+export function hasNeedlessEscape(path: string): boolean {
+  const escapes = path.match(/%[2-7][\da-f]/gi) ?? []
+  return escapes.some((escaped) => /[\w.-]/.test(decodeURIComponent(escaped)))
 }
 
 /** Parses JSON. Empty text means undefined. `what` names the text in error messages. */

@@ -2,7 +2,7 @@ import { TrieRouter } from 'hono/router/trie-router'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { durationMs } from '../../common/base/duration.js'
 import { HoldfastError } from '../../common/base/errors.js'
-import type { Random } from '../../common/base/ports.js'
+import { type Random, silentLogger } from '../../common/base/ports.js'
 import { CHALLENGE } from '../../common/security/http.js'
 import type { App } from '../model/app-types.js'
 import { definitionOf } from '../model/entity/definition.js'
@@ -11,15 +11,18 @@ import { workflowOf } from '../model/workflow/definition.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Tracer } from '../runtime/base/tracing.js'
 import { Access } from './access.js'
+import { Admission } from './admission/admission.js'
+import { TrustedProxies } from './admission/client-address.js'
 import { Assets } from './assets.js'
 import { CLIENT_PATH, sendClient } from './client-route.js'
 import { entityRoutes } from './entity-routes.js'
-import { toErrorResponse, toKnownError } from './errors.js'
+import { HttpError, notFound, toErrorResponse, toKnownError } from './errors.js'
 import { failStream } from './event-stream.js'
 import { Exchange, type ServiceState } from './exchange.js'
 import type { Exposure } from './expose.js'
 import type { GatewayGuard } from './guard.js'
 import type { HookDeps } from './hooks.js'
+import { gatewayLimits } from './limits.js'
 import { describeRoutes } from './openapi.js'
 import type { HttpHandlerOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
@@ -55,6 +58,8 @@ export interface RequestLine {
   readonly mountPath: string
 }
 
+const ROUTE_METHODS = ['GET', 'HEAD', 'POST', 'PUT']
+
 type Responder = (exchange: Exchange) => Promise<void>
 
 /**
@@ -66,10 +71,10 @@ export class HttpService {
   readonly basePath: string
   readonly assets: Assets | null
   readonly upgrades: SocketUpgrades
+  readonly shared: ServiceState
   readonly #deps: HttpDeps
   readonly #options: HttpHandlerOptions
   readonly #origins: OriginPolicy
-  readonly #shared: ServiceState
   readonly #sockets: SocketServer
   readonly #router = new TrieRouter<Route>()
   readonly #exchanges = new Set<Exchange>()
@@ -83,14 +88,14 @@ export class HttpService {
     this.#deps = deps
     this.#options = options
     this.#origins = new OriginPolicy(options)
-    this.#shared = {
+    this.shared = {
       clock: deps.clock,
       limits: deps.limits,
       logger: deps.logger,
       userCode: deps.userCode,
       streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
-      heldBytes: 0,
-      uploads: new Set(),
+      admission: new Admission(deps, options.clientLimits),
+      proxies: new TrustedProxies(options.trustedProxies ?? [], deps.logger),
       newRunId: deps.newRunId,
       nowMs: () => deps.app.nowMs(),
       logError: (error) => deps.logger.log('error', `an HTTP request failed: ${messageOf(error)}`, { error }),
@@ -102,9 +107,9 @@ export class HttpService {
         throw new HoldfastError('INVALID_ARGUMENT', `${route.method} ${route.path} is exposed twice; remove one`)
       this.#router.add(route.method, route.path, route)
     }
-    this.#sockets = new SocketServer({ ...deps, shared: this.#shared }, options)
+    this.#sockets = new SocketServer({ ...deps, shared: this.shared }, options)
     this.upgrades = new SocketUpgrades({
-      shared: this.#shared,
+      shared: this.shared,
       origins: this.#origins,
       basePath: this.basePath,
       metrics: deps.metrics,
@@ -121,7 +126,25 @@ export class HttpService {
 
   /** Returns what to pass to `serve`, or null if the request is for neither an exposed route nor a file. */
   match(line: RequestLine): Responder | null {
-    return this.#matchRoute(line) ?? this.#matchPublic(line)
+    return this.#matchRoute(line) ?? this.#matchPublic(line) ?? this.#matchOtherMethod(line)
+  }
+
+  /** Answers a request that `match` has declined, if the server has no routes of its own. */
+  fallback(line: RequestLine): Responder {
+    return this.#matchPublic({ ...line, method: 'GET' }) === null ? notFound : this.#refuseMethod(['GET', 'HEAD'])
+  }
+
+  #matchOtherMethod(line: RequestLine): Responder | null {
+    const allowed = ROUTE_METHODS.filter((method) => this.#matchRoute({ ...line, method }) !== null)
+    return allowed.length === 0 ? null : this.#refuseMethod(allowed)
+  }
+
+  #refuseMethod(allowed: readonly string[]): Responder {
+    return async ({ request, headers }) => {
+      this.#origins.admit(request, headers)
+      headers.Allow = allowed.join(', ')
+      throw new HttpError(405, 'INVALID_ARGUMENT', `this route does not take ${request.method}; use ${allowed[0]}`)
+    }
   }
 
   /** Matches what needs no login: files, and the socket, whose session authenticates its client. */
@@ -132,7 +155,7 @@ export class HttpService {
     return async (exchange) => {
       this.#origins.admit(exchange.request, exchange.headers)
       if (exchange.request.method === 'OPTIONS') return exchange.sendNoContent()
-      exchange.admit()
+      exchange.admitCall()
       await send(exchange)
     }
   }
@@ -156,7 +179,7 @@ export class HttpService {
       if (wantsStream(request)) exchange.stream = route.description.stream
       this.#origins.admit(request, exchange.headers)
       if (request.method === 'OPTIONS') return exchange.sendNoContent()
-      exchange.admit()
+      exchange.admitCall()
       const access = new Access(exchange, { ...route, guard, authenticate: this.#options.authenticate })
       const context = {
         app,
@@ -173,7 +196,7 @@ export class HttpService {
 
   /** Runs `respond`, turns its errors into responses, and counts memory until the response is written. Never rejects. */
   async serve(transport: Transport, respond: Responder): Promise<void> {
-    const exchange = new Exchange(this.#shared, transport)
+    const exchange = new Exchange(this.shared, transport)
     this.#exchanges.add(exchange)
     if (this.#isClosed) exchange.interrupt()
     try {
@@ -183,8 +206,13 @@ export class HttpService {
       transport.destroy()
     }
     await transport.closed
-    exchange.release()
+    exchange.ticket.close()
     this.#exchanges.delete(exchange)
+  }
+
+  /** Serves only these types to sockets. See `HttpHandler.attach`. */
+  restrictSockets(types: readonly string[]): void {
+    this.#sockets.restrictTo(types)
   }
 
   /** Serves a WebSocket that a transport has opened. The session authenticates its client. */
@@ -243,7 +271,7 @@ export class HttpService {
   }
 
   #sendError(exchange: Exchange, error: unknown): Promise<void> {
-    const problem = toErrorResponse(toKnownError(error, this.#shared.logError))
+    const problem = toErrorResponse(toKnownError(error, this.shared.logError))
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
     if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))
       return failStream(exchange, problem)
@@ -255,8 +283,8 @@ export class HttpService {
 
 /** Throws `INVALID_ARGUMENT` if a service would refuse these options. */
 export function checkHttpOptions(options: HttpHandlerOptions): void {
-  // A service uses its dependencies only to serve requests.
-  void new HttpService({} as HttpDeps, options)
+  // A service uses its other dependencies only to serve requests.
+  void new HttpService({ limits: gatewayLimits, logger: silentLogger } as HttpDeps, options)
 }
 
 function routesOf(exposure: Exposure, at: number): Route[] {

@@ -1,6 +1,7 @@
 /** The two ways in which a request can arrive: as Node's objects, or as a fetch `Request`. */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { invalidArgument } from '../../common/base/arguments.js'
+import type { Hops } from './admission/client-address.js'
 import { HttpError } from './errors.js'
 
 /** A list stands for a header that is repeated, such as Set-Cookie. */
@@ -12,6 +13,7 @@ export interface Transport {
   readonly request: Request
   /** The framework's own object for this request. */
   readonly native: unknown
+  readonly hops: Hops
   /** Resolves when the response has been written or the client has gone. */
   readonly closed: Promise<void>
   /** Passes on the chunks of the body until it ends, or `onChunk` returns false. */
@@ -50,6 +52,10 @@ export class NodeTransport implements Transport {
     })
   }
 
+  get hops(): Hops {
+    return hopsOf(this.#incoming)
+  }
+
   get request(): Request {
     this.#request ??= toRequest(this.#incoming)
     return this.#request
@@ -78,6 +84,10 @@ export class NodeTransport implements Transport {
   destroy(): void {
     this.#incoming.socket.destroy()
   }
+}
+
+export function hopsOf({ socket, headers }: IncomingMessage): Hops {
+  return { peer: socket.remoteAddress, forwardedFor: headers['x-forwarded-for']?.toString() }
 }
 
 export function toRequest({ method = 'GET', baseUrl = '', url, headers, socket }: NodeRequest): Request {
@@ -113,6 +123,14 @@ function refuseRounded(_key: string, value: unknown): unknown {
   )
 }
 
+/** The second argument of a fetch handler in `@hono/node-server`, Deno and Bun. Hono's context has it as `env`. */
+interface ServerBindings {
+  readonly env?: ServerBindings
+  readonly incoming?: IncomingMessage
+  readonly remoteAddr?: { readonly hostname?: string }
+  requestIP?(request: Request): { readonly address: string } | null
+}
+
 export class FetchTransport implements Transport {
   readonly request: Request
   readonly native: unknown
@@ -135,6 +153,16 @@ export class FetchTransport implements Transport {
     })
     if (request.signal.aborted) this.destroy()
     else request.signal.addEventListener('abort', () => this.destroy())
+  }
+
+  get hops(): Hops {
+    const native: ServerBindings = Object(this.native)
+    const bindings = native.env ?? native
+    const peer =
+      bindings.incoming?.socket.remoteAddress ??
+      bindings.remoteAddr?.hostname ??
+      bindings.requestIP?.(this.request)?.address
+    return { peer, forwardedFor: this.request.headers.get('x-forwarded-for') ?? undefined }
   }
 
   async readBody(onChunk: (chunk: Uint8Array) => boolean): Promise<void> {

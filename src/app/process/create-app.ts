@@ -19,7 +19,7 @@ import { NodeLogger } from '../../common/process/node-logger.js'
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
-import { gatewayLimits } from '../http/limits.js'
+import { gatewayLimits, gatewayLimitsFor } from '../http/limits.js'
 import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type HttpOptions } from '../http/options.js'
 import { HttpService } from '../http/service.js'
 import type { App, AppOptions } from '../model/app-types.js'
@@ -240,6 +240,7 @@ export async function startApp(
     readonly memoryMb: number
     readonly metrics: HostMetrics | undefined
     readonly advertisedHost: string
+    readonly proxyKey: string
   },
 ): Promise<StartedApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
@@ -309,7 +310,7 @@ export async function startApp(
     tracer,
     userCode,
     metrics: ports.metrics,
-    limits: gatewayLimits,
+    limits: deployment === undefined ? gatewayLimits : gatewayLimitsFor(deployment.memoryMb),
     random,
     newRunId: randomUUID,
     graceMs: deployment?.requestGraceMs ?? workerTimeouts(options).graceMs,
@@ -335,7 +336,7 @@ export async function startApp(
   }
   const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
   try {
-    const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard }, options)
+    const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard, proxyKey: deployment?.proxyKey }, options)
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
     const metricsUrl = (await metricsServer?.listen(metricsAddress!)) ?? null

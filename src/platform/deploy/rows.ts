@@ -113,6 +113,8 @@ export interface PlannedHost {
   /** A `stopping` host has been told to stop. A `draining` one has confirmed that it takes no new work. */
   readonly phase: 'starting' | 'ready' | 'stopping' | 'draining'
   readonly httpAddress: string | null
+  /** The secret with which runners tell the host the address of a client. Hosts of Holdfast 0.3 have none. */
+  readonly proxyKey?: string
   /** The cluster time at which the host was planned. */
   readonly createdAt: number
   /** The host is being replaced by one on a runner with less load. */
@@ -204,6 +206,8 @@ export interface ProcessReport {
   /** A `refused` host was never started, because the runner is out of memory or shutting down. */
   readonly phase: 'starting' | 'ready' | 'exited' | 'refused'
   readonly httpAddress: string | null
+  /** The secret with which runners tell the host the address of a client. Hosts of Holdfast 0.3 have none. */
+  readonly proxyKey?: string
   readonly load: HostLoad | null
   readonly exitReason: string | null
   /** For a ready host, the time since it last reported its load. */

@@ -55,7 +55,7 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
     db.get(keys.restored(app)),
     readRunners(db, nowMs),
   ])
-  const hosts = plan.hosts.flatMap((host) => {
+  const hosts = plan.hosts.flatMap(({ proxyKey: _secret, ...host }) => {
     const runner = runners.find(({ name }) => name === host.runner)
     const load = runner?.processes.find((each) => each.app === app && each.id === host.id)?.load ?? null
     return runner === undefined ? [] : [{ ...host, load }]

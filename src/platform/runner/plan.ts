@@ -74,8 +74,8 @@ function provesRecovery({ release, phase, createdAt }: PlannedHost, crash: Crash
   return phase !== 'ready' || nowMs - createdAt >= Math.min(RECOVERY.maxMs, (crash.lifetimeMs ?? 0) + RECOVERY.marginMs)
 }
 
-function advance(host: PlannedHost, { httpAddress, load }: ProcessReport): PlannedHost {
-  if (host.phase === 'starting') return { ...host, phase: 'ready', httpAddress }
+function advance(host: PlannedHost, { httpAddress, proxyKey, load }: ProcessReport): PlannedHost {
+  if (host.phase === 'starting') return { ...host, phase: 'ready', httpAddress, ...(proxyKey && { proxyKey }) }
   return host.phase === 'stopping' && load?.isDraining ? { ...host, phase: 'draining' } : host
 }
 

@@ -31,7 +31,7 @@ export interface HostLaunch extends ReleaseSource {
 /** The callbacks of a host process. They are never called synchronously from `start`, `stop` or `kill`. */
 export interface ProcessEvents {
   /** The app has opened. `httpAddress` is the `host:port` of its HTTP gateway, if it has one. */
-  onReady(httpAddress: string | null): void
+  onReady(httpAddress: string | null, proxyKey?: string): void
   /** Called about once a second from then on, also while the host drains. */
   onLoad(load: HostLoad): void
   /** The process has ended, or could not be started. Called exactly once, and last. */

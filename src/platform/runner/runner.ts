@@ -13,7 +13,7 @@ import type { RunnerPorts } from './ports.js'
 import { preferredForHttp } from './rollout.js'
 import { Scaler, type ScalerServices } from './scaler.js'
 import { Supervisor } from './supervisor.js'
-import type { AppDemand, Runner, RunnerOptions } from './types.js'
+import type { AppDemand, HostGateway, Runner, RunnerOptions } from './types.js'
 
 const TICK_MS = 1_000
 const WARNING_INTERVAL_MS = 30_000
@@ -88,7 +88,7 @@ class RunnerImpl implements Runner, ScalerServices {
     return [...this.#scalers.values()].map(({ demand }) => demand)
   }
 
-  async httpAddresses(app: string, signal: AbortSignal): Promise<readonly string[]> {
+  async httpAddresses(app: string, signal: AbortSignal): Promise<readonly HostGateway[]> {
     const waker = this.#wakers.get(app) ?? new Waker(this.ports, app)
     this.#wakers.set(app, waker)
     const addresses = () => {
@@ -96,7 +96,7 @@ class RunnerImpl implements Runner, ScalerServices {
       if (!state?.spec) return []
       const hosts = state.plan.hosts.filter(({ runner }) => this.membership.isConfirmed(runner))
       const preferred = preferredForHttp(state.spec, { ...state.plan, hosts }, this.runnerViews(app))
-      return preferred.flatMap(({ httpAddress }) => httpAddress ?? [])
+      return preferred.flatMap(({ httpAddress: address, proxyKey }) => (address === null ? [] : { address, proxyKey }))
     }
     while (addresses().length === 0 && !signal.aborted && !this.#stop.signal.aborted) {
       void waker.wake()

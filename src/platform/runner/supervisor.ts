@@ -128,9 +128,9 @@ class SupervisedHost {
     this.#graceMs = launch.requestGraceMs ?? launch.graceMs
     this.#killAfter(START_TIMEOUT_MS, 'start')
     this.#process = this.#ports.processes.start(launch, {
-      onReady: (httpAddress) => {
+      onReady: (httpAddress, proxyKey) => {
         this.#cancelTimeout()
-        this.#update({ phase: 'ready', httpAddress })
+        this.#update({ phase: 'ready', httpAddress, ...(proxyKey && { proxyKey }) })
         if (this.#isStopping) this.#requestExit()
       },
       onLoad: (load) => {

@@ -35,7 +35,14 @@ export interface Runner {
    * Returns the HTTP addresses of an app's ready hosts, on any runner. If there are none, it wakes the app and waits.
    * Resolves with an empty list once `signal` aborts or the runner has closed.
    */
-  httpAddresses(app: string, signal: AbortSignal): Promise<readonly string[]>
+  httpAddresses(app: string, signal: AbortSignal): Promise<readonly HostGateway[]>
   /** Lets other runners replace this one's hosts, stops them, and unregisters. Kills what remains after `timeoutMs`. */
   close(timeoutMs: number): Promise<void>
+}
+
+/** Where a host serves HTTP. */
+export interface HostGateway {
+  readonly address: string
+  /** See `proxyPreamble`. */
+  readonly proxyKey?: string | undefined
 }

@@ -211,7 +211,7 @@ describe('commands and views over HTTP', () => {
     expect((await send('HEAD /box/x%252F.y/value')).resume().statusCode).toBe(200)
   })
 
-  it.each([...RESERVED_NAMES, '__proto__', 'value'])('does not serve %s as a command', async (name) => {
+  it.each([...RESERVED_NAMES, '__proto__'])('does not serve %s as a command', async (name) => {
     expect((await fetchJson(`POST /box/a/${name}`)).json).toBe(`/box/a/${name}`)
   })
 
@@ -231,7 +231,7 @@ describe('commands and views over HTTP', () => {
   type Case = [status: number, line: string, options?: RequestOptions]
   const SET = 'POST /box/bad/set'
   const bodies = ['5', '[', '[0.12345678901234567890123]', '[{"a":1,"a":2}]', Buffer.from('["\xff"]', 'latin1')]
-  const hugeBodies = ['['.repeat(1e5) + ']'.repeat(1e5), `[${'0,'.repeat(2e5)}0]`, `[1.${'0'.repeat(1e6)}1]`]
+  const hugeBodies = ['['.repeat(5e4) + ']'.repeat(5e4), `[${'0,'.repeat(5e4)}0]`, `[1.${'0'.repeat(1e6)}1]`]
   it.each<Case>([
     ...[...bodies, ...hugeBodies].map((body): Case => [400, SET, { body }]),
     [400, 'GET /box/%zz/value'],

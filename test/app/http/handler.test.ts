@@ -185,8 +185,8 @@ describe('access', () => {
     for (const path of ['/cart/a/count', '/-/openapi.json']) expect((await clientOf({})(path)).status).toBe(404)
     const request = clientOf({ expose: [expose(review)] })
     const { id } = await app.start(review)
-    for (const path of ['', `/${id}`, `/${id}/history`])
-      expect((await request(`/-/runs/review${path}`)).status).toBe(404)
+    for (const path of ['', `/${id}`]) expect((await request(`/-/runs/review${path}`)).status).toBe(405)
+    expect((await request(`/-/runs/review/${id}/history`)).status).toBe(404)
     for (const path of ['double', `review/${id}/terminate`, `review/${id}/signals/verdict`])
       expect((await request(`/-/runs/${path}`, post())).status).toBe(404)
   })
@@ -212,7 +212,15 @@ describe('access', () => {
     })
     expect((await request('/cart/a%20b/add', post([{}], { from: 'ann' }))).json).toBe(1)
     expect(seen).toEqual([
-      { caller: 'ann', id: 'a b', isOwner: false, operation: 'command', name: 'add', input: [{ quantity: 1 }] },
+      {
+        caller: 'ann',
+        address: null,
+        id: 'a b',
+        isOwner: false,
+        operation: 'command',
+        name: 'add',
+        input: [{ quantity: 1 }],
+      },
     ])
   })
 

@@ -32,7 +32,7 @@ describe.skipIf(CHROMIUM === undefined)('in Chromium, after a login', () => {
       ...site,
       entities: [Cart],
       expose: [expose(Cart, { commands: ['whoAmI'] })],
-      cors: { origins: [allowed.url!] },
+      cors: { origins: [allowed.url!], sockets: true },
       authenticate,
       fetch: () => new Response('welcome', { headers: { 'Set-Cookie': 'user=ann; HttpOnly' } }),
     })

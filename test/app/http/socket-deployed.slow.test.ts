@@ -42,7 +42,7 @@ export const Room = entity(
 export default defineApp({
   expose: [expose(Room, { commands: ['open'], live: { views: ['ticks'] } }), expose(Cart, { commands: ['add', 'whoAmI'], views: ['count', 'label'] })],
   authenticate: ${authenticate},
-  cors: { origins: ['${FRIEND}'] },
+  cors: { origins: ['${FRIEND}'], sockets: true },
   publicOrigins: ['http://${nginxAddress}'],
   idleTimeout: '${idleTimeout}',
 })`

@@ -20,8 +20,9 @@ import { authenticate, connectPage, FRIEND, LONG, openRaw, socketSuite } from '.
 const OPTIONS = {
   expose: [expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })],
   authenticate,
-  cors: { origins: [FRIEND] },
+  cors: { origins: [FRIEND], sockets: true },
 }
+const ATTACH = { bypassRouteMiddleware: [Cart] }
 const errors: string[] = []
 let cluster: LocalCluster
 let app: RunningApp
@@ -160,7 +161,7 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
       if (header('authorization') === 'Bearer session') Object.assign(native, { user: 'known to the middleware' })
       return statuses.shift()
     })
-    api.attach(server)
+    api.attach(server, ATTACH)
     url = `${await listen(server)}/api`
   })
   afterAll(() => server.close().closeAllConnections())
@@ -227,7 +228,7 @@ describe('the cookies that middleware sets during a handshake', () => {
     const api = app.httpHandler(OPTIONS)
     const server = await SERVERS[name]!(api)
     onTestFinished(() => server.close().closeAllConnections())
-    api.attach(server)
+    api.attach(server, ATTACH)
     const url = await listen(server)
     const cookiesFor = async (origin: string) => {
       const socket = new WebSocket(`${url}/-/socket`, PROTOCOL, { origin })
@@ -254,9 +255,9 @@ describe('attach', () => {
 
   it.each(['before', 'after'])('coexists with a listener that takes every upgrade, and is added %s', async (order) => {
     const { api, server, url } = await serve(['/'])
-    if (order === 'after') api.attach(server)
+    if (order === 'after') api.attach(server, ATTACH)
     new WebSocketServer({ server }).on('connection', (socket) => socket.close(4321))
-    api.attach(server)
+    api.attach(server, ATTACH)
     expect(await connectPage(url, {}, { token: () => 'ann' }).whoAmI()).toBe('ann')
     expect((await once(new WebSocket(`${url}/hmr`), 'close'))[0]).toBe(4321)
   })
@@ -266,7 +267,7 @@ describe('attach', () => {
       ['/open', { cors: { origins: [FRIEND], credentials: true } }],
       ['/closed', { cors: undefined }],
     )
-    for (const api of apis) api.attach(server)
+    for (const api of apis) api.attach(server, ATTACH)
     const whoAmI = (path: string) => connectPage(url + path, { origin: FRIEND, headers: { cookie: 'ann' } }).whoAmI()
     expect(await whoAmI('/open')).toBe('ann')
     await expect(whoAmI('/closed')).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
@@ -274,7 +275,7 @@ describe('attach', () => {
 
   it("hides a login proxy's headers in all of Node's copies, from a site without credentials", async () => {
     const { api, server, url } = await serve(['/'])
-    api.attach(server)
+    api.attach(server, ATTACH)
     const headers = { 'Cf-Access-Jwt-Assertion': 'secret', 'Remote-User': 'secret', 'X-Forwarded-For': '192.0.2.1' }
     const [[request]] = await Promise.all([
       once(server, 'request'),
@@ -295,7 +296,7 @@ describe('attach', () => {
     const api = app.httpHandler(OPTIONS)
     const server = createServer()
     onTestFinished(() => server.close().closeAllConnections())
-    api.attach(server)
+    api.attach(server, ATTACH)
     const setTimer = vi.spyOn(realClock, 'setTimer')
     const opened = openRaw(await listen(server))
     const [request, response] = await once(server, 'request')
@@ -312,7 +313,7 @@ describe('attach', () => {
   it('is named in the log if it was forgotten', async () => {
     const { url } = await serve(['/'])
     await expect(openRaw(url)).rejects.toThrow('400')
-    expect(errors.join()).toContain('call api.attach(httpServer)')
+    expect(errors.join()).toContain('call api.attach(httpServer')
   })
 
   it('is named to the page if it was forgotten, and another listener swallows the handshake', async () => {
@@ -322,12 +323,12 @@ describe('attach', () => {
   })
 
   it("refuses a framework's object in place of its server", () => {
-    expect(() => app.httpHandler({}).attach(express() as never)).toThrow('expected an http.Server')
+    expect(() => app.httpHandler({}).attach(express() as never, ATTACH)).toThrow('expected an http.Server')
   })
 
   it('closes the sockets with the handler, so that the server can close', async () => {
     const { api, server, url } = await serve(['/'])
-    api.attach(server)
+    api.attach(server, ATTACH)
     const { socket } = await openRaw(url)
     await api.close()
     await once(server.close(), 'close')

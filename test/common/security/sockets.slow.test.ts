@@ -7,7 +7,7 @@ import { Cart } from '../../app/http/fixtures.js'
 import { connectPage, FRIEND, postWithH2c } from '../../app/http/socket-suite.js'
 import { TlsFixture } from './fixture.js'
 
-const OPTIONS = { expose: [expose(Cart, { commands: ['add', 'whoAmI'] })], cors: { origins: [FRIEND] } }
+const OPTIONS = { expose: [expose(Cart, { commands: ['add', 'whoAmI'] })], cors: { origins: [FRIEND], sockets: true } }
 const fixture = new TlsFixture()
 let app: RunningApp
 
@@ -49,7 +49,7 @@ it("a handler in the user's HTTPS server serves sockets and other upgrades", asy
   const api = app.httpHandler(OPTIONS)
   const server = createServer(fixture.files('host-app'), api.node)
   fixture.onCleanup(async () => server.close().closeAllConnections())
-  api.attach(server)
+  api.attach(server, { bypassRouteMiddleware: [Cart] })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
   expect(await connectPage(url, fixture.files('client')).whoAmI()).toBeNull()

@@ -129,9 +129,9 @@ describe('a release that crashes', () => {
       const addresses = async () => (await machine.started).httpAddresses(APP, new AbortController().signal)
       const deployed = platform.deploy(program(), { minHealthyTime: 10_000 })
       await platform.sleep(4_000)
-      expect([await hostsOf(platform), await addresses()]).toEqual([[1, 2], ['shop:1']])
+      expect([await hostsOf(platform), await addresses()]).toEqual([[1, 2], [{ address: 'shop:1' }]])
       await platform.sleep(4_000)
-      expect(await addresses()).toEqual(['shop:1', 'shop:2'])
+      expect(await addresses()).toEqual([{ address: 'shop:1' }, { address: 'shop:2' }])
       await deployed
     }))
 
@@ -142,7 +142,7 @@ describe('a release that crashes', () => {
       void platform.deploy(program(), { minHealthyTime: 20_000 })
       await platform.sleep(6_000)
       const addresses = await (await machine.started).httpAddresses(APP, new AbortController().signal)
-      expect([await hostsOf(platform), addresses]).toEqual([[1, 2], ['shop:1']])
+      expect([await hostsOf(platform), addresses]).toEqual([[1, 2], [{ address: 'shop:1' }]])
     }))
 })
 

@@ -15,7 +15,7 @@ async function startProxy(httpAddresses: Runner['httpAddresses'], waitMs: number
 
 it('holds a bounded number of connections until a host is up, and skips a dead host', async () => {
   const addresses = ['127.0.0.1:1']
-  const { proxy, url } = await startProxy(async () => addresses, 60_000)
+  const { proxy, url } = await startProxy(async () => addresses.map((address) => ({ address })), 60_000)
   const body = 'x'.repeat(200_000)
   const held = fetch(url, { method: 'POST', body })
   await expect.poll(() => proxy.waiting).toBe(1)

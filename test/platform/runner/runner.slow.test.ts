@@ -60,7 +60,9 @@ describe('a sleeping app', () => {
       await call
       expect(platform.cluster.nowMs - openedMs).toBeLessThan(30)
       await platform.untilAsleep()
-      expect(await (await machine.started).httpAddresses(APP, new AbortController().signal)).toEqual(['shop:3'])
+      expect(await (await machine.started).httpAddresses(APP, new AbortController().signal)).toEqual([
+        { address: 'shop:3' },
+      ])
     }))
 
   it('wakes for a new caller after its wake key was deleted', () =>

@@ -1,5 +1,4 @@
 /** The requests that a socket accepts. Each passes the same checks as its HTTP route. */
-import { createHash } from 'node:crypto'
 import type { RequestFields } from '../../../browser/protocol.js'
 import { valueFromJson } from '../../../client/data/value-json.js'
 import type { AppVerb } from '../../../common/access/permissions.js'
@@ -124,18 +123,9 @@ async function serveWatch(request: SocketRequest): Promise<never> {
   const { type, id, name } = targetOf(request)
   await request.authorizeStream({ operation: 'view', id, name })
   const view = viewCall(access, name, argumentsOf(request))
-  const release = acquireFeed(request)
   request.session.presence.hold(request)
   const follow = () => sendPatches(request, app.entity(type, id).watch({ view, mode: 'patches', signal }))
-  return followWithRetries(request, follow).finally(release)
-}
-
-/** Anonymous callers cannot be told apart, so each of their sockets has its own quota. */
-function acquireFeed({ session, access, message }: SocketRequest): () => void {
-  const { op, type, id, name, body } = message
-  const scope = JSON.stringify([access.caller ?? session.number, type, id])
-  const text = JSON.stringify([op, name, body])
-  return session.feeds.acquire({ scope, view: createHash('sha256').update(text).digest('base64') })
+  return followWithRetries(request, follow)
 }
 
 async function serveStart(request: SocketRequest, workflow: WorkflowDefinition, { priority }: Exposure) {

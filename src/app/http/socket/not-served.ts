@@ -20,6 +20,11 @@ export function notServedError(request: RequestFields, endpoints: ReadonlyMap<st
   return new HoldfastError('NOT_FOUND', explain(request, endpoints))
 }
 
+export function withheldError(type: string): HoldfastError {
+  const advice = 'if no middleware guards its routes, list it in bypassRouteMiddleware of api.attach'
+  return new HoldfastError('PERMISSION_DENIED', `${type} is not served to sockets; ${advice}`)
+}
+
 function explain(request: RequestFields, endpoints: ReadonlyMap<string, Endpoint>): string {
   const { op, type, name } = request
   const owner = formatArgument(type)

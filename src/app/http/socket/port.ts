@@ -30,8 +30,8 @@ export interface SocketHandshake {
   readonly request: Request
   /** The framework's own object for the request. At a gateway, it is the `IncomingMessage`. */
   readonly native: unknown
-  /** The IP address of the connection's other end, which may be a proxy. */
-  readonly address?: string | undefined
+  /** The client's IP address, if it is known. */
+  readonly address?: string | null | undefined
   /** The subprotocol that the transport has selected: the first one offered that starts with `holdfast.v`. */
   readonly protocol: string
   /** Set if the transport refuses the client. A page cannot see the status of a handshake, so the session tells it. */

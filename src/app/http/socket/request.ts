@@ -4,8 +4,7 @@ import { onAbort } from '../../../common/base/abort.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { App } from '../../model/app-types.js'
 import type { Access, Action } from '../access.js'
-import { overloadedError } from '../exchange.js'
-import type { FeedQuota } from './feed-quota.js'
+import type { Ticket } from '../admission/ticket.js'
 import type { SocketPresence } from './presence.js'
 import type { Wire } from './wire.js'
 
@@ -22,11 +21,8 @@ export interface RequestHost {
   readonly app: App
   readonly random: Random
   readonly wire: Wire
-  readonly feeds: FeedQuota
+  readonly ticket: Ticket
   readonly presence: SocketPresence
-  /** Distinguishes the session from the others of its server. */
-  readonly number: number
-  hasRoom(): boolean
   trackMemory(bytes: number): void
 }
 
@@ -75,11 +71,11 @@ export class SocketRequest {
     this.end((error as { code?: string }).code === 'UNAVAILABLE' ? 'lost' : 'ended')
   }
 
-  /** Authorizes a stream now, and periodically until it ends. */
+  /** Admits a stream, and authorizes it now and periodically until it ends. */
   async authorizeStream(action: Action): Promise<void> {
     await this.access.authorize(action)
     if (this.signal.aborted) return
-    const stop = this.access.keepRenewing(action, (error) => this.fail(error))
+    const stop = this.access.admitStream(action, (error) => this.fail(error))
     onAbort(this.signal, stop)
   }
 
@@ -151,6 +147,6 @@ export class SocketRequest {
     const growth = bytes - this.#heldBytes
     this.#heldBytes = bytes
     this.session.trackMemory(growth)
-    if (growth > 0 && !this.session.hasRoom()) throw overloadedError()
+    if (growth > 0) this.session.ticket.admitWork()
   }
 }

@@ -1,8 +1,7 @@
+import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { HttpHandlerOptions } from '../options.js'
-import { AnonymousSockets } from './anonymous-sockets.js'
 import { endpointKey, endpointsOf } from './endpoints.js'
-import { FeedQuota } from './feed-quota.js'
 import { FlushQueue } from './flush-queue.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { MOVE_SPREAD_MS, type SessionDeps, SocketSession } from './session.js'
@@ -20,29 +19,43 @@ export class SocketServer {
   readonly #deps: SessionDeps
   readonly #graceMs: number
   readonly #sessions = new Set<SocketSession>()
-  readonly #socketsByCaller = new Map<string, number>()
-  #nextNumber = 1
+  readonly #withheldTypes = new Set<string>()
   #isClosed = false
 
   constructor(deps: SocketServerDeps, { expose = [], authenticate }: HttpHandlerOptions) {
     const { app, shared, random, guard, tracer } = deps
     const endpoints = new Map(expose.flatMap(endpointsOf).map((endpoint) => [endpointKey(endpoint), endpoint]))
-    const feeds = new FeedQuota(shared)
     const flushes = new FlushQueue(shared.clock)
-    const anonymous = new AnonymousSockets(shared)
-    const admitCaller = (caller: string) => this.#admitCaller(caller)
-    this.#deps = { app, shared, random, guard, tracer, authenticate, endpoints, feeds, flushes, anonymous, admitCaller }
+    this.#deps = {
+      app,
+      shared,
+      random,
+      guard,
+      tracer,
+      authenticate,
+      endpoints,
+      flushes,
+      withheldTypes: this.#withheldTypes,
+    }
     this.#graceMs = deps.graceMs
     if (authenticate === undefined && !guard) this.#warnOfAnonymousPresence()
   }
 
   accept(port: SocketPort, handshake: SocketHandshake): SocketEvents {
     const refusal = this.#isClosed ? new HoldfastError('UNAVAILABLE', 'the server is stopping') : handshake.refusal
-    const number = this.#nextNumber++
-    const session = new SocketSession(this.#deps, port, { ...handshake, refusal }, number)
+    const session = new SocketSession(this.#deps, port, { ...handshake, refusal })
     this.#sessions.add(session)
     void session.closed.then(() => this.#sessions.delete(session))
     return session
+  }
+
+  /** Withholds all other types from sockets. */
+  restrictTo(types: readonly string[]): void {
+    const exposed = new Set([...this.#deps.endpoints.values()].map(({ type }) => type))
+    const unknown = types.find((type) => !exposed.has(type))
+    if (unknown !== undefined)
+      throw invalidArgument('an item of bypassRouteMiddleware', unknown, 'one that expose lists')
+    for (const type of exposed) if (!types.includes(type)) this.#withheldTypes.add(type)
   }
 
   /** Asks all clients to move, and resolves when their sockets have closed. */
@@ -53,7 +66,6 @@ export class SocketServer {
     const withinMs = Math.min(DRAIN_MS, this.#graceMs / 2)
     for (const session of sessions) session.move({ inMs: this.#deps.random.next() * spreadMs, withinMs })
     for (const session of sessions) await session.closed
-    this.#deps.feeds.close()
   }
 
   /** This is not an error, because a server may show to spectators what the callers of another server do. */
@@ -63,20 +75,6 @@ export class SocketServer {
     for (const type of types) {
       const problem = `without the option authenticate, no page is ever present in ${type}, or starts its live state`
       shared.logger.log('warn', `${problem}; add one that returns a name for each user or guest`)
-    }
-  }
-
-  #admitCaller(caller: string): () => void {
-    const { callerSocketsMax } = this.#deps.shared.limits
-    const counts = this.#socketsByCaller
-    const count = counts.get(caller) ?? 0
-    if (count >= callerSocketsMax)
-      throw new HoldfastError('OVERLOADED', `${caller} has ${count} sockets on this server; close some pages`)
-    counts.set(caller, count + 1)
-    return () => {
-      const left = counts.get(caller)! - 1
-      if (left === 0) counts.delete(caller)
-      else counts.set(caller, left)
     }
   }
 }

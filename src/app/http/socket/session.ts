@@ -14,13 +14,11 @@ import { sizeOf } from '../../model/entity/patch/diff.js'
 import { every } from '../../runtime/base/timing.js'
 import type { Tracer } from '../../runtime/base/tracing.js'
 import { Access, type AccessPolicy } from '../access.js'
-import { overloadedError } from '../exchange.js'
-import type { AnonymousSockets } from './anonymous-sockets.js'
+import type { Ticket } from '../admission/ticket.js'
+import { Login } from '../login.js'
 import { ChangeOrder } from './change-order.js'
 import { type Endpoint, endpointKey } from './endpoints.js'
-import type { FeedQuota } from './feed-quota.js'
-import { SocketMemory } from './memory.js'
-import { notServedError } from './not-served.js'
+import { notServedError, withheldError } from './not-served.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { SocketPresence } from './presence.js'
 import { type EndReason, type RequestHost, SocketRequest } from './request.js'
@@ -35,10 +33,9 @@ const MOVE_MS = 10_000
 const MOVE_BEFORE_EXPIRY_MS = 30_000
 /** The time for the closing handshake. */
 const CLOSE_MS = 1_000
-/** The same for a refused socket while anonymous ones have used up their share, so that it does not take from the rest. */
-const CROWDED_CLOSE_MS = 50
 /** The estimated memory of a request, without its message. A reply below this size is sent even without room. */
 const REQUEST_BYTES = 1024
+const REMEMBERED_CHANGES_MAX = 256
 
 /** What the sessions of one server share. */
 export interface SessionDeps extends WireDeps, Pick<AccessPolicy, 'guard' | 'authenticate'> {
@@ -46,15 +43,13 @@ export interface SessionDeps extends WireDeps, Pick<AccessPolicy, 'guard' | 'aut
   readonly random: Random
   readonly tracer: Tracer | undefined
   readonly endpoints: ReadonlyMap<string, Endpoint>
-  readonly feeds: FeedQuota
-  readonly anonymous: AnonymousSockets
-  /** Counts a socket of a named caller, until the returned function is called. It throws if there are too many. */
-  admitCaller(caller: string): () => void
+  /** The exposed types that are served only over HTTP. */
+  readonly withheldTypes: ReadonlySet<string>
 }
 
 /** Serves one socket. It keeps nothing that the client could not give to another server after a reconnect. */
 export class SocketSession implements SocketEvents, RequestHost {
-  readonly number: number
+  readonly ticket: Ticket
   readonly wire: Wire
   readonly presence: SocketPresence
   /** Resolves once the transport has closed. */
@@ -64,27 +59,28 @@ export class SocketSession implements SocketEvents, RequestHost {
   readonly #deps: SessionDeps
   readonly #port: SocketPort
   readonly #handshake: SocketHandshake
-  readonly #memory: SocketMemory
+  readonly #login: Login
   readonly #order: ChangeOrder
   readonly #requests = new Map<number, SocketRequest>()
-  /** They cancel timers and return quotas when the session ends. */
+  /** They cancel timers when the session ends. */
   readonly #cleanups: (() => void)[] = []
-  #requestBytes = 0
+  /** What the wire held when it was last counted. */
+  #wireBytes = 0
   #usedMs: number
   #isMoving = false
   #isEnded = false
   #onClosed = () => {}
 
-  constructor(deps: SessionDeps, port: SocketPort, handshake: SocketHandshake, number: number) {
+  constructor(deps: SessionDeps, port: SocketPort, handshake: SocketHandshake) {
     const { shared } = deps
-    this.number = number
     this.#deps = deps
     this.#port = port
     this.#handshake = handshake
     this.#usedMs = shared.clock.monotonicMs()
-    this.#order = new ChangeOrder(shared.limits.socketRequestsMax)
-    this.#memory = new SocketMemory(shared, () => this.#drop())
-    this.wire = new Wire(deps, port, {
+    this.#order = new ChangeOrder(REMEMBERED_CHANGES_MAX)
+    this.ticket = shared.admission.issue(handshake.address ?? null, () => this.#drop())
+    this.#login = new Login(shared, handshake, this.ticket.address)
+    this.wire = new Wire({ ...deps, ticket: this.ticket }, port, {
       onMessage: (line) => this.#onMessage(line),
       onFault: (code, reason) => this.#close(code, reason),
       onBuffered: () => this.trackMemory(0),
@@ -106,10 +102,6 @@ export class SocketSession implements SocketEvents, RequestHost {
     return this.#deps.random
   }
 
-  get feeds(): FeedQuota {
-    return this.#deps.feeds
-  }
-
   onFrame(text: string | null): void {
     this.wire.onFrame(text)
   }
@@ -119,16 +111,11 @@ export class SocketSession implements SocketEvents, RequestHost {
     this.#onClosed()
   }
 
-  hasRoom(): boolean {
-    return this.#memory.hasRoom()
-  }
-
   trackMemory(bytes: number): void {
-    this.#requestBytes += bytes
-    // Handlers that outlast their socket still hold their memory.
-    const socketBytes = this.#isEnded ? 0 : this.#deps.shared.limits.requestBytes + this.wire.heldBytes
-    this.#memory.set(socketBytes + this.#requestBytes)
-    if (this.#memory.isExhausted) this.#drop()
+    const wireBytes = this.#isEnded ? 0 : this.wire.heldBytes
+    this.ticket.trackMemory(bytes + wireBytes - this.#wireBytes)
+    this.#wireBytes = wireBytes
+    if (!this.#isEnded && this.ticket.isOverdrawn) this.#drop()
   }
 
   /** Asks the client to open another socket after `inMs`, and closes this one `withinMs` later. */
@@ -152,26 +139,14 @@ export class SocketSession implements SocketEvents, RequestHost {
         `${problem}; reload the page, or upgrade its client to the server's release`,
       )
     }
-    this.trackMemory(0)
-    if (!this.hasRoom()) throw overloadedError()
+    this.ticket.admitCall()
     const access = this.#newAccess()
     const caller = await access.identify()
     if (this.#isEnded) return
-    if (caller === null) this.#admitAnonymous()
-    else this.#cleanups.push(this.#deps.admitCaller(caller))
+    this.ticket.admitConnection()
     this.caller = caller
     this.wire.send({ op: 'hello', caller })
     this.#scheduleMove(access.expiresAtMs)
-  }
-
-  /** The socket keeps its place while it is closing, because it still holds a connection. */
-  #admitAnonymous(): void {
-    const release = this.#deps.anonymous.admit({ evict: () => this.#drop() }, this.#handshake.address)
-    if (release === null)
-      throw new HoldfastError('OVERLOADED', 'the server has too many anonymous sockets; log in, or try again')
-    void this.closed.then(release)
-    this.#memory.isAnonymous = true
-    this.trackMemory(0)
   }
 
   /** A new handshake passes the server's own middleware again, and brings a fresh token. */
@@ -197,6 +172,8 @@ export class SocketSession implements SocketEvents, RequestHost {
   }
 
   #onMessage(line: string): void {
+    const inputBytes = this.#admitInput(line)
+    if (inputBytes === null) return
     const message = parseMessage(line)
     if (message === null) return this.#close(CLOSE_CODES.protocolError, 'a message is malformed')
     if (this.caller === undefined) return this.#close(CLOSE_CODES.protocolError, 'a message came before the greeting')
@@ -206,9 +183,26 @@ export class SocketSession implements SocketEvents, RequestHost {
     if (this.#requests.has(n)) return this.#close(CLOSE_CODES.protocolError, 'a request number is in use')
     try {
       const endpoint = this.#admit(message)
-      void this.#serve(new SocketRequest(this, message, this.#newAccess(endpoint)), endpoint, line.length)
+      const access = this.#newAccess(endpoint, endpoint.permission === 'view' ? argumentsTextOf(message) : '')
+      void this.#serve(new SocketRequest(this, message, access), endpoint, inputBytes)
     } catch (error) {
       this.wire.send({ op: 'error', n, error: toWireError(this.#deps.shared, error, op) })
+    }
+  }
+
+  /**
+   * Returns the memory that a message will take, or null if it is refused. A refused message is not parsed, so it can be
+   * answered only if it starts with its number, as the requests of our client do.
+   */
+  #admitInput(line: string): number | null {
+    try {
+      return this.ticket.admitInput(line)
+    } catch (thrown) {
+      const error = toWireError(this.#deps.shared, thrown)
+      const n = /^\{"n":(\d{1,15}),/.exec(line)?.[1]
+      if (n === undefined) this.#close(CLOSE_CODES.reconnect, error.code)
+      else this.wire.send({ op: 'error', n: Number(n), error })
+      return null
     }
   }
 
@@ -221,26 +215,28 @@ export class SocketSession implements SocketEvents, RequestHost {
   }
 
   #admit(message: RequestMessage): Endpoint {
-    const { endpoints, shared } = this.#deps
+    const { endpoints, withheldTypes } = this.#deps
+    this.ticket.admitCall()
     expectRoutable(message)
     const endpoint = endpoints.get(endpointKey(message))
     if (endpoint === undefined) throw notServedError(message, endpoints)
-    if (this.#requests.size >= shared.limits.socketRequestsMax || !this.hasRoom()) throw overloadedError()
+    if (withheldTypes.has(endpoint.type)) throw withheldError(endpoint.type)
     return endpoint
   }
 
   /** A request keeps its number and its memory until its handler has returned, even if the client has ended it. */
-  async #serve(request: SocketRequest, endpoint: Endpoint, length: number): Promise<void> {
+  async #serve(request: SocketRequest, endpoint: Endpoint, inputBytes: number): Promise<void> {
     const { n } = request.message
     const onAnswered = endpoint.isChange ? this.#order.begin(n) : undefined
     this.#requests.set(n, request)
     if (endpoint.makesPresent) this.presence.expect(request)
-    this.trackMemory(REQUEST_BYTES + length)
+    this.trackMemory(REQUEST_BYTES + inputBytes)
     const error = await this.#traced(endpoint, () => this.#answer(request, endpoint))
     request.end(error?.isRetryable ? 'lost' : 'ended')
     request.hold(0)
-    this.trackMemory(-REQUEST_BYTES - length)
+    this.trackMemory(-REQUEST_BYTES - inputBytes)
     this.#requests.delete(n)
+    this.#closeTicketIfDone()
     this.#usedMs = this.#deps.shared.clock.monotonicMs()
     onAnswered?.(request.hasOutcome)
   }
@@ -264,8 +260,11 @@ export class SocketSession implements SocketEvents, RequestHost {
   }
 
   #sendReply(request: SocketRequest, { isChange }: Endpoint, reply: unknown): void {
-    if (sizeOf(reply, REQUEST_BYTES) >= REQUEST_BYTES && !this.hasRoom())
-      throw isChange ? new HoldfastError('OUTCOME_UNKNOWN', 'there is no room for the reply') : overloadedError()
+    try {
+      if (sizeOf(reply, REQUEST_BYTES) >= REQUEST_BYTES) this.ticket.admitWork()
+    } catch (error) {
+      throw isChange ? new HoldfastError('OUTCOME_UNKNOWN', 'there is no room for the reply') : error
+    }
     this.wire.send({ op: 'reply', n: request.message.n, body: valueToJson(reply) })
     request.hasOutcome = true
   }
@@ -288,9 +287,11 @@ export class SocketSession implements SocketEvents, RequestHost {
 
   #newAccess(
     endpoint: Pick<Endpoint, 'type' | 'permission' | 'authorize'> = { type: '*', permission: 'view' },
+    viewArguments = '',
   ): Access {
     const { shared, guard, authenticate } = this.#deps
-    return new Access({ shared, transport: this.#handshake }, { ...endpoint, guard, authenticate })
+    const source = { shared, transport: this.#handshake, ticket: this.ticket, login: this.#login, viewArguments }
+    return new Access(source, { ...endpoint, guard, authenticate })
   }
 
   /** Each request starts a trace, because that of the handshake would last as long as the socket. */
@@ -314,8 +315,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     if (this.#isEnded) return
     this.#end(endReason)
     this.#port.close(code, reason)
-    const isCrowded = this.caller === undefined && this.#deps.anonymous.isFull
-    const cancel = this.#deps.shared.clock.setTimer(isCrowded ? CROWDED_CLOSE_MS : CLOSE_MS, () => this.#port.destroy())
+    const cancel = this.#deps.shared.clock.setTimer(CLOSE_MS, () => this.#port.destroy())
     void this.closed.then(cancel)
   }
 
@@ -331,6 +331,12 @@ export class SocketSession implements SocketEvents, RequestHost {
     for (const request of this.#requests.values()) request.end(reason)
     for (const cleanup of this.#cleanups) cleanup()
     this.trackMemory(0)
+    this.#closeTicketIfDone()
+  }
+
+  /** Handlers that outlast their socket still hold their memory. */
+  #closeTicketIfDone(): void {
+    if (this.#isEnded && this.#requests.size === 0) this.ticket.close()
   }
 }
 
@@ -349,4 +355,12 @@ function expectRoutable({ type = '', name = '', after = 0 }: RequestMessage): vo
   if (typeof type !== 'string') throw invalidArgument('type', type, 'a string')
   if (typeof name !== 'string') throw invalidArgument('name', name, 'a string')
   if (!Number.isSafeInteger(after)) throw invalidArgument('after', after, 'the number of an earlier request')
+}
+
+function argumentsTextOf({ body = [] }: RequestMessage): string {
+  try {
+    return JSON.stringify(body)
+  } catch {
+    throw new HoldfastError('INVALID_ARGUMENT', 'the arguments are nested too deeply')
+  }
 }

@@ -76,7 +76,7 @@ export class SocketUpgrades {
     const { request, native } = exchange.transport
     const complete = this.pending.get(request.headers.get(ID_HEADER) ?? '')
     if (complete === undefined) throw this.#explainOrdinaryRequest(request)
-    complete(this, { request, native })
+    complete(this, { request, native, address: exchange.ticket.address })
     await exchange.sendNoContent()
   }
 
@@ -101,7 +101,7 @@ export class SocketUpgrades {
       return new HttpError(426, 'INVALID_ARGUMENT', "this route serves the WebSocket of 'holdfast/browser'")
     const problem =
       headers.has('upgrade') || this.#attachments.size === 0
-        ? 'a WebSocket cannot be opened, because the handler is not attached; call api.attach(httpServer)'
+        ? 'a WebSocket cannot be opened, because the handler is not attached; call api.attach(httpServer, options)'
         : 'a WebSocket cannot be opened, because a proxy has removed the headers Upgrade and Connection; pass them on'
     if (!this.#loggedProblems.has(problem)) this.deps.shared.logger.log('error', problem)
     this.#loggedProblems.add(problem)
@@ -202,8 +202,7 @@ class PendingUpgrade {
   #complete(handler: SocketUpgrades, handshake: Omit<SocketHandshake, 'protocol'>): void {
     this.#cancelTimer()
     for (const { pending } of this.#handlers) pending.delete(this.#id)
-    const address = this.#upgrade[0].socket.remoteAddress
-    handler.open(this.#upgrade, { ...handshake, address, protocol: this.#protocol }, this.#cookieLines())
+    handler.open(this.#upgrade, { ...handshake, protocol: this.#protocol }, this.#cookieLines())
   }
 
   /** Middleware that has not seen the visitor's cookies would replace them with those of a new session. */
@@ -218,6 +217,7 @@ function refusalFor(status: number): HoldfastError {
   // A redirect usually leads to a login page.
   if (status === 401 || (status >= 300 && status < 400)) return new HoldfastError('UNAUTHENTICATED', problem)
   if (status === 403) return new HoldfastError('PERMISSION_DENIED', problem)
-  if (status === 408 || status === 429 || status >= 500) return new HoldfastError('UNAVAILABLE', problem)
+  if (status === 429) return new HoldfastError('OVERLOADED', problem)
+  if (status === 408 || status >= 500) return new HoldfastError('UNAVAILABLE', problem)
   return new HoldfastError('NOT_FOUND', `${problem}; check that the handler is mounted at the URL given to connect`)
 }

@@ -5,6 +5,7 @@ import {
   type ServerMessage,
   toFrames,
 } from '../../../browser/protocol.js'
+import type { Ticket } from '../admission/ticket.js'
 import type { ServiceState } from '../exchange.js'
 import type { FlushQueue } from './flush-queue.js'
 import type { SocketPort } from './port.js'
@@ -50,6 +51,7 @@ export class Wire {
   aliveAtMs = Number.NEGATIVE_INFINITY
   readonly #shared: ServiceState
   readonly #flushes: FlushQueue
+  readonly #ticket: Ticket
   readonly #port: SocketPort
   readonly #events: WireEvents
   readonly #reader = new FrameReader()
@@ -72,7 +74,12 @@ export class Wire {
   #cancelPause: (() => void) | null = null
   #isClosed = false
 
-  constructor({ shared, flushes }: WireDeps, port: SocketPort, events: WireEvents) {
+  constructor(
+    { shared, flushes, ticket }: WireDeps & { readonly ticket: Ticket },
+    port: SocketPort,
+    events: WireEvents,
+  ) {
+    this.#ticket = ticket
     this.#flushes = flushes
     this.#shared = shared
     this.#port = port
@@ -217,7 +224,7 @@ export class Wire {
   #limitRate(messages: number): void {
     const { clock, limits } = this.#shared
     const nowMs = clock.monotonicMs()
-    const costMs = (1_000 * messages) / limits.socketMessagesPerSecondMax
+    const costMs = (1_000 * messages) / Math.min(limits.socketMessagesPerSecondMax, this.#ticket.messagesPerSecondMax)
     this.#paidUntilMs = Math.max(this.#paidUntilMs, nowMs - 1_000) + costMs
     if (this.#paidUntilMs <= nowMs) return
     this.#port.pause()

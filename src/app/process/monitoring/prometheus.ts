@@ -51,6 +51,9 @@ export class PrometheusHostMetrics implements HostMetrics {
   })
   readonly #droppedTicks = new Counter(this.#options('ticks_dropped_total', 'Ticks that were due but lost', ['type']))
   readonly #sockets = new Gauge(this.#options('sockets', 'Open WebSockets', []))
+  readonly #clientLimits = new Counter(
+    this.#options('client_limit_hits_total', 'Clients refused or evicted at a limit', ['scope', 'limit']),
+  )
   readonly #gauges = new Map<string, Gauge>()
   readonly #clock: Clock
   #source: GaugeSource | null = null
@@ -90,6 +93,10 @@ export class PrometheusHostMetrics implements HostMetrics {
   onTaskAttempt(task: string, outcome: string, durationMs: number): void {
     this.#attempts.inc({ task, outcome })
     this.#taskSeconds.observe({ task }, durationMs / 1_000)
+  }
+
+  onClientLimit(scope: string, limit: string): void {
+    this.#clientLimits.inc({ scope, limit })
   }
 
   onSocket(change: 1 | -1): void {

@@ -46,4 +46,6 @@ export interface HostMetrics {
   onTaskAttempt(task: string, outcome: string, durationMs: number): void
   /** A WebSocket has opened or closed. */
   onSocket(change: 1 | -1): void
+  /** A client of the HTTP service was refused or evicted, because `scope` had reached `limit`. */
+  onClientLimit(scope: string, limit: string): void
 }

@@ -145,7 +145,7 @@ export class NodeProcesses implements Processes {
           this.#readyHosts.add(child)
           void child.exited.then(() => this.#readyHosts.delete(child))
           job.logs.note('info', `the host started release ${launch.release} as process ${child.pid}`)
-          events.onReady(message.httpAddress)
+          events.onReady(message.httpAddress, message.proxyKey)
         }
       },
     }

@@ -58,7 +58,7 @@ export type FromChild =
   /** The bundle has loaded, and open runs are being replayed. */
   | ({ readonly kind: 'replaying' } & LoadedRelease)
   | ({ readonly kind: 'manifest' } & LoadedRelease)
-  | { readonly kind: 'ready'; readonly httpAddress: string | null }
+  | { readonly kind: 'ready'; readonly httpAddress: string | null; readonly proxyKey: string }
   /** Also serves as the heartbeat. */
   | { readonly kind: 'load'; readonly load: HostLoad }
   /** Answers `scrape`, in the Prometheus text format. */

@@ -1,10 +1,13 @@
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { networkOf } from '../../../app/http/admission/client-address.js'
+import { proxyPreamble } from '../../../app/http/admission/connections.js'
 import { listenOn } from '../../../app/http/server.js'
 import { type HostPort, isLoopback, parseAddress } from '../../../common/process/addresses.js'
 import type { Runner } from '../types.js'
 
+/** `waitingMax` applies to each client address, so that a flood from one does not turn the others away. */
 const LIMITS = { waitingMax: 1_000, waitMs: 30_000, connectionsMax: 50_000 }
 const CONNECT_TIMEOUT_MS = 2_000
 const RETRY_DELAY_MS = 50
@@ -14,7 +17,7 @@ const TLS_HANDSHAKE = 0x16
 
 /**
  * Gives an app a fixed HTTP port: accepts a connection, wakes the app if necessary, and pipes the bytes to one of its
- * hosts. It parses nothing, so TLS, permissions and the app's own `authenticate` all stay in the host.
+ * hosts, after the client's address. It parses nothing, so TLS, permissions and the app's own `authenticate` all stay in the host.
  */
 export class HttpProxy {
   readonly app: string
@@ -24,6 +27,7 @@ export class HttpProxy {
   readonly #limits: typeof LIMITS
   readonly #server = createServer({ allowHalfOpen: true, noDelay: true }, (client) => void this.#accept(client))
   readonly #clients = new Set<Socket>()
+  readonly #waitingByNetwork = new Map<string, number>()
   #isLoopback = false
   #turn = 0
 
@@ -56,27 +60,39 @@ export class HttpProxy {
       this.#clients.delete(client)
       wait.abort()
     })
-    if (this.waiting >= this.#limits.waitingMax) return this.#refuse(client)
+    const { remoteAddress } = client
+    if (remoteAddress === undefined) return void client.destroy()
+    const network = networkOf(remoteAddress)
+    if ((this.#waitingByNetwork.get(network) ?? 0) >= this.#limits.waitingMax) return this.#refuse(client)
     const timer = setTimeout(() => wait.abort(), this.#limits.waitMs)
-    this.waiting++
-    const host = await this.#connectToHost(wait.signal)
-    this.waiting--
+    this.#countWaiting(network, 1)
+    const host = await this.#connectToHost(remoteAddress, wait.signal)
+    this.#countWaiting(network, -1)
     clearTimeout(timer)
     if (client.destroyed) host?.destroy()
     else if (host === null) this.#refuse(client)
     else splice(client, host)
   }
 
+  #countWaiting(network: string, change: 1 | -1): void {
+    const count = (this.#waitingByNetwork.get(network) ?? 0) + change
+    if (count === 0) this.#waitingByNetwork.delete(network)
+    else this.#waitingByNetwork.set(network, count)
+    this.waiting += change
+  }
+
   /** Tries the hosts in turn. That is safe because no byte of the request has been sent yet. */
-  async #connectToHost(signal: AbortSignal): Promise<Socket | null> {
+  async #connectToHost(clientAddress: string, signal: AbortSignal): Promise<Socket | null> {
     while (!signal.aborted) {
       const addresses = (await this.#runner.httpAddresses(this.app, signal))
-        .map((address) => parseAddress('the address of a host', address))
+        .map(({ address, proxyKey }) => ({ ...parseAddress('the address of a host', address), proxyKey }))
         // A gateway on loopback accepts plain HTTP, so it must not get connections from outside.
         .filter(({ host }) => this.#isLoopback || !isLoopback(host))
       if (addresses.length > 0) {
         const turn = this.#turn++
-        const socket = await dial(addresses[turn % addresses.length]!)
+        const { proxyKey, ...address } = addresses[turn % addresses.length]!
+        const socket = await dial(address)
+        if (proxyKey !== undefined) socket?.write(proxyPreamble(proxyKey, clientAddress))
         if (socket !== null) return socket
       }
       await sleep(RETRY_DELAY_MS)
@@ -109,6 +125,8 @@ async function dial(address: HostPort): Promise<Socket | null> {
 function splice(client: Socket, host: Socket): void {
   client.pipe(host).pipe(client)
   client.once('close', () => host.destroy())
+  // The idle timeout below would not stop a client that keeps sending.
+  client.once('finish', () => setTimeout(() => client.destroy(), LINGER_MS).unref())
   // After an error too, deliver what the host has sent: it may have rejected a request without reading all of it.
   host.on('error', () => {})
   host.once('close', () =>

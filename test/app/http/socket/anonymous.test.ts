@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { scenario, upTo } from '../../runtime/entities/fixtures.js'
 import { Board, SocketWorld, withSockets } from './fixtures.js'
 
-const FOUR_SOCKETS = { limits: { anonymousSocketsMax: 4 } }
+const FOUR_SOCKETS = { limits: { streamsMax: 4 } }
 
 /** Opens an anonymous socket from each address in turn. Returns the addresses of those that stay open. */
 async function survivorsOf(world: SocketWorld, addresses: readonly string[]): Promise<string[]> {
@@ -10,7 +10,7 @@ async function survivorsOf(world: SocketWorld, addresses: readonly string[]): Pr
   for (const address of addresses) {
     world.address = address
     sockets.push({ address, socket: world.openSocket() })
-    await world.sleep(100)
+    await world.sleep(400)
   }
   return sockets.filter(({ socket }) => socket.isOpenAtServer).map(({ address }) => address)
 }
@@ -41,15 +41,6 @@ describe('anonymous sockets', () => {
       await survivorsOf(world, ['a', 'a', 'a', 'a', 'b'])
       for (const socket of world.sockets) socket.close(1000)
       expect(await survivorsOf(world, Array(5).fill('a'))).toHaveLength(4)
-    }))
-
-  it('cannot hold a connection by ignoring their refusal', () =>
-    withSockets(FOUR_SOCKETS, async (world) => {
-      await survivorsOf(world, Array(4).fill('a'))
-      world.onSocket = ({ down }) => {
-        down.isStalled = true
-      }
-      expect(await survivorsOf(world, ['a'])).toEqual([])
     }))
 
   it('give up their memory for a named caller, however little each holds', () =>

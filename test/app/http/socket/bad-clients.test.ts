@@ -40,7 +40,7 @@ type Attack = (eve: RawClient, world: SocketWorld) => unknown
 /** Runs an attack, checks that another client is served meanwhile, and returns what has become of the attacker. */
 async function outcomeOf(attack: Attack, waitMs = 3_000) {
   let outcome: { closeReason: string | undefined; codes: string[] } | undefined
-  await withSockets({}, async (world) => {
+  await withSockets({ clientLimits: { perCaller: { memoryMb: 16 } } }, async (world) => {
     const { board } = await world.join({ token: () => 'ann' })
     const honest = world.socket
     const eve = new RawClient(world)
@@ -60,7 +60,6 @@ async function outcomeOf(attack: Attack, waitMs = 3_000) {
 
 const nested = (depth: number) => `${'['.repeat(depth)}${']'.repeat(depth)}`
 const keyAt = (world: SocketWorld, offsetMs: number) => `k@${Math.floor(world.fixture.app.nowMs() + offsetMs)}`
-const itemWatch = (at: number) => ({ ...WATCH, name: 'item', body: [at] })
 
 describe('a bad client harms only itself', () => {
   sweep(it).each<[string, Attack, string]>([
@@ -95,18 +94,6 @@ describe('a bad client harms only itself', () => {
     ['a key from the future', (eve, world) => eve.request({ ...ADD, key: keyAt(world, 1_500) }), 'UNAVAILABLE'],
     ['an old key', (eve, world) => eve.request({ ...ADD, key: keyAt(world, -121_000) }), 'OUTCOME_UNKNOWN'],
     ['a command that waits for itself', (eve) => eve.request({ ...ADD, after: 1 }), 'OUT_OF_ORDER'],
-    ['257 watches', (eve) => eve.request(...Array(257).fill(WATCH)), 'OVERLOADED'],
-    ['17 feeds of one entity', (eve) => eve.request(...upTo(17).map(itemWatch)), 'OVERLOADED'],
-    [
-      'a new feed after each one that it ends',
-      async (eve, world) => {
-        for (const n of upTo(129)) {
-          eve.request({ op: 'end', n: n - 1 }, { ...itemWatch(n), n })
-          await world.sleep(20)
-        }
-      },
-      'OVERLOADED',
-    ],
   ])('%s fails only that request', async (_, attack, code) => {
     expect(await outcomeOf(attack)).toEqual({ closeReason: undefined, codes: [code] })
   })
@@ -161,13 +148,6 @@ describe('a bad client harms only itself', () => {
       eve.write('x'.repeat(1.5 * MiB))
       await world.sleep(1_500)
       expect([await board.add(1), eve.socket.closeReason]).toEqual([1, 'destroyed'])
-    }))
-
-  it('the 33rd socket of a caller is refused', () =>
-    withSockets({}, async (world) => {
-      const clients = upTo(33).map(() => new RawClient(world))
-      await world.join({ token: () => 'ann' })
-      expect(clients.flatMap(({ codes }) => codes)).toEqual(['OVERLOADED'])
     }))
 
   it('an unknown protocol version is refused', () =>

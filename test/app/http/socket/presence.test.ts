@@ -130,7 +130,8 @@ describe('a page that watches an entity', () => {
         const board = client.entity('board', 'a')
         const text = 'x'.repeat(900_000)
         if (direction === 'down') await world.board().set(text)
-        board.watch(direction === 'down' ? 'value' : ['item', text], () => {})
+        if (direction === 'down') board.watch('value', () => {})
+        else void Promise.allSettled([board.set!(text)])
         await world.sleep(50_000)
         expect([await log(), world.sockets.length]).toEqual([['+ann'], 1])
       }),

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
@@ -44,6 +45,7 @@ export async function runHost(
   const address = formatAddress({ host: listen, port: 0 })
   const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
   const assignment = new PlanFollower({ db, clock: realClock }, request)
+  const proxyKey = randomBytes(16).toString('hex')
   const { app, gateway, isolation } = await startApp(
     db,
     {
@@ -66,11 +68,12 @@ export async function runHost(
       memoryMb: settings.memoryMb,
       metrics,
       advertisedHost: advertise,
+      proxyKey,
     },
   )
   const traffic = gateway && new HttpTraffic(gateway.server)
   const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })
-  send({ kind: 'ready', httpAddress })
+  send({ kind: 'ready', httpAddress, proxyKey })
   compileEarly()
 
   let previous = performance.eventLoopUtilization()

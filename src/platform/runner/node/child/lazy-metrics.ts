@@ -44,6 +44,10 @@ export class LazyHostMetrics implements HostMetrics {
     this.#record((metrics) => metrics.onTaskAttempt(...args))
   }
 
+  onClientLimit(...args: Parameters<HostMetrics['onClientLimit']>): void {
+    this.#record((metrics) => metrics.onClientLimit(...args))
+  }
+
   onSocket(...args: Parameters<HostMetrics['onSocket']>): void {
     this.#record((metrics) => metrics.onSocket(...args))
   }

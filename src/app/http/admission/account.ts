@@ -1,0 +1,101 @@
+import { MiB, type Quota, type Scope } from './client-limits.js'
+
+const BURST_SECONDS = 10
+/** An entity's host keeps a feed for up to this long after its last watcher has gone. */
+const FEED_LINGER_MS = 20_000
+
+/** What a client holds until it gives it back. */
+export type Resource = 'connections' | 'watches' | 'bytes'
+export type Holdings = Record<Resource, number>
+
+/** A view with its arguments, which an entity's host keeps up to date. */
+export interface Feed {
+  readonly entity: string
+  readonly view: string
+  /** The estimated memory of the arguments. */
+  readonly bytes: number
+}
+
+interface HeldFeed {
+  readonly bytes: number
+  watches: number
+  usedMs: number
+}
+
+/** What one caller, address or server uses. It only counts: a `Ticket` decides. */
+export class Account<Member> {
+  readonly scope: Scope
+  readonly quota: Quota
+  readonly held: Holdings = { connections: 0, watches: 0, bytes: 0 }
+  readonly members = new Set<Member>()
+  /** By entity, and then by view. */
+  readonly #feeds = new Map<string, Map<string, HeldFeed>>()
+  /** A token bucket, as the time at which it is full again. */
+  #refilledMs = Number.NEGATIVE_INFINITY
+
+  constructor(scope: Scope, quota: Quota) {
+    this.scope = scope
+    this.quota = quota
+  }
+
+  /** The used part of a limit, which is above 1 if the limit is exceeded. */
+  utilization(resource: Resource): number {
+    return this.held[resource] / (resource === 'bytes' ? this.quota.memoryMb * MiB : this.quota[resource])
+  }
+
+  canPay(calls: number, nowMs: number): boolean {
+    return Math.max(0, this.#refilledMs - nowMs) + this.#priceMs(calls) <= BURST_SECONDS * 1_000
+  }
+
+  pay(calls: number, nowMs: number): void {
+    this.#refilledMs = Math.max(this.#refilledMs, nowMs) + this.#priceMs(calls)
+  }
+
+  refund(calls: number): void {
+    this.#refilledMs -= this.#priceMs(calls)
+  }
+
+  /** Returns the limit that watching `feed` would exceed, if any. */
+  limitOn({ entity, view, bytes }: Feed): 'feedsPerEntity' | 'memoryMb' | null {
+    const feeds = this.#feeds.get(entity)
+    if (feeds?.has(view)) return null
+    if ((feeds?.size ?? 0) >= this.quota.feedsPerEntity) return 'feedsPerEntity'
+    return this.held.bytes + bytes > this.quota.memoryMb * MiB ? 'memoryMb' : null
+  }
+
+  /** Counts a watch of a feed, until the returned function is called. The feed itself counts until it is swept. */
+  watch({ entity, view, bytes }: Feed): (nowMs: number) => void {
+    const feeds = this.#feeds.get(entity) ?? new Map<string, HeldFeed>()
+    const feed = feeds.get(view) ?? { bytes, watches: 0, usedMs: 0 }
+    if (!feeds.has(view)) this.held.bytes += bytes
+    feeds.set(view, feed)
+    this.#feeds.set(entity, feeds)
+    feed.watches++
+    return (nowMs) => {
+      feed.watches--
+      feed.usedMs = nowMs
+    }
+  }
+
+  /** Forgets the feeds that their hosts have dropped. */
+  sweep(nowMs: number): void {
+    for (const [entity, feeds] of this.#feeds) {
+      for (const [view, { watches, usedMs, bytes }] of feeds) {
+        if (watches > 0 || nowMs - usedMs < FEED_LINGER_MS) continue
+        feeds.delete(view)
+        this.held.bytes -= bytes
+      }
+      if (feeds.size === 0) this.#feeds.delete(entity)
+    }
+  }
+
+  /** Whether a new account would be no different. */
+  isUnused(nowMs: number): boolean {
+    return this.members.size === 0 && this.#feeds.size === 0 && this.#refilledMs <= nowMs
+  }
+
+  /** No input costs more than half a burst, so that a low rate does not rule it out altogether. */
+  #priceMs(calls: number): number {
+    return 1_000 * Math.min(BURST_SECONDS / 2, calls / this.quota.callsPerSecond)
+  }
+}

@@ -1,0 +1,85 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { Clock } from '../../../common/base/ports.js'
+import type { HostMetrics } from '../../runtime/base/metrics.js'
+import { HttpError } from '../errors.js'
+import type { GatewayLimits } from '../limits.js'
+import { Account } from './account.js'
+import { networkOf } from './client-address.js'
+import { type ClientLimits, type LimitName, MiB, type Quota, quotasOf, type Scope, UNLIMITED } from './client-limits.js'
+import { type Ledger, Ticket } from './ticket.js'
+
+const SWEEP_INTERVAL_MS = 5_000
+const SUBJECTS = {
+  caller: 'this caller has reached clientLimits.perCaller',
+  anonymous: 'the anonymous visitors of this address have reached their half of clientLimits.perAddress',
+  address: 'this address has reached clientLimits.perAddress',
+}
+
+interface AdmissionDeps {
+  readonly clock: Clock
+  readonly limits: GatewayLimits
+  readonly metrics?: Pick<HostMetrics, 'onClientLimit'> | undefined
+}
+
+/** The admission control of one HTTP service, which its requests, event streams and sockets share (decision 0130). */
+export class Admission implements Ledger {
+  readonly quotas: Readonly<Record<Scope, Quota>>
+  readonly server: Account<Ticket>
+  readonly #deps: AdmissionDeps
+  readonly #accounts = new Map<string, Account<Ticket>>()
+  #sweptMs = Number.NEGATIVE_INFINITY
+
+  /** @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong. */
+  constructor(deps: AdmissionDeps, clientLimits: ClientLimits = {}) {
+    const { streamsMax, heldBytesMax } = deps.limits
+    this.#deps = deps
+    this.quotas = quotasOf(clientLimits, { connections: streamsMax, memoryMb: heldBytesMax / MiB })
+    this.server = new Account('server', this.quotas.server)
+  }
+
+  /** Starts the accounting for a request or socket. The ticket must be closed. */
+  issue(address: string | null, onEvicted: (error: HoldfastError) => void): Ticket {
+    this.maybeSweep()
+    const ticket = new Ticket(this, address, onEvicted)
+    ticket.trackMemory(this.#deps.limits.requestBytes)
+    return ticket
+  }
+
+  nowMs(): number {
+    return this.#deps.clock.monotonicMs()
+  }
+
+  maybeSweep(): void {
+    const nowMs = this.nowMs()
+    if (nowMs - this.#sweptMs < SWEEP_INTERVAL_MS) return
+    this.#sweptMs = nowMs
+    this.server.sweep(nowMs)
+    for (const [key, account] of this.#accounts) {
+      account.sweep(nowMs)
+      if (account.isUnused(nowMs)) this.#accounts.delete(key)
+    }
+  }
+
+  accountOfAddress(address: string | null): Account<Ticket> {
+    return this.#accountOf('address', address && networkOf(address))
+  }
+
+  accountOfClient(caller: string | null, address: string | null): Account<Ticket> {
+    if (caller !== null) return this.#accountOf('caller', caller)
+    return this.#accountOf('anonymous', address && networkOf(address))
+  }
+
+  refuse({ scope, quota }: Account<Ticket>, limit: LimitName): HoldfastError {
+    this.#deps.metrics?.onClientLimit(scope, limit)
+    if (scope === 'server') return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
+    return new HttpError(429, 'OVERLOADED', `${SUBJECTS[scope]}.${limit}, which is ${quota[limit]}; try again later`)
+  }
+
+  /** The clients whose address is unknown may be all there are, so only the server's limits apply to them together. */
+  #accountOf(scope: Scope, name: string | null): Account<Ticket> {
+    const key = `${scope} ${name}`
+    const account = this.#accounts.get(key) ?? new Account(scope, name === null ? UNLIMITED : this.quotas[scope])
+    this.#accounts.set(key, account)
+    return account
+  }
+}

@@ -1,0 +1,78 @@
+import { BlockList, isIP, isIPv6 } from 'node:net'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import type { Logger } from '../../../common/base/ports.js'
+
+/** Finds a client's address. Anybody can send `X-Forwarded-For`, so only what trusted proxies have appended counts. */
+export class TrustedProxies {
+  readonly #subnets = new BlockList()
+  readonly #isEmpty: boolean
+  readonly #logger: Logger
+  #hasWarned = false
+
+  /** @throws HoldfastError `INVALID_ARGUMENT` unless each entry is an address or a subnet. */
+  constructor(entries: readonly string[], logger: Logger) {
+    this.#isEmpty = entries.length === 0
+    this.#logger = logger
+    for (const entry of entries) {
+      const [, address = '', prefix] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
+      const bits = isIPv6(address) ? 128 : 32
+      if (isIP(address) === 0 || Number(prefix) > bits)
+        throw invalidArgument('a trusted proxy', entry, "an IP address or subnet, such as '127.0.0.1' or '10.0.0.0/8'")
+      this.#subnets.addSubnet(address, Number(prefix ?? bits), familyOf(address))
+    }
+  }
+
+  /** A peer without an address, as on a Unix socket, is trusted if any proxy is. */
+  includes(address: string | null): boolean {
+    return !this.#isEmpty && (address === null || this.#subnets.check(address, familyOf(address)))
+  }
+
+  /** Returns the nearest hop that is not a trusted proxy, or null if there is no address at all. */
+  clientAddress({ peer, forwardedFor }: Hops): string | null {
+    let address = parseHop(peer ?? '')
+    if (forwardedFor === undefined) return address
+    if (this.#isEmpty) this.#warnOnce(address)
+    for (const hop of forwardedFor.split(',').reverse()) {
+      const previous = this.includes(address) ? parseHop(hop.trim()) : null
+      if (previous === null) break
+      address = previous
+    }
+    return address
+  }
+
+  #warnOnce(peer: string | null): void {
+    if (this.#hasWarned) return
+    this.#hasWarned = true
+    const advice =
+      'if that is a proxy of yours, list it in trustedProxies, or all its visitors share the limits of one address'
+    this.#logger.log('warn', `X-Forwarded-For from ${peer ?? 'an unknown address'} is ignored; ${advice}`)
+  }
+}
+
+/** What a request says about the way that it has come. */
+export interface Hops {
+  /** The other end of the connection. */
+  readonly peer: string | undefined
+  readonly forwardedFor: string | undefined
+}
+
+/** Names the addresses that share their limits. A client of IPv6 can use every address of its /64. */
+export function networkOf(address: string): string {
+  if (!isIPv6(address)) return address
+  if (address.includes('.')) return address.slice(address.lastIndexOf(':') + 1)
+  const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean))
+  const zeros = Array<string>(8 - head.length - tail.length).fill('0')
+  const groups = [...head, ...zeros, ...tail].slice(0, 4)
+  return groups.map((group) => Number.parseInt(group, 16)).join(':')
+}
+
+/** Removes the port that some proxies add, a zone, and the prefix of an IPv4 address on a dual-stack listener. */
+function parseHop(hop: string): string | null {
+  const withoutPort = /^\[(.+)\](?::\d+)?$/.exec(hop)?.[1] ?? /^([\d.]+):\d+$/.exec(hop)?.[1] ?? hop
+  const address = withoutPort.replace(/^::ffff:(?=\d+\.)|%.*/gi, '')
+  return isIP(address) === 0 ? null : address
+}
+
+function familyOf(address: string): 'ipv4' | 'ipv6' {
+  return isIPv6(address) ? 'ipv6' : 'ipv4'
+}

@@ -1,0 +1,91 @@
+import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+
+/** What one caller or address may use on one server. Beyond a limit, it gets 429 or `OVERLOADED`. */
+export interface ClientQuota {
+  /**
+   * Open sockets and event streams.
+   * @defaultValue 64 per caller, and 2,000 per address
+   */
+  readonly connections?: number | undefined
+  /**
+   * Open watches, inputs and output streams, on all connections together.
+   * @defaultValue 4,000 per caller, and 20,000 per address
+   */
+  readonly watches?: number | undefined
+  /**
+   * The different arguments with which the views of one entity are watched. The entity computes each after every change.
+   * @defaultValue 300 per caller, and 600 per address
+   */
+  readonly feedsPerEntity?: number | undefined
+  /**
+   * Requests of any kind, with bursts of ten seconds' worth. Each 4 KiB and each 64 JSON values count as one more.
+   * @defaultValue 200 per caller, and 1,000 per address
+   */
+  readonly callsPerSecond?: number | undefined
+  /**
+   * The memory of open requests, watched values and unsent responses, in MiB.
+   * @defaultValue an eighth of the server's budget per caller, and half of it per address
+   */
+  readonly memoryMb?: number | undefined
+}
+
+/** The option `clientLimits`. `false` removes a group of limits, as a load test from one machine requires. */
+export interface ClientLimits {
+  /**
+   * Applies to each name that `authenticate` returns.
+   * @defaultValue see {@link ClientQuota}
+   */
+  readonly perCaller?: ClientQuota | false | undefined
+  /**
+   * Applies to each IPv4 address or IPv6 /64. Its anonymous visitors together get half, so that named ones find room.
+   * @defaultValue see {@link ClientQuota}
+   */
+  readonly perAddress?: ClientQuota | false | undefined
+}
+
+export type LimitName = keyof ClientQuota
+export type Quota = Readonly<Record<LimitName, number>>
+/** Whose use is added up. `anonymous` stands for the anonymous visitors of one address. */
+export type Scope = 'caller' | 'anonymous' | 'address' | 'server'
+
+export const MiB = 1024 * 1024
+const PER_CALLER = { connections: 64, watches: 4_000, feedsPerEntity: 300, callsPerSecond: 200 }
+const PER_ADDRESS = { connections: 2_000, watches: 20_000, feedsPerEntity: 600, callsPerSecond: 1_000 }
+/** A caller has room for one body of the largest size even in a small host. */
+const CALLER_MEMORY_MB_MIN = 16
+
+export const UNLIMITED = mapLimits(() => Number.POSITIVE_INFINITY)
+
+/** Validates the option `clientLimits`, and applies its defaults. */
+export function quotasOf(
+  options: ClientLimits,
+  server: Pick<Quota, 'connections' | 'memoryMb'>,
+): Readonly<Record<Scope, Quota>> {
+  const { perCaller = {}, perAddress = {}, ...others } = options
+  if (Object.keys(others).length > 0) throw invalidArgument('clientLimits', options, '{ perCaller, perAddress }')
+  const callerMb = Math.max(CALLER_MEMORY_MB_MIN, server.memoryMb / 8)
+  const address = withDefaults(perAddress, { ...PER_ADDRESS, memoryMb: 4 * callerMb })
+  return {
+    caller: withDefaults(perCaller, { ...PER_CALLER, memoryMb: callerMb }),
+    anonymous: mapLimits((name) => Math.ceil(address[name] / 2)),
+    address,
+    server: { ...UNLIMITED, ...server },
+  }
+}
+
+function withDefaults(given: ClientQuota | false, defaults: Quota): Quota {
+  if (given === false) return UNLIMITED
+  const types = mapLimits(() => 'a positive integer or undefined' as const)
+  expectOptions(given, types)
+  return mapLimits((name) => given[name] ?? defaults[name])
+}
+
+function mapLimits<T>(map: (name: LimitName) => T): Record<LimitName, T> {
+  return {
+    connections: map('connections'),
+    watches: map('watches'),
+    feedsPerEntity: map('feedsPerEntity'),
+    callsPerSecond: map('callsPerSecond'),
+    memoryMb: map('memoryMb'),
+  }
+}

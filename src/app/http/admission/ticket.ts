@@ -1,0 +1,191 @@
+import type { HoldfastError } from '../../../common/base/errors.js'
+import type { Account, Feed, Holdings, Resource } from './account.js'
+import type { LimitName } from './client-limits.js'
+import { measureInput } from './input-size.js'
+
+/** A younger request is probably about to end by itself, so it is not evicted. */
+const EVICTABLE_AFTER_MS = 1_000
+/** Buffers grow without asking. A connection with large ones is dropped once a limit is exceeded by this factor. */
+const OVERDRAFT = { factor: 1.5, bytesMin: 64 * 1024 }
+/** Acknowledgements and live inputs are much cheaper than calls. */
+const MESSAGES_PER_CALL = 40
+
+type TicketAccount = Account<Ticket>
+
+/** What a ticket needs from the `Admission` that has issued it. */
+export interface Ledger {
+  readonly server: TicketAccount
+  nowMs(): number
+  /** Forgets what has expired, if that is due. */
+  maybeSweep(): void
+  accountOfAddress(address: string | null): TicketAccount
+  accountOfClient(caller: string | null, address: string | null): TicketAccount
+  /** Counts a refusal, and returns its error. */
+  refuse(account: TicketAccount, limit: LimitName): HoldfastError
+}
+
+/**
+ * Admits the work of one HTTP request or one socket. All of it is charged to the server, to the client's address and,
+ * once that is known, to its caller. Each method that starts with `admit` throws `OVERLOADED` if one of them is at a limit.
+ */
+export class Ticket {
+  /** The client's IP address, or null if the server does not tell it. */
+  readonly address: string | null
+  readonly #ledger: Ledger
+  readonly #onEvicted: (error: HoldfastError) => void
+  readonly #issuedMs: number
+  readonly #held: Holdings = { connections: 0, watches: 0, bytes: 0 }
+  readonly #addressAccount: TicketAccount
+  #clientAccount: TicketAccount | null = null
+  /** Narrowest first, so that a client at its own limit does not evict others. Empty once the ticket is closed. */
+  #accounts: readonly TicketAccount[]
+  #paidCalls = 0
+
+  /** `onEvicted` must end the request or socket. */
+  constructor(ledger: Ledger, address: string | null, onEvicted: (error: HoldfastError) => void) {
+    this.address = address
+    this.#ledger = ledger
+    this.#onEvicted = onEvicted
+    this.#issuedMs = ledger.nowMs()
+    this.#addressAccount = ledger.accountOfAddress(address)
+    this.#accounts = [this.#addressAccount, ledger.server]
+    for (const account of this.#accounts) account.members.add(this)
+  }
+
+  /** Whether the connection's buffers are so far beyond a limit that it must be dropped. */
+  get isOverdrawn(): boolean {
+    if (this.#held.bytes < OVERDRAFT.bytesMin) return false
+    return this.#accounts.some((account) => account.utilization('bytes') > OVERDRAFT.factor)
+  }
+
+  /** This socket's share of the messages that are read from its address. */
+  get messagesPerSecondMax(): number {
+    const { quota, held } = this.#addressAccount
+    return (MESSAGES_PER_CALL * quota.callsPerSecond) / Math.max(1, held.connections)
+  }
+
+  /** Charges everything so far to the caller too. Only the first call counts, because a connection has one caller. */
+  admitCaller(caller: string | null): void {
+    if (this.#clientAccount !== null || this.#accounts.length === 0) return
+    const nowMs = this.#ledger.nowMs()
+    const account = this.#ledger.accountOfClient(caller, this.address)
+    if (!account.canPay(this.#paidCalls, nowMs)) {
+      // Otherwise the refused requests of one caller would use up the rate of its whole office.
+      this.#addressAccount.refund(this.#paidCalls)
+      throw this.#ledger.refuse(account, 'callsPerSecond')
+    }
+    account.pay(this.#paidCalls, nowMs)
+    account.members.add(this)
+    account.held.bytes += this.#held.bytes
+    this.#clientAccount = account
+    this.#accounts = [account, ...this.#accounts]
+    this.admitWork()
+  }
+
+  /** Admits one request. */
+  admitCall(): void {
+    this.#ledger.maybeSweep()
+    this.admitWork()
+    this.#pay(1)
+  }
+
+  /**
+   * Admits JSON text before it is parsed, and returns the estimated memory of its value.
+   *
+   * @throws HoldfastError `TOO_LARGE` if it has too many values.
+   */
+  admitInput(text: string): number {
+    const { calls, bytes } = measureInput(text)
+    if (calls > 0) this.#pay(calls)
+    return bytes
+  }
+
+  /** Checks that there is memory for more work. */
+  admitWork(): void {
+    this.#makeRoom('bytes')
+  }
+
+  /** Admits a socket or event stream, until the ticket is closed. Its caller must have been admitted. */
+  admitConnection(): void {
+    this.#change('connections', 1)
+    try {
+      this.#makeRoom('connections')
+    } catch (error) {
+      this.#change('connections', -1)
+      throw error
+    }
+  }
+
+  /** Admits a watch, until the returned function is called. `feed` is null if the client has no say in what it watches. */
+  admitWatch(feed: Feed | null): () => void {
+    for (const account of this.#accounts) {
+      const limit = account.utilization('watches') >= 1 ? 'watches' : feed && account.limitOn(feed)
+      if (limit !== null) throw this.#ledger.refuse(account, limit)
+    }
+    this.#change('watches', 1)
+    const releases = feed === null ? [] : this.#accounts.map((account) => account.watch(feed))
+    return () => {
+      this.#change('watches', -1)
+      for (const release of releases) release(this.#ledger.nowMs())
+    }
+  }
+
+  /** Counts memory until the ticket is closed. A negative number gives it back earlier. */
+  trackMemory(bytes: number): void {
+    this.#change('bytes', bytes)
+  }
+
+  close(): void {
+    for (const resource of ['connections', 'watches', 'bytes'] as const) this.#change(resource, -this.#held[resource])
+    for (const account of this.#accounts) account.members.delete(this)
+    this.#accounts = []
+  }
+
+  #change(resource: Resource, amount: number): void {
+    this.#held[resource] += amount
+    for (const account of this.#accounts) account.held[resource] += amount
+  }
+
+  #pay(calls: number): void {
+    const nowMs = this.#ledger.nowMs()
+    const exhausted = this.#accounts.find((account) => !account.canPay(calls, nowMs))
+    if (exhausted !== undefined) throw this.#ledger.refuse(exhausted, 'callsPerSecond')
+    for (const account of this.#accounts) account.pay(calls, nowMs)
+    this.#paidCalls += calls
+  }
+
+  /** Whoever holds the most gives way. Otherwise a few clients that came first could lock out all the others. */
+  #makeRoom(resource: 'connections' | 'bytes'): void {
+    for (const account of this.#accounts) {
+      while (account.utilization(resource) > 1) {
+        const error = this.#ledger.refuse(account, resource === 'bytes' ? 'memoryMb' : resource)
+        const heaviest = this.#heaviestIn(account, resource)
+        if (heaviest === this) throw error
+        heaviest.close()
+        heaviest.#onEvicted(error)
+      }
+    }
+  }
+
+  /** Returns this ticket, unless an evictable one outweighs it. */
+  #heaviestIn(account: TicketAccount, resource: Resource): Ticket {
+    const issuedMsMax = this.#ledger.nowMs() - EVICTABLE_AFTER_MS
+    let heaviest: Ticket = this
+    for (const other of account.members) {
+      const isEvictable = other.#held[resource] > 0 && other.#issuedMs <= issuedMsMax
+      if (isEvictable && other.#outweighs(heaviest, resource)) heaviest = other
+    }
+    return heaviest
+  }
+
+  /** Compares the addresses, then the callers, and then the connections themselves. */
+  #outweighs(other: Ticket, resource: Resource): boolean {
+    const byAddress = this.#addressAccount.held[resource] - other.#addressAccount.held[resource]
+    const byClient = this.#clientHoldings[resource] - other.#clientHoldings[resource]
+    return (byAddress || byClient || this.#held[resource] - other.#held[resource]) > 0
+  }
+
+  get #clientHoldings(): Holdings {
+    return this.#clientAccount?.held ?? this.#held
+  }
+}

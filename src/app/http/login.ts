@@ -1,0 +1,50 @@
+import { every } from '../runtime/base/timing.js'
+import { type AccessHookDeps, callAccessHook } from './hooks.js'
+import type { Authentication, HttpHandlerOptions } from './options.js'
+import type { Transport } from './transport.js'
+
+/** What `authenticate` gets. */
+type Credentials = Pick<Transport, 'request' | 'native'>
+
+/**
+ * The login of one HTTP request or socket. All streams of a socket are renewed at the same moment, and concurrent checks
+ * share one call of `authenticate`, so its cost does not grow with the number of watches.
+ */
+export class Login {
+  readonly #deps: AccessHookDeps
+  readonly #credentials: Credentials
+  readonly #address: string | null
+  readonly #renewals = new Set<() => void>()
+  #pending: Promise<Authentication> | null = null
+  #stopTimer = () => {}
+
+  constructor(deps: AccessHookDeps, credentials: Credentials, address: string | null) {
+    this.#deps = deps
+    this.#credentials = credentials
+    this.#address = address
+  }
+
+  check(authenticate: NonNullable<HttpHandlerOptions['authenticate']>): Promise<Authentication> {
+    const { request, native } = this.#credentials
+    const hook = () => authenticate(request, native as never, { address: this.#address })
+    this.#pending ??= callAccessHook(this.#deps, 'authenticate', hook).finally(() => {
+      this.#pending = null
+    })
+    return this.#pending
+  }
+
+  /** Calls `renew` periodically, until the returned function is called. */
+  onRenewal(renew: () => void): () => void {
+    const { clock, limits } = this.#deps
+    if (this.#renewals.size === 0) this.#stopTimer = every(clock, limits.reauthenticateMs, () => this.#renewAll())
+    this.#renewals.add(renew)
+    return () => {
+      this.#renewals.delete(renew)
+      if (this.#renewals.size === 0) this.#stopTimer()
+    }
+  }
+
+  #renewAll(): void {
+    for (const renew of this.#renewals) renew()
+  }
+}
