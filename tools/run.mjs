@@ -43,7 +43,7 @@ const tasks = {
     program: 'examples/shop/main.js',
     subcommands: {
       agent: {
-        about: 'an example: a support agent as a durable function, in the browser',
+        about: 'an example: a support agent as a workflow function, in the browser',
         ...deployedExample('agent'),
       },
       arena: { about: 'an example: a multiplayer game at 20 Hz, in the browser', ...deployedExample('arena') },
@@ -105,7 +105,7 @@ const tasks = {
         program: 'test/sim/workflows/run.js',
       },
       functions: {
-        about: 'random durable functions under faults and code changes, against an oracle',
+        about: 'random workflow functions under faults and code changes, against an oracle',
         program: 'test/sim/functions/run.js',
       },
       serverless: {

@@ -20,7 +20,7 @@ await runCommand(
   {
     name: 'bench -- workflows',
     about:
-      'Compares durable functions with graphs and DBOS. Then measures the throughput of graphs, a large map, the cost of\n' +
+      'Compares workflow functions with graphs and DBOS. Then measures the throughput of graphs, a large map, the cost of\n' +
       'many waiting runs, and fairness between tenants. DBOS needs PostgreSQL, and is installed into .holdfast/peers.',
     settings: {
       only: { value: '', about: `run just one part: ${PARTS.join(', ')}` },

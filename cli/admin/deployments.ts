@@ -57,7 +57,7 @@ export function describeActivation(app: string, { release, manifest, replayed }:
   const types = manifest.types
     .filter(({ category }) => category !== 'scheduler' && category !== 'limiter')
     .map(({ type }) => type)
-  // The task of a durable function has the id `name()@version`.
+  // The task of a workflow function has the id `name()@version`.
   const tasks = manifest.tasks.map(({ id }) => id.replace(/\(\)(?=@\d+$)/, '').replace(/@1$/, ''))
   const names = new Set([...types, ...tasks])
   const replay = replayed === undefined ? '' : ` (replayed ${replayed.checked} of ${replayed.open} open runs)`

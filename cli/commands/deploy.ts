@@ -21,7 +21,7 @@ export function deployCommand(context: Context): Command {
 Everything that the file exports is deployed, with the files and npm packages of its project. Hidden
 files, keys, databases, and what .gitignore or .holdfastignore lists stay out. Types are not checked.
 
-A runner first loads the release, and replays up to 100 open runs of each durable function with it.
+A runner first loads the release, and replays up to 100 open runs of each workflow function with it.
 If that fails, or if the release is incompatible with the stored data, the previous one keeps
 serving. The old hosts stay until a new one has proved healthy, and a release that crashes is
 rolled back. The command returns once old code takes no new work.`,
@@ -31,7 +31,7 @@ rolled back. The command returns once old code takes no new work.`,
     .requiredOption('--app <name>', 'the app, which is created if it does not exist', appName)
     .addOption(dropOption())
     .option('--raise-version', 'allow higher entity versions, which rules out a rollback to earlier releases')
-    .option('--allow-divergence', 'deploy even if open runs of durable functions would diverge, and so become stuck')
+    .option('--allow-divergence', 'deploy even if open runs of workflow functions would diverge, and so become stuck')
     .option(
       '--migrate-timeout <duration>',
       "time limit of the app's migrate hook (default: 1m, or a longer --timeout)",

@@ -42,6 +42,7 @@ const SIGNALS_SHOWN = 5
 
 interface ChangeOptions extends AppCommandOptions {
   readonly wait?: true
+  readonly force?: true
   readonly at?: number
   readonly idempotencyKey?: string
 }
@@ -78,7 +79,7 @@ export function inspectRunCommands(context: Context): Command[] {
         for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
       },
     ),
-    runCommand('journal', "print a durable function's journal as JSON, for checkReplay", '> journal.json').action(
+    runCommand('journal', "print a workflow function's journal as JSON, for checkReplay", '> journal.json').action(
       async (name: EntityName, options: AppCommandOptions) => {
         const journal = await withRun(name, options, (run) => run.journal())
         await writeJson(terminal, journalToJson(journal))
@@ -116,7 +117,7 @@ export function changeRunCommands(context: Context): Command[] {
       )
       .option(
         '--idempotency-key <key>',
-        'makes the command safe to repeat for a durable function, which queues every signal',
+        'makes the command safe to repeat for a workflow function, which queues every signal',
       )
       .action(
         withValue((run, signal, value, { at, idempotencyKey }) => run.signal(signal, value, { at, idempotencyKey })),
@@ -130,20 +131,11 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('<step>', 'the name of the signal or task')
       .argument('<value>', 'the new value, as JSON')
       .action(withValue((run, step, value) => run.override(step, value))),
-    runCommand(
-      'rerun',
-      'set a rerun input, and run its task and everything that depends on it again',
-      `resubmit '"new.pdf"'`,
-    )
-      .argument('<input>', 'the name of the rerun input')
-      .argument('<value>', 'its value, as JSON')
-      .action(withValue((run, input, value) => run.rerun(input, value))),
-    runCommand('restart', 'make a durable function run a step, and all that follow it, again', 'check')
-      .argument('[step]', 'the name of the step (default: all steps since the function last continued as new)')
+    runCommand('restart', 'run a step, and all that follow it, again', 'check')
+      .argument('[step]', "the step (default: the first of the function's round), or a graph's restart input")
+      .argument('[value]', 'the value of the restart input, as JSON')
       .option('--force', 'also repeat entity commands, transactions, child runs, and steps started with this one')
-      .action((name: EntityName, step: string | undefined, options: ChangeOptions & { force?: true }) =>
-        showRun(context, name, options, (run) => run.restart(step, { force: options.force })),
-      ),
+      .action(withValue((run, step, value, { force }) => run.restart(step, { value, force }))),
     runCommand('complete', 'set the result of a failed step without running it', 'notify true')
       .argument('<step>', 'the name of the step')
       .argument('[result]', 'its result, as JSON')
@@ -211,7 +203,7 @@ function showRun(
 
 /** Only `retry` is passed down, so the other repairs need the name of the run that has the failed step. */
 function repairAdvice({ workflow, id, round, nodes, stuckOn }: RunGraph): string {
-  if (nodes.some(({ type, status }) => type === 'function' && status === 'sidelined'))
+  if (nodes.some(({ type, status }) => type === 'function' && status === 'stuck'))
     return 'Fix the code or roll it back, and then use retry or restart: see `holdfast workflow --help`.'
   const repairs = round === undefined ? 'retry, override or complete' : 'retry, complete or restart'
   if (stuckOn === undefined || (stuckOn.workflow === workflow && stuckOn.id === id))
@@ -269,7 +261,7 @@ function formatRun({
     values.push(`the function cannot go on: ${own.error}`)
   if (round !== undefined && steps.length < nodes.length - 1)
     values.push('earlier steps are left out: see holdfast workflow history')
-  const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RERUN'] : []), 'FAILURES', 'VALUE OR ERROR']
+  const headings = ['STEP', 'TYPE', 'STATUS', ...(round === undefined ? ['RESTART'] : []), 'FAILURES', 'VALUE OR ERROR']
   const header = [`${workflow}/${id} is ${status} since ${timeOf(updatedAt)}`, ...values].map(oneLine).join('\n')
   const traces = [...nodes.filter(({ type }) => type === 'function'), ...steps].map(({ name, type, failure }) =>
     failure
@@ -284,7 +276,7 @@ function formatRun({
 /** Returns the open steps of a function, and its last finished ones. The function itself is not a step. */
 function recentSteps([, ...steps]: RunGraph['nodes']): RunGraph['nodes'] {
   const isOpen = ({ status, compensates }: GraphNode) =>
-    status === 'pending' ? compensates === undefined : ['waiting', 'running', 'retrying', 'sidelined'].includes(status)
+    status === 'pending' ? compensates === undefined : ['waiting', 'running', 'retrying', 'stuck'].includes(status)
   return steps.filter((step, index) => isOpen(step) || index >= steps.length - FINISHED_STEPS_SHOWN)
 }
 

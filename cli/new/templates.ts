@@ -11,7 +11,7 @@ const DEV = 'holdfast dev app.ts'
 export const TEMPLATES = {
   minimal: { summary: 'one entity, a page and a test', folder: 'examples/minimal', start: DEV },
   agent: {
-    summary: 'an AI agent as a durable function, with tools and approvals',
+    summary: 'an AI agent as a workflow function, with tools and approvals',
     folder: 'examples/agent',
     start: DEV,
   },

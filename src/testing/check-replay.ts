@@ -10,7 +10,7 @@ import { HoldfastError } from '../common/base/errors.js'
 import { silentLogger } from '../common/base/ports.js'
 
 /**
- * Checks that a durable function can continue a recorded run. It needs no cluster, and runs no step.
+ * Checks that a workflow function can continue a recorded run. It needs no cluster, and runs no step.
  *
  * `journal` is the result of `run.journal()`, or the output of `holdfast workflow journal`, as text or as parsed JSON.
  *
@@ -27,7 +27,7 @@ export async function checkReplay<Input, Result, Signals>(
   journal: Journal | string | { readonly format: string },
 ): Promise<void> {
   if (!isTask(definition) || !definition.isDurable)
-    throw invalidArgument('the definition', definition, 'a durable function, since graphs are never replayed')
+    throw invalidArgument('the definition', definition, 'a workflow function, since graphs are never replayed')
   const recorded = journalFrom(journal)
   if (recorded === null)
     throw invalidArgument(

@@ -26,7 +26,7 @@ type Member =
   | ('run' | 'call' | 'child' | 'map' | 'optional' | 'catch' | 'compensate' | 'each' | 'withLimit' | 'key')
   | ('step' | 'transaction' | 'continueAsNew' | 'db' | 'app' | 'idempotencyKey')
   | ('entity' | 'deleteEntity' | 'query' | 'watch' | 'start' | 'invoke' | 'getRun')
-  | ('signal' | 'complete' | 'override' | 'rerun')
+  | ('signal' | 'complete' | 'override')
   | ('get' | 'put' | 'delete' | 'expire' | 'check' | 'count' | 'deleteRange' | 'bucket' | 'election')
   | ('scan' | 'scanPage' | 'index' | 'byId' | 'next' | typeof Symbol.asyncIterator)
 
@@ -116,7 +116,6 @@ const IN_APPS: readonly Mistake[] = [
   ['getRun(…).signal', (app) => app.getRun(greet, 'a').signal('go', 'one', new Date(0)), 'the options is "1970'],
   ['getRun(…).complete', (app) => app.getRun(greet, 'a').complete('step', 'one', 'two'), EXTRA],
   ['getRun(…).override', (app) => app.getRun(greet, 'a').override('step', 'one', 'two'), EXTRA],
-  ['getRun(…).rerun', (app) => app.getRun(greet, 'a').rerun('step', 'one', 'two'), EXTRA],
 ]
 
 const IN_READERS: readonly Mistake[] = [
@@ -192,7 +191,7 @@ describe('without a cluster, an extra argument fails', () => {
     expect(() => live.setInput('ann', 'one', 'two')).toThrow(EXTRA)
   })
 
-  it('the definition of a durable function that expects two inputs', () => {
+  it('the definition of a workflow function that expects two inputs', () => {
     const add = async (_: unknown, sku: string, count: number) => [sku, count]
     expect(() => untyped(workflow)('add', add)).toThrow('expected ctx and one input')
   })
@@ -280,11 +279,11 @@ describe('in a cluster', () => {
     expectFailure(() => make(untyped(seats.in(db))), message),
   )
 
-  it.each(IN_FUNCTIONS)('ctx.%s of a durable function refuses an extra argument', (call, _, message) =>
+  it.each(IN_FUNCTIONS)('ctx.%s of a workflow function refuses an extra argument', (call, _, message) =>
     expectFailure(() => app.invoke(mistaken, call), message),
   )
 
-  it.each(MISSING_IN_FUNCTIONS)('a durable function that uses ctx.%s is told to use a step', (call, _, message) =>
+  it.each(MISSING_IN_FUNCTIONS)('a workflow function that uses ctx.%s is told to use a step', (call, _, message) =>
     expectFailure(() => app.invoke(mistaken, call), message),
   )
 

@@ -71,7 +71,7 @@ describe('the performance page', () => {
 
 it('a workload that a benchmark has renamed is an error, not a gap in the table', () => {
   const functions = { ...recordings.functions, results: [{ callers: 1, results: [] }] }
-  expect(() => headlineTable({ functions })).toThrow('no figure for "Durable function runs/s, 1 caller"')
+  expect(() => headlineTable({ functions })).toThrow('no figure for "Workflow function runs/s, 1 caller"')
 })
 
 it('saving a part keeps the results of the others', async () => {

@@ -247,7 +247,7 @@ describe('holdfast dev', () => {
       expect(await user().query('state')).toEqual(STORED)
     }))
 
-  it('deploys a durable function that open runs do not fit, and says how to restart them', () => {
+  it('deploys a workflow function that open runs do not fit, and says how to restart them', () => {
     const wait = (step: string) => workflow('wait', { shards: 1 }, (ctx) => ctx.sleep(step, '1d'))
     return inSession(
       async ({ app, platform, save }) => {

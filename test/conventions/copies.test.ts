@@ -41,6 +41,8 @@ const UNBRANDED_CLASSES = {
     'HttpError',
     'LogTrimmedError',
     'ReceiverFullError',
+    'RunFormatError',
+    'StepPromise',
     'UnstorableResultError',
   ],
   "created and tested by the workflow's copy": ['Ref'],

@@ -1,5 +1,5 @@
 breaks: only the result of a task's current job is accepted
-standsFor: a result from before a rerun, computed from the old inputs
+standsFor: a result from before a restart, computed from the old inputs
 edits:
   - file: src/app/model/workflow/jobs.ts
     text: |-

@@ -93,7 +93,7 @@ function entityFigures(results: PartResults['entities']): Figure[] {
   ]
 }
 
-export function functionFigures(measured: PartResults['functions'], prefix = 'Durable function runs/s, '): Figure[] {
+export function functionFigures(measured: PartResults['functions'], prefix = 'Workflow function runs/s, '): Figure[] {
   const ascending = measured.toSorted((a, b) => a.callers - b.callers)
   return ascending.map(({ callers, results }) =>
     figure(`${prefix}${callersOf(callers)}`, {

@@ -1,4 +1,4 @@
-/** Compares durable functions with graphs and DBOS, and graphs with those of an older build. */
+/** Compares workflow functions with graphs and DBOS, and graphs with those of an older build. */
 import { join } from 'node:path'
 import { type Build, THIS_BUILD } from '../../../jepsen-like-tests/cluster/builds.js'
 import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'

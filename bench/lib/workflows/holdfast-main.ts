@@ -1,4 +1,4 @@
-// The driver of Holdfast. It takes the SDK from the given build, which may be one without durable functions.
+// The driver of Holdfast. It takes the SDK from the given build, which may be one without workflow functions.
 import { Build } from '../../../jepsen-like-tests/cluster/builds.js'
 import { median } from '../report.js'
 import { serveDriver } from './driver.js'

@@ -26,7 +26,7 @@ export const notify = task('notify', { concurrency: 10 }, (_, seller: Seller, si
 export const verifySeller = graph('verify-seller', { retention: '30d' }, (w, name: string) => {
   const seller = w.run(fetchSeller, name)
   const verdict = w.waitForSignal<{ ok: boolean }>('verdict', { timeout: '3d' }) // skipped after 3 days
-  const contract = w.run(makeContract, seller, w.rerunInput<string>('clause')) // the clause can be set later
+  const contract = w.run(makeContract, seller, w.restartInput<string>('clause')) // the clause can be set later
   const signed = w.run(approve, verdict, contract)
   return w.run(notify, seller, w.optional(signed)) // runs even if approve was skipped
 })

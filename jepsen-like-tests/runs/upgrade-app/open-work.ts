@@ -141,7 +141,7 @@ const RUNS: Record<string, OpenWork> = {
     },
     async finish(caller, id) {
       const run = caller.run('approval', id)
-      const rerun: Run['rerun'] = Reflect.get(run, 'rerun') ?? Reflect.get(run, 'replay')
+      const rerun: Run['override'] = Reflect.get(run, 'rerun') ?? Reflect.get(run, 'replay')
       await rerun.call(run, 'clause', 'amended')
       await expectResult(caller, run, 'contract amended signed')
     },

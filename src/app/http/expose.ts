@@ -25,7 +25,6 @@ export type RunOperation =
   | 'retry'
   | 'override'
   | 'complete'
-  | 'rerun'
   | 'restart'
 
 export const DEFAULT_OPERATIONS = ['start', 'result'] as const
@@ -44,7 +43,6 @@ export const RUN_PERMISSIONS = {
   retry: 'repair',
   override: 'repair',
   complete: 'repair',
-  rerun: 'repair',
   restart: 'repair',
 } as const satisfies Record<RunOperation, string>
 

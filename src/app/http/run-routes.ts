@@ -19,9 +19,14 @@ import type { Route, RouteContext, RouteDescription } from './route.js'
 
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
-const STEP_BODY = { jsonSchema: { type: 'object', properties: { step: { type: 'string' }, value: {} } } }
-const RETRY_BODY = {
-  jsonSchema: { type: 'object', properties: { step: { type: 'string' }, force: { type: 'boolean' } } },
+const STEP = { type: 'string' }
+const FORCE = { type: 'boolean' }
+/** The JSON Schemas of the fields in the body of each repair. */
+const REPAIR_FIELDS = {
+  retry: { step: STEP, force: FORCE },
+  restart: { step: STEP, value: {}, force: FORCE },
+  override: { step: STEP, value: {} },
+  complete: { step: STEP, value: {} },
 }
 
 interface RunContext extends RouteContext {
@@ -108,7 +113,7 @@ function repairRoute(
     path: `/:id/${operation}`,
     operationId: operation,
     summary: `Call run.${operation}()`,
-    ...(!endsRun && { body: takesForce ? RETRY_BODY : STEP_BODY }),
+    ...(!endsRun && { body: { jsonSchema: { type: 'object', properties: REPAIR_FIELDS[operation] } } }),
     statuses: [200],
     async serve({ app, exchange, access, workflow, id }) {
       const input = parseValue('the body', await access.admit()) ?? {}
@@ -120,7 +125,8 @@ function repairRoute(
       const run = app.getRun(workflow.type, id)
       const call = () => {
         if (endsRun) return run[operation]()
-        if (operation === 'retry' || operation === 'restart') return run[operation](named.step, { force: named.force })
+        if (operation === 'retry') return run.retry(named.step, { force: named.force })
+        if (operation === 'restart') return run.restart(named.step, { value, force: named.force })
         return run[operation](named.step, value)
       }
       await exchange.sendJson(200, (await access.change<unknown>({ operation, id, input }, call)) ?? null)

@@ -74,7 +74,6 @@ const TONES = {
   ],
   bad: [
     'stuck',
-    'sidelined',
     'noWorker',
     'down',
     'unreachable',

@@ -6,7 +6,7 @@ import { badge, duration, toneOf } from './layout.js'
 
 const TICKS = [0, 0.25, 0.5, 0.75, 1]
 const ATTEMPTS_SHOWN = 50
-const OPEN_STATUSES: readonly GraphNode['status'][] = ['pending', 'waiting', 'running', 'retrying', 'sidelined']
+const OPEN_STATUSES: readonly GraphNode['status'][] = ['pending', 'waiting', 'running', 'retrying', 'stuck']
 
 interface Period {
   readonly from: number

@@ -5,6 +5,7 @@
  */
 import { RejectedError } from '../../app/model/entity/outcome.js'
 import { shardNumber } from '../../app/model/entity/rows.js'
+import { RunFormatError } from '../../app/model/entity/run-format.js'
 import { hasChildren, type NodeSpec } from '../../app/model/workflow/graph.js'
 import { isSettled, type NodeState, nodesOf, type RunState } from '../../app/model/workflow/run.js'
 import { workflowKey } from '../../app/model/workflow/versions.js'
@@ -50,7 +51,7 @@ export async function strandedRunsProblem(
 }
 
 function mayStart(run: RunState, childId: string, { workflow, next }: { workflow: string; next: Manifest }): boolean {
-  // A durable function that stays on an earlier release can ask for any of that release's workflows.
+  // A workflow function that stays on an earlier release can ask for any of that release's workflows.
   const keepsOldCode = run.function !== undefined && !next.workflows?.includes(`${workflow}@${run.version}`)
   if (keepsOldCode && nameOf(childId) !== workflow) return true
   const future = nodesOf(run)
@@ -66,7 +67,7 @@ function mayStart(run: RunState, childId: string, { workflow, next }: { workflow
 
 function mayStartChildren(node: NodeState): boolean {
   const { spec, children } = node
-  const hasStartedAll = children !== undefined && spec.type !== 'loop' && children.next >= children.total
+  const hasStartedAll = children !== undefined && children.next >= children.total
   return hasChildren(spec) && !isSettled(node) && !hasStartedAll
 }
 
@@ -85,7 +86,7 @@ async function readIfPresent({ db, app }: AppStore, { workflow, id }: OpenRun): 
   try {
     return await readRun(db, { shard: [app, workflow.type, shardNumber(id, workflow.shards)], id })
   } catch (error) {
-    if (error instanceof RejectedError) return null
+    if (error instanceof RejectedError || error instanceof RunFormatError) return null
     throw error
   }
 }

@@ -43,7 +43,7 @@ export interface ActivateOptions {
 }
 
 export interface DeployOptions extends ActivateOptions {
-  /** Activates the release even if it cannot replay open runs of durable functions, which then become stuck. */
+  /** Activates the release even if it cannot replay open runs of workflow functions, which then become stuck. */
   readonly allowDivergence?: boolean | undefined
   /**
    * Takes the place of the checks of entity versions and fields. It is called before the activation, and must either
@@ -73,7 +73,7 @@ export interface Activated {
   readonly generation: number
   readonly manifest: Manifest
   readonly warnings: readonly string[]
-  /** How many of the open runs of its durable functions a deploy has replayed. It is missing if there were none. */
+  /** How many of the open runs of its workflow functions a deploy has replayed. It is missing if there were none. */
   readonly replayed?: { readonly checked: number; readonly open: number }
 }
 

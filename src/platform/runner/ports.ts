@@ -47,7 +47,7 @@ export interface HostProcess {
 
 export interface InspectOptions {
   readonly mayMigrate: boolean
-  /** The open runs to replay, if the release has durable functions. */
+  /** The open runs to replay, if the release has workflow functions. */
   readonly replays?: ReplayRequest | undefined
 }
 

@@ -32,7 +32,7 @@ const review = graph('review', { signals, shards: 1 }, (w) => w.waitForSignal('v
 const fail = task('fail', { maxAttempts: 1 }, () => Promise.reject(new Error('the password is hunter2')))
 const broken = graph('broken', { shards: 1 }, (w) => w.run(fail))
 const echo = task('echo', (_, text: string | undefined) => text ?? 'first')
-const echoing = graph('echoing', { shards: 1 }, (w) => w.run(echo, w.rerunInput<string>('again')))
+const echoing = graph('echoing', { shards: 1 }, (w) => w.run(echo, w.restartInput<string>('again')))
 const CART = expose(Cart, { commands: ['add', 'whoAmI'], views: ['count'] })
 
 let cluster: LocalCluster
@@ -162,12 +162,12 @@ it('refuses a number that the JSON parser of Express has rounded', async () => {
   expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('may have rounded')])
 })
 
-it('serves and authorizes a rerun', async () => {
-  const exposed = expose(echoing, { operations: ['rerun'], authorize: ({ operation }) => operation === 'rerun' })
+it('serves and authorizes a restart', async () => {
+  const exposed = expose(echoing, { operations: ['restart'], authorize: ({ operation }) => operation === 'restart' })
   const run = await app.start(echoing)
   await run.result()
   const body = post({ step: 'again', value: 'second' })
-  const { status } = await clientOf({ expose: [exposed] })(`/-/runs/echoing/${run.id}/rerun`, body)
+  const { status } = await clientOf({ expose: [exposed] })(`/-/runs/echoing/${run.id}/restart`, body)
   expect([status, await run.result()]).toEqual([200, 'second'])
 })
 

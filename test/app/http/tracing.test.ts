@@ -80,7 +80,7 @@ it('one trace covers request, command, message, child run and task, across hosts
   ])
 })
 
-it('a durable function has one span per attempt of a step, however often it is replayed', async () => {
+it('a workflow function has one span per attempt of a step, however often it is replayed', async () => {
   const order = workflow('order', { shards: 1 }, async (ctx) => {
     for (let item = 0; item < 2; item++) await ctx.step('price', () => inSpan('own', async () => 1))
     await ctx.waitForSignal('paid')

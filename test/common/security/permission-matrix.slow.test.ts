@@ -97,10 +97,7 @@ beforeAll(async () => {
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
   const stuck = await host.start(waiting, true, { id: 'to retry' })
-  await vi.waitFor(
-    async () => expect((await stuck.graph()).nodes.map(({ status }) => status)).toContain('sidelined'),
-    WAIT,
-  )
+  await vi.waitFor(async () => expect((await stuck.graph()).nodes.map(({ status }) => status)).toContain('stuck'), WAIT)
   const tls = {
     certificates: await Certificates.open(fixture.certs('host-app')),
     allowsPlaintext: false,
@@ -222,7 +219,7 @@ const GATEWAY_ROUTES = {
   'GET /-/runs/name/id': 'inspect',
   'GET /-/runs/name/id/history': 'inspect',
   ...Object.fromEntries(
-    ['cancel', 'terminate', 'retry', 'override', 'complete', 'rerun'].map((name) => [
+    ['cancel', 'terminate', 'retry', 'override', 'complete', 'restart'].map((name) => [
       `POST /-/runs/name/id/${name}`,
       'repair',
     ]),

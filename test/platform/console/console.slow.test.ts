@@ -199,11 +199,11 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
 
     it('can then be run again from one of its steps', async () => {
       const run = stuckRun()
-      await submit('Data of clause', '"no fees"', 'Rerun from make-contract')
+      await submit('Data of clause', '"no fees"', 'Restart from make-contract')
       await run.result()
       await page.reload()
-      expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*rerun/s)
-      expect((await run.history()).filter(({ type }) => type === 'rerun')).toHaveLength(1)
+      expect(await text()).toMatch(/verify-seller\/s-3\s+completed.*Result\s.*no fees.*overridden.*restart/s)
+      expect((await run.history()).filter(({ type }) => type === 'restarted')).toHaveLength(1)
     })
   })
 

@@ -1,4 +1,4 @@
-/** The page of a durable function's run, in a browser. */
+/** The page of a workflow function's run, in a browser. */
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type Browser, chromium, type Page } from 'playwright-core'

@@ -5,7 +5,7 @@ import { runSuite } from './suite.js'
 await runSuite({
   name: 'entities',
   planOf: randomEntityPlan,
-  // Only durable functions have executions, and their simulation must hit that limit.
+  // Only workflow functions have executions, and their simulation must hit that limit.
   limits: Object.keys(smallLimits).filter((name) => name !== 'executionBytesMax'),
   printedCounts: ['replies', 'commits', 'takeovers'],
   requiredEvents: [

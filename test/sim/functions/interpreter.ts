@@ -1,4 +1,4 @@
-/** Executes a random program as ordinary async code. Both the durable function and its oracle call it. */
+/** Executes a random program as ordinary async code. Both the workflow function and its oracle call it. */
 import { StepFailedError } from '../../../src/app/index.js'
 import { type Compound, type Program, SIGNALS, type Statement, type Wait, type Work } from './programs.js'
 

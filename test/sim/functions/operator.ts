@@ -106,7 +106,7 @@ export class Operator {
 
   async #repair(run: Run, { status, nodes, endingAs }: RunGraph): Promise<void> {
     const own = nodes[0]!
-    const error = own.status === 'retrying' || own.status === 'sidelined' ? own.error! : ''
+    const error = own.status === 'retrying' || own.status === 'stuck' ? own.error! : ''
     if (error.includes('has diverged')) return this.#repairDivergence(run, error)
     if (status !== 'stuck') return
     if (error.includes('already acted on this failure') && endingAs === undefined) {
@@ -114,7 +114,7 @@ export class Operator {
       return this.#stop(run, 'cancelled')
     }
     // A compensation that a late result has overtaken must be named.
-    const undecided = nodes.find(({ status, compensates }) => status === 'sidelined' && compensates !== undefined)
+    const undecided = nodes.find(({ status, compensates }) => status === 'stuck' && compensates !== undefined)
     await run.retry(undecided?.name)
   }
 

@@ -1,4 +1,4 @@
-/** Random programs for durable functions, and random changes to them. `interpreter.ts` executes them. */
+/** Random programs for workflow functions, and random changes to them. `interpreter.ts` executes them. */
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 const KiB = 1024

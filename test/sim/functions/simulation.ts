@@ -57,7 +57,7 @@ export function randomFunctionPlan(seed: number): EntityPlan {
   return withCapacityForScans({ ...plan, hosts, deploys: deploys(seed), checkReplay: random.chance(0.3), limits })
 }
 
-/** Runs random durable functions under faults, and compares them with an oracle. */
+/** Runs random workflow functions under faults, and compares them with an oracle. */
 export function simulateFunctions(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomFunctionPlan(job.seed), (world) => new Simulation(world, job.seed))
 }

@@ -9,7 +9,7 @@ type Behavior = (typeof BEHAVIORS)[number]
 
 /**
  * A workload whose tasks crash, block and restart their worker, while the owners of their runs suffer the usual faults.
- * The task that always crashes must be sidelined, and no other.
+ * The task that always crashes must be stuck, and no other.
  */
 export class BadTaskWorkload {
   readonly #task = task('rogue', { maxAttempts: 1 }, (_, behavior: Behavior) => this.#work(behavior))
@@ -36,7 +36,7 @@ export class BadTaskWorkload {
     for await (const { id } of app.listRuns({ workflow: this.workflow })) {
       const { nodes } = await app.getRun(this.workflow, id).graph()
       for (const [at, { status }] of nodes.entries()) {
-        const expected = BEHAVIORS[at] === 'crash' ? 'sidelined' : 'completed'
+        const expected = BEHAVIORS[at] === 'crash' ? 'stuck' : 'completed'
         if (status !== expected) problems.push(`the task '${BEHAVIORS[at]}' is ${status} instead of ${expected}`)
       }
     }

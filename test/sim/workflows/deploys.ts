@@ -1,12 +1,10 @@
 import { type App, type GraphBuilder, graph, task } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { loop } from '../../app/runtime/graphs/earlier-builder.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
 
 const RUNS = 4
-const ROUNDS = 3
-const KINDS = ['loop', 'map', 'child'] as const
+const KINDS = ['map', 'child'] as const
 type Kind = (typeof KINDS)[number]
 
 /** A count in the format of one version of the task. The other version cannot read it. */
@@ -76,13 +74,12 @@ export class DeployWorkload {
     const count = task('count', { version: format }, (ctx, before: Count) => {
       if (before.format !== format) this.#world.report([`count@${format} of ${ctx.runId} got format ${before.format}`])
       if (format === 1 && this.#world.counts.deploys) this.#world.count('old children after a deploy')
-      return before.n === ROUNDS ? { done: before.n } : { next: { format, n: before.n + 1 } }
+      return before.n + 1
     })
     const round = graph('round', { shards: 1, version }, (w, before: Count) => w.run(count, before))
-    const delay = Math.ceil(this.#world.plan.store.healedMs / ROUNDS)
+    const delay = Math.ceil(this.#world.plan.store.healedMs / 3)
     const first = { format, n: 1 }
     const steps: Record<Kind, (w: GraphBuilder) => unknown> = {
-      loop: (w) => loop(w, round, first, { delay }),
       map: (w) => w.after(w.sleep(delay)).map(round, [first, first], { concurrency: 1 }),
       child: (w) => w.after(w.sleep(2 * delay)).child(round, first),
     }

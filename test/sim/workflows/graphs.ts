@@ -56,7 +56,7 @@ export class GraphWorkload {
       for (const [at, { type, inputs }] of graph.entries()) {
         const args = inputs.map(({ from, isOptional }) => (isOptional ? w.optional(refs[from]!) : refs[from]!))
         if (type === 'signal') refs.push(w.waitForSignal(`e${at}`, { timeout: '2s' }))
-        else if (type === 'rerun') refs.push(w.rerunInput(`e${at}`))
+        else if (type === 'restart') refs.push(w.restartInput(`e${at}`))
         else refs.push(type === 'timer' ? w.after(...args).sleep('300ms') : w.run(this.tasks[type][at]!, ...args))
       }
       return refs.at(-1)!
@@ -81,14 +81,14 @@ export class GraphWorkload {
     await Promise.all(Array.from({ length: RUNS }, (_, at) => driveRun(at).catch(ignoreExpectedError)))
   }
 
-  /** Describes the runs that are still open. Sidelined tasks are retried; everything else must finish without help. */
+  /** Describes the runs that are still open. Stuck tasks are retried; everything else must finish without help. */
   async unfinishedWork(app: App): Promise<string[]> {
     await Promise.all(this.#races)
     const open: string[] = []
     for (const status of ['stuck', 'running'] as const) {
       for await (const { id } of app.listRuns({ workflow: 'graph', status })) {
         const { nodes } = await app.getRun('graph', id).graph()
-        if (nodes.some((node) => node.status === 'sidelined'))
+        if (nodes.some((node) => node.status === 'stuck'))
           await app.getRun('graph', id).retry().catch(ignoreExpectedError)
         open.push(`${id} is ${status}: ${nodes.map((node) => `${node.name} ${node.status}`).join(', ')}`)
       }
@@ -125,14 +125,13 @@ export class GraphWorkload {
       history
         .filter(({ type }) => steps.includes(type))
         .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
-    const [signals, reruns] = [valuesOf('signaled', 'overridden'), valuesOf('rerun')]
+    const [signals, restarts] = [valuesOf('signaled', 'overridden'), valuesOf('restarted')]
     for (const { node, key, args } of this.#calls.filter((call) => call.id === id)) {
-      const keyOf = (execution: number) =>
-        stepKeyOf(APP, { type: 'graph', id, hashesKeys: true }, { startedAt, node, execution })
-      const execution = [...reruns.keys(), reruns.length].find((each) => keyOf(each) === key)
+      const keyOf = (execution: number) => stepKeyOf(APP, { type: 'graph', id }, { startedAt, node, execution })
+      const execution = [...restarts.keys(), restarts.length].find((each) => keyOf(each) === key)
       if (execution === undefined) yield `${nodes[node]!.name} ran with the idempotency key of another step`
       const argsAfter = (count: number) =>
-        oracle(graph, new Map(signals.slice(0, count)), reruns.slice(0, execution))[node]!.args
+        oracle(graph, new Map(signals.slice(0, count)), restarts.slice(0, execution))[node]!.args
       const isRight = [...signals.keys(), signals.length].some((count) => isEqual(argsAfter(count), args))
       if (!isRight)
         yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(signals.length))}`
@@ -141,7 +140,7 @@ export class GraphWorkload {
       .filter(({ type }) => type === 'completed')
       .map(({ node, execution }) => `${node} ${execution}`)
     if (new Set(completions).size < completions.length) yield 'a task was completed twice'
-    const ends = oracle(graph, new Map(signals), reruns)
+    const ends = oracle(graph, new Map(signals), restarts)
     if (result !== (status === 'terminated' ? SKIPPED : ends.at(-1)!.value)) yield `the result is ${result}`
     for (const [at, node] of nodes.entries()) {
       if (node.type !== 'task' || (status === 'terminated' && node.status === 'skipped')) continue
@@ -153,21 +152,23 @@ export class GraphWorkload {
 
   async #randomAction(run: Run, graph: readonly NodeModel[]): Promise<unknown> {
     const random = this.#random
-    const events = [...graph.keys()].filter((at) => ['signal', 'rerun'].includes(graph[at]!.type))
+    const events = [...graph.keys()].filter((at) => ['signal', 'restart'].includes(graph[at]!.type))
     if (random.chance(0.02)) return run.terminate()
     if (events.length === 0 || random.chance(0.1)) return run.retry()
     const at = random.pick(events)
     // Override only signals with one dependent. With several, some would keep the old value, which the oracle does not
     // model.
     const hasOneDependent = graph.filter(({ inputs }) => inputs.some(({ from }) => from === at)).length === 1
-    const verb = graph[at]!.type === 'rerun' ? 'rerun' : hasOneDependent && random.chance(0.5) ? 'override' : 'signal'
+    const verb =
+      graph[at]!.type === 'restart' ? 'restart' : hasOneDependent && random.chance(0.5) ? 'override' : 'signal'
     return this.#sendValue(run, verb, at)
   }
 
-  async #sendValue(run: Run, verb: 'signal' | 'override' | 'rerun', at: number): Promise<unknown> {
+  async #sendValue(run: Run, verb: 'signal' | 'override' | 'restart', at: number): Promise<unknown> {
     const value = --this.#values
     try {
-      await run[verb](`e${at}`, value)
+      if (verb === 'restart') await run.restart(`e${at}`, { value })
+      else await run[verb](`e${at}`, value)
       return this.#sentValues.set(value, true)
     } catch (error) {
       if (!(error instanceof HoldfastError && error.mayHaveBeenApplied)) this.#sentValues.set(value, false)
@@ -176,13 +177,13 @@ export class GraphWorkload {
   }
 
   /**
-   * Reruns a run just before a task returns, so that the result is in flight before the worker learns of the rerun.
+   * Restarts a run just before a task returns, so that the result is in flight before the worker learns of the restart.
    */
-  async #raceWithRerun(id: string): Promise<void> {
+  async #raceWithRestart(id: string): Promise<void> {
     const { run, graph = [] } = this.#started.get(id) ?? {}
-    const at = graph.findIndex(({ type }) => type === 'rerun')
+    const at = graph.findIndex(({ type }) => type === 'restart')
     if (run === undefined || at < 0 || this.#world.isHealed) return
-    this.#races.push(this.#sendValue(run, 'rerun', at).catch(ignoreExpectedError))
+    this.#races.push(this.#sendValue(run, 'restart', at).catch(ignoreExpectedError))
     await this.#world.sleep(this.#random.between(0, 5))
   }
 
@@ -193,7 +194,7 @@ export class GraphWorkload {
       await this.#world.sleep(random.between(0, random.pick([5, 100, 1_000])))
       if (random.chance(0.5)) signal.throwIfAborted()
       if (random.chance(0.1)) throw new (random.pick([Error, Error, NonRetryableError]))(ON_PURPOSE)
-      if (random.chance(0.3)) await this.#raceWithRerun(runId)
+      if (random.chance(0.3)) await this.#raceWithRestart(runId)
     }
     const value = compute(node, args)
     if (value === SKIPPED) throw new SkipBranch()
@@ -204,6 +205,6 @@ export class GraphWorkload {
 /** Throws unless the error is one that faults or bad timing explain. */
 export function ignoreExpectedError(error: unknown): void {
   const codes =
-    'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_RERUNS'
+    'OUTCOME_UNKNOWN UNAVAILABLE DEADLINE_EXCEEDED OVERLOADED INVALID_STATE FINISHED EXPIRED ALREADY_SIGNALED TOO_MANY_RESTARTS'
   if (!codes.split(' ').includes((error as RejectedError).code)) throw error
 }

@@ -79,7 +79,7 @@ export class LargeValueWorkload {
   }
 
   async unfinishedWork(app: App): Promise<string[]> {
-    // A task that is lost with its host too often is sidelined.
+    // A task that is lost with its host too often is stuck.
     for (const name of ['chapter', 'archive', 'anthology'])
       await app.listRuns({ workflow: name, status: 'stuck' }).retry()
     return this.#acknowledged

@@ -17,7 +17,7 @@ import { ignoreExpectedError } from './graphs.js'
 const RUNS = 6
 const PAUSED_RUN = 'paused'
 const RETRIES = { maxAttempts: 100, backoff: { initial: 20, max: 200 } }
-/** A graph, and a durable function with an inline step, a task and two rounds. */
+/** A graph, and a workflow function with an inline step, a task and two rounds. */
 const WORKFLOWS = ['speech', 'talk']
 
 /** A chunk names the call of the handler that has written it, and its place among that call's chunks. */

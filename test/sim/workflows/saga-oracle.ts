@@ -3,7 +3,6 @@ import { hash } from '../../../src/app/model/entity/rows.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 
 export const MAP_CONCURRENCY = 2
-export const ROUNDS = 2
 export const SIGNAL_TIMEOUT_MS = 200
 
 /** A unit of money or stock that a step takes, and that its compensation returns. */
@@ -14,7 +13,7 @@ export interface Item {
 }
 
 export interface SagaStep {
-  readonly type: 'task' | 'command' | 'child' | 'map' | 'loop' | 'signal'
+  readonly type: 'task' | 'command' | 'child' | 'map' | 'signal'
   /** Set for a signal. Nobody sends it, so it times out. */
   readonly onTimeout?: 'skip' | 'fail'
   /** The earlier steps that this one waits for. Tasks, commands and maps also receive their values. */
@@ -32,10 +31,10 @@ export function randomSaga(random: SeededRandom, id: string, mayFail: boolean): 
       const onTimeout = mayFail && random.chance(0.5) ? 'fail' : 'skip'
       return { type: 'signal', onTimeout, inputs: [at - 1], items: [], isCaught: false }
     }
-    const type = random.pick(['task', 'task', 'command', 'child', 'map', 'loop'] as const)
+    const type = random.pick(['task', 'task', 'command', 'child', 'map'] as const)
     const isCaught = type !== 'map' && random.chance(0.25)
     const decline = mayFail || isCaught ? 'always' : 'once'
-    const items = Array.from({ length: type === 'map' ? 3 : Number(type !== 'loop') }, (_, item): Item => {
+    const items = Array.from({ length: type === 'map' ? 3 : 1 }, (_, item): Item => {
       return { key: `${id}/${at}.${item}`, declines: random.chance(isCaught ? 0.5 : 0.15) ? decline : 'never' }
     })
     const inputs = Array.from({ length: at }, (_, from) => from).filter(() => random.chance(0.5))
@@ -54,7 +53,7 @@ export function sagaOracle(saga: readonly SagaStep[]): { values: unknown[]; take
     else if (items.some(({ declines }) => declines === 'always')) values.push('DECLINED')
     else {
       const results = items.map(({ key }) => digest(key, type === 'child' ? [] : args))
-      values.push(type === 'map' ? results : (results[0] ?? ROUNDS))
+      values.push(type === 'map' ? results : results[0])
       taken.push(...items.map(({ key }) => key))
     }
   }

@@ -14,7 +14,6 @@ import {
   task,
 } from '../../../src/app/index.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { loop } from '../../app/runtime/graphs/earlier-builder.js'
 import { APP, ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from './graphs.js'
@@ -24,7 +23,6 @@ import {
   type Item,
   MAP_CONCURRENCY,
   orderViolations,
-  ROUNDS,
   randomSaga,
   type SagaStep,
   SIGNAL_TIMEOUT_MS,
@@ -43,8 +41,8 @@ const RETRIES = {
   backoff: { initial: 100, max: 400 },
 } as const
 
-/** The input of a child run: an item to take or to return, or the round of a loop. */
-type Parcel = { readonly item: Item; readonly args: readonly unknown[] } | number
+/** The input of a child run: an item to take or to return. */
+type Parcel = { readonly item: Item; readonly args: readonly unknown[] }
 
 /**
  * A workload of random sagas, which are cancelled, terminated and timed out at random. Their steps take items from an
@@ -106,7 +104,6 @@ export class SagaWorkload {
   }
 
   readonly #parcel = graph('parcel', { shards: 1, retention: '1s', onFailure: 'fail' }, (w, parcel: Parcel) => {
-    if (typeof parcel === 'number') return parcel === ROUNDS ? { done: parcel } : { next: parcel + 1 }
     this.#onChildStart()
     w.sleep(this.#random.below(300))
     // Some children have no compensation, so their parent must undo them if they are cancelled halfway.
@@ -121,7 +118,7 @@ export class SagaWorkload {
   readonly #inspection = graph('inspection', { shards: 1 }, (w, key: string) => w.call(this.#stock, 'all').inspect(key))
 
   readonly #unpack = graph('unpack', { shards: 1 }, (w, parcel: Parcel) => {
-    if (typeof parcel !== 'number') w.call(this.#stock, 'all').give(parcel.item.key)
+    w.call(this.#stock, 'all').give(parcel.item.key)
   })
 
   constructor(world: World) {
@@ -221,7 +218,7 @@ export class SagaWorkload {
       const run = app.getRun('saga', id)
       const { nodes } = await run.graph()
       const late = nodes.filter(({ hasLateResult }) => hasLateResult).map(({ name }) => name)
-      const refunds = nodes.filter(({ status, compensates }) => status === 'sidelined' && late.includes(compensates!))
+      const refunds = nodes.filter(({ status, compensates }) => status === 'stuck' && late.includes(compensates!))
       for (const { name } of refunds) await run.retry(name).catch(ignoreExpectedError)
     }
   }
@@ -257,7 +254,6 @@ export class SagaWorkload {
     if (onTimeout)
       return w.after(...inputs).waitForSignal(`approval-${previous}`, { timeout: SIGNAL_TIMEOUT_MS, onTimeout })
     if (type === 'command') return this.#take(w, item, inputs)
-    if (type === 'loop') return loop(w.after(...inputs), this.#parcel, 1, { delay: 100 })
     if (type === 'task') {
       const charged = w.run(this.#tasks.charge, item, ...inputs)
       w.compensate(charged).run(this.#tasks.refund)

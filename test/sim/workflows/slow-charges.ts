@@ -77,7 +77,7 @@ export class SlowChargeWorkload {
       if (status !== 'running' && status !== 'stuck') continue
       const run = app.getRun('payment', id)
       const [, refund] = (await run.graph()).nodes
-      if (refund!.status === 'sidelined') await run.retry(refund!.name).catch(ignoreExpectedError)
+      if (refund!.status === 'stuck') await run.retry(refund!.name).catch(ignoreExpectedError)
       open.push(`payment/${id} is ${status}`)
     }
     return open
@@ -97,7 +97,7 @@ export class SlowChargeWorkload {
       const refundStarts = [...history.keys()].filter((at) => history[at]!.changes['slow-refund'] === 'running')
       const isOvertaken = refundStarts.length > 0 && refundStarts.at(-1)! < lastLate
       if (isOvertaken) this.#world.count('charges after their refund')
-      const wasAsked = history.slice(lastLate).some(({ changes }) => changes['slow-refund'] === 'sidelined')
+      const wasAsked = history.slice(lastLate).some(({ changes }) => changes['slow-refund'] === 'stuck')
       if (isOvertaken && !wasAsked && status !== 'stuck')
         this.#world.report([`payment/${id} is ${status}, although its charge succeeded after its refund began`])
     }

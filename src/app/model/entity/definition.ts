@@ -59,11 +59,6 @@ export interface EntityDefinition {
   readonly migrations: ReadonlyMap<string, Handler>
   /** A host takes these from the type's registration. They exist only in a cluster of `holdfast dev`. */
   readonly backfills?: readonly Backfill[]
-  /**
-   * Set by a host for a workflow that an older release has hosted. Such a host would take the implicit snapshot of a run
-   * for one of its own version, so each run needs a stored snapshot to keep it away (decision 0114).
-   */
-  readonly needsStoredSnapshot?: true
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>

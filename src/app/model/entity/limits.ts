@@ -83,7 +83,7 @@ const defaults = {
   reportsMax: 10_000,
   /** Maximum number of waiters in a limiter's state. Further ones are stored in rows of their own. */
   inlineWaitersMax: 128,
-  /** Budget for the suspended durable functions on a worker, by the size of the results that they have received. */
+  /** Budget for the suspended workflow functions on a worker, by the size of the results that they have received. */
   executionBytesMax: 128 * MiB,
   /** Maximum size of the chunks that a worker sends at once. A single chunk that is larger gets a batch of its own. */
   outputBatchBytesMax: 64 * KiB,

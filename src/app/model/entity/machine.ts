@@ -33,6 +33,7 @@ import {
   type Snapshot,
   type StoredEvent,
 } from './rows.js'
+import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
@@ -172,6 +173,7 @@ export class EntityMachine {
     this.definition = definition
     this.key = key
     this.limits = limits
+    if (definition.category === 'workflow') expectRunFormat(key, tail?.snapshot.schemaVersion)
     this.pending = new PendingWork(tail?.snapshot)
     try {
       if (tail === null) this.#reset()
@@ -183,7 +185,6 @@ export class EntityMachine {
         cause: error,
       })
     }
-    if (definition.needsStoredSnapshot && this.snapshotBytes === 0) this.#commitBytes = Number.POSITIVE_INFINITY
   }
 
   get state(): unknown {
@@ -724,7 +725,7 @@ export class EntityMachine {
     this.#maybeAddRetentionIndexEntry(commit, rows)
     if (isFirst) {
       this.createdAt = commit.timeMs
-      if (this.definition.listing !== undefined) commit.isOrigin = true
+      if (this.definition.listing !== undefined) commit.runFormat = RUN_FORMAT
       else if (revision > 1) commit.isFirst = true
     }
     if (needsSnapshot && commit.deltas !== undefined) commit.deltas = null

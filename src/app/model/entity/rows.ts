@@ -22,7 +22,7 @@
  * | `[S, ['outbox'], id, revision, row]` | `PendingMessage[]`: an overflow row of a large outbox |
  * | `[S, ['receipts'], id, callId]` | the `Outcome` of a workflow's command, until its run has recorded it |
  * | `[S, ['waiters'], id, ...position, permit]` | `Waiter`: a request in the overflow of a limiter's queue |
- * | `[S, ['journal'], id, startedAt, round, 'entries', index]` | `JournalEntry[]`: turns of a durable function |
+ * | `[S, ['journal'], id, startedAt, round, 'entries', index]` | `JournalEntry[]`: turns of a workflow function |
  * | `[S, ['journal'], id, startedAt, round, 'values', step]` | a result that did not fit into the run's state |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on; 0 while callers are present |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
@@ -164,8 +164,8 @@ export interface Commit {
   sends?: PendingMessage[]
   /** The new time of the entity's timer index entry. Null means that the entry was deleted. */
   wakeAt?: number | null
-  /** Marks a first commit that has no snapshot because the state before it is `{}`. */
-  isOrigin?: true
+  /** Marks the first commit of a run, which has no snapshot because the state before it is `{}`. See run-format.ts. */
+  runFormat?: number
   /** Marks the first commit of a log that does not start at revision 1. See `purgedRevision`. */
   isFirst?: true
   /** The commit deletes the entity's state, timers and present callers. It always has a snapshot, and `events`, which may be empty. */
@@ -208,25 +208,6 @@ export interface Snapshot {
   readonly activeAt?: number
   /** How many of the type's backfills `state` has had, if any. */
   readonly backfilled?: number
-}
-
-/**
- * The version of the state and events of workflow runs. It keeps hosts with an older library from owning them, but only
- * in a stored snapshot. See `EntityDefinition.needsStoredSnapshot`.
- */
-export const RUN_SCHEMA_VERSION = 3
-
-/** Returns the implicit snapshot that precedes a commit with `isOrigin`. */
-export function emptySnapshotBefore({ timeMs }: Commit): Snapshot {
-  return {
-    schemaVersion: RUN_SCHEMA_VERSION,
-    state: {},
-    timers: [],
-    messages: [],
-    wakeAt: null,
-    createdAt: timeMs,
-    createdRevision: 0,
-  }
 }
 
 /** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */
@@ -324,11 +305,6 @@ export interface EntityTypeRow {
   readonly backfills?: readonly Backfill[]
   /** The versions for which some host has had a migration. */
   readonly migrations?: readonly number[]
-  /**
-   * The highest version that may replay events without deltas: the last one that Holdfast 0.2.0 ran. If it is
-   * missing, it equals `schemaVersion`.
-   */
-  readonly replayVersion?: number
 }
 
 /** A row to put, with its encoded value, or to delete (null). */

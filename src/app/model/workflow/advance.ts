@@ -9,7 +9,7 @@
 import { advanceChildren, prepareChildren, reopenItems } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
 import { collectOutcome, functionSteps, hasWork, loseJob, matchSignal, maybeHoldBack } from './functions/state.js'
-import { type Edge, hasChildren, isAction, isEdge, type NodeInput, RERUN_INPUT } from './graph.js'
+import { type Edge, hasChildren, isAction, isEdge, type NodeInput } from './graph.js'
 import {
   awaitDecision,
   FUNCTION_NODE,
@@ -41,10 +41,10 @@ export function advance(run: RunState, at: number): void {
   let isStuck = false
   for (const node of nodesOf(run)) {
     const { type, compensates } = node.spec
-    if (compensates !== undefined || type === RERUN_INPUT) continue
+    if (compensates !== undefined || type === 'restartInput') continue
     if (node.status === 'pending') advancePending(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
-    if (node.status === 'sidelined' && isCaught(run, node)) setStatus(node, 'failed', at)
+    if (node.status === 'stuck' && isCaught(run, node)) setStatus(node, 'failed', at)
     if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
     isOpen ||= (type !== 'signal' || node.spec.onTimeout === 'fail') && !isSettled(node)
     isStuck ||= needsRepair(run, node)
@@ -138,7 +138,7 @@ function failsRun(run: RunState, node: NodeState): boolean {
   if (run.onFailure !== 'fail') return false
   // A map with a failed item cannot succeed any more, so its other children are cancelled instead of awaited.
   const hasFailedItem = node.status === 'running' && node.children !== undefined && node.error !== null
-  return node.status === 'sidelined' || (hasFailedItem && !isCaught(run, node))
+  return node.status === 'stuck' || (hasFailedItem && !isCaught(run, node))
 }
 
 function advanceStop(run: RunState, reason: Stop, at: number): void {
@@ -206,19 +206,19 @@ function hasLeftRun(run: RunState, { spec, isSent }: NodeState): boolean {
 /** Ends a node, unless it has work in progress elsewhere. */
 function stopNode(run: RunState, node: NodeState, at: number): void {
   if (node.status === 'running' && node.children) advanceChildren(run, node, at)
-  const isInProgress = node.status === 'running' ? hasLeftRun(run, node) : node.status === 'sidelined' && node.isInDoubt
-  if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'sidelined' ? 'failed' : 'cancelled', at)
+  const isInProgress = node.status === 'running' ? hasLeftRun(run, node) : node.status === 'stuck' && node.isInDoubt
+  if (!isInProgress && !isSettled(node)) setStatus(node, node.status === 'stuck' ? 'failed' : 'cancelled', at)
 }
 
 /**
- * Whether a node with these inputs can start. Plain values are always ready, and rerun inputs are ignored. The node is
+ * Whether a node with these inputs can start. Plain values are always ready, and restart inputs are ignored. The node is
  * skipped if a required input was skipped, or if all of its inputs were.
  */
 function readiness({ nodes }: RunState, inputs: readonly NodeInput[]): 'ready' | 'missing' | 'skipped' {
   let [ready, missing, skipped] = [0, 0, 0]
   for (const input of inputs) {
     const source = isEdge(input) ? nodes[input.node]! : null
-    if (source?.spec.type === RERUN_INPUT) continue
+    if (source?.spec.type === 'restartInput') continue
     if (source !== null && !isSettled(source)) missing++
     else if (source === null || hasValue(source)) ready++
     else if ('optional' in input) skipped++

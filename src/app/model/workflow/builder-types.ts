@@ -105,7 +105,7 @@ export interface StepBuilder<Signals = AnySignals> {
     id: string | Ref<string>,
   ): { readonly [Name in keyof C]: (...inputs: TaskInputs<Arguments<C[Name]>>) => Ref<Reply<C[Name]>> }
   /**
-   * Adds a child run, whose workflow function gets the actual value of `input` and so can branch on it. The step fails
+   * Adds a child run, whose function gets the actual value of `input` and so can branch on it. The step fails
    * if the child fails, or if someone else cancels or terminates it.
    */
   child<Input, Result>(workflow: Workflow<Input, Result>, input: NoInfer<Input | Ref<Input>>): Ref<Result>
@@ -135,10 +135,10 @@ export interface StepBuilder<Signals = AnySignals> {
 /** Builds the graph of a run, which can have up to 1,000 steps. */
 export interface GraphBuilder<Signals = AnySignals> extends StepBuilder<Signals> {
   /**
-   * Adds a rerun input, to be passed to exactly one task. It is undefined until `run.rerun` sets it, which reruns
+   * Adds a restart input, to be passed to exactly one task. It is undefined until `run.restart` sets it, which restarts
    * that task and everything downstream.
    */
-  rerunInput<T>(name: string): Ref<T | undefined>
+  restartInput<T>(name: string): Ref<T | undefined>
   /**
    * Makes an input optional: the task receives undefined if the input was skipped. The task is still skipped if all of
    * its inputs were.

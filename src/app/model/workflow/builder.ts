@@ -1,4 +1,4 @@
-/** The builder with which a workflow function creates the graph of a run. */
+/** The builder with which a graph's function creates the graph of a run. */
 
 import { expectNoExtraArguments, expectOptions, invalidArgument, ONE_VALUE } from '../../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../../common/base/duration.js'
@@ -8,22 +8,21 @@ import { expectUnshared, type Owner } from '../entity/isolation/shared-objects.j
 import { decode } from '../entity/values.js'
 import type { CompensationOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
 import {
-  CHILDREN_MAX,
   type Edge,
   type Graph,
   invalid,
   NODES_MAX,
   type NodeInput,
   type NodeSpec,
-  RERUN_INPUT,
   type RunSettings,
   tooMany,
 } from './graph.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue, exceedsLimit } from './large-values.js'
 import { isTask } from './task.js'
 
+export const ASYNC_ADVICE =
+  'it must build the graph synchronously: await inside tasks, or define async code with workflow()'
 const MAP_CONCURRENCY = { default: 100, max: 1_000 }
-const ROUNDS_DEFAULT = 1_000
 
 /** Adds a node, whose inputs are `Ref`s or plain values. */
 export type AddNode = (spec: Omit<NodeSpec, 'inputs'>, ...inputs: unknown[]) => unknown
@@ -49,7 +48,7 @@ class Ref {
 }
 
 /**
- * Calls a workflow function with a `GraphBuilder`, and returns the graph that the function described.
+ * Calls a graph's function with a `GraphBuilder`, and returns the graph that the function described.
  *
  * @throws HoldfastError `INVALID_ARGUMENT`, or whatever the function throws.
  */
@@ -75,16 +74,13 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
       : { value: copyIntoRun('a value in the graph', withoutRefs(value), owner, onCopied) }
   let hasReturned = false
   const add: AddNode = (spec, ...inputs) => {
-    if (hasReturned) throw invalid('the builder was used after the workflow function returned; add all steps at once')
+    if (hasReturned) throw invalid('the builder was used after its function returned; add all steps at once')
     if (nodes.length === NODES_MAX) throw tooMany()
     nodes.push(Object.assign(spec, { inputs: inputs.map(inputOf) }))
     return new Ref(nodes, { node: nodes.length - 1 })
   }
-  const rerunInput = (target: string) => add({ type: RERUN_INPUT, target })
   const builder = Object.assign(stepBuilder(add), {
-    rerunInput,
-    // A release that 0.2.0 has deployed runs with the runner's SDK, and uses this name. The public type lacks it.
-    replay: rerunInput,
+    restartInput: (target: string) => add({ type: 'restartInput', target }),
     optional(ref: unknown, ...extra: unknown[]) {
       expectNoExtraArguments('w.optional', extra, 'it takes one Ref, and the task gets undefined if that is skipped')
       return new Ref(nodes, { ...edgeOf(ref), optional: true })
@@ -108,9 +104,7 @@ export function buildGraph(build: Handler, settings: RunSettings, input: unknown
   hasReturned = true
   if (typeof (returned as PromiseLike<unknown> | null)?.then === 'function') {
     void (returned as PromiseLike<unknown>).then(undefined, () => {})
-    throw invalid(
-      'the workflow function returned a promise; it must build the graph synchronously, so await inside tasks',
-    )
+    throw invalid(`the graph's function returned a promise; ${ASYNC_ADVICE}`)
   }
   expectTimeoutPolicies(nodes)
   return { nodes, result: inputOf(returned), ...settings }
@@ -142,7 +136,7 @@ export function stepBuilder(add: AddNode, self = 'w') {
   return {
     run(task: unknown, ...inputs: unknown[]) {
       if (!isTask(task)) throw invalidArgument(`the first argument of ${self}.run`, task, 'a task defined with task()')
-      if (task.isDurable) throw invalid(`${self}.run was given a durable function; start it with ${self}.child`)
+      if (task.isDurable) throw invalid(`${self}.run was given a workflow function; start it with ${self}.child`)
       return add({ type: 'task', target: task.id, ...(task.limits && { limits: task.limits }) }, ...inputs)
     },
     call(entity: unknown, id: unknown, ...extra: unknown[]) {
@@ -167,13 +161,6 @@ export function stepBuilder(add: AddNode, self = 'w') {
       if (concurrency > MAP_CONCURRENCY.max)
         throw invalidArgument('concurrency', concurrency, `at most ${MAP_CONCURRENCY.max}`)
       return add({ type: 'map', ...childWorkflow(workflow), concurrency, ...(!collect && { collect }) }, items)
-    },
-    // The public type lacks this method, which only releases that 0.2.0 has deployed may call.
-    loop(workflow: unknown, first: unknown, options: { delay?: Duration; maxRounds?: number } = {}) {
-      expectOptions(options, { delay: 'a duration or undefined', maxRounds: 'a positive integer or undefined' })
-      const { delay = 0, maxRounds = ROUNDS_DEFAULT } = options
-      if (maxRounds > CHILDREN_MAX) throw invalidArgument('maxRounds', maxRounds, `at most ${CHILDREN_MAX}`)
-      return add({ type: 'loop', ...childWorkflow(workflow), ms: durationMs('delay', delay), maxRounds }, first)
     },
     sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', ms: durationMs('the duration of w.sleep', time) }),
     waitForSignal(target: string, options: WaitForSignalOptions = {}) {

@@ -21,7 +21,7 @@ import type { Message } from '../entity/types.js'
 import type { Priority } from '../limit/types.js'
 import type { ValueKey } from './large-values.js'
 import type { StepError, StuckCause } from './types.js'
-import type { VersionPins, Versions } from './versions.js'
+import type { VersionPins } from './versions.js'
 
 /** Only `startChild` accepts an id with this prefix, so no caller can take the place of a child. */
 export const CHILD_ID_PREFIX = '$'
@@ -37,8 +37,8 @@ export interface ParentLink {
 }
 
 export type ChildOutcome =
-  /** `isSkipped` is set if the step that the workflow returns was skipped. `versions` are those that the child used. */
-  | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true; readonly versions?: Versions }
+  /** `isSkipped` is set if the step that the workflow returns was skipped. */
+  | { readonly status: 'completed'; readonly value: unknown; readonly isSkipped?: true }
   /** The child has completed, but its result is too large for a message. */
   | { readonly status: 'completed'; readonly error: StepError }
   /**
@@ -50,7 +50,7 @@ export type ChildOutcome =
       readonly error: StepError
       readonly isUndone: boolean
       readonly needsUndo?: true
-      /** Set along with `needsUndo`, unless release 0.2.0 started the child. */
+      /** Set along with `needsUndo`, if the child is a graph. */
       readonly startedAt?: number
       /** Names the steps whose effects a new child would repeat, if there are any. */
       readonly repeatedSteps?: string

@@ -1,4 +1,4 @@
-/** The bookkeeping of the steps that start child runs: child, map and loop. No operation here visits all items. */
+/** The bookkeeping of the steps that start child runs: child and map. No operation here visits all items. */
 import { encode } from '../entity/values.js'
 import { childIdFrom } from './child-protocol.js'
 import { CHILDREN_MAX } from './graph.js'
@@ -19,7 +19,7 @@ import {
 
 /** A result that has been checked against the run's size limit. */
 export interface ChildResult extends SizedValue {
-  /** Set if the result ends the step: it is that of a single child, or of the last round of a loop. */
+  /** Set if the result ends the step: it is that of a single child. */
   readonly ends?: 'completed' | 'skipped'
   /** Set if the results of a map no longer fit into a message with this one. */
   readonly needsPages?: true
@@ -32,12 +32,10 @@ export function childId(parent: string, { startedAt }: RunState, node: number, [
 
 /** Prepares a node that has become ready, or is being retried. */
 export function prepareChildren(run: RunState, node: NodeState): void {
-  const { type, maxRounds, compensates } = node.spec
+  const { type, compensates } = node.spec
   node.children ??= noChildren()
   const { children } = node
   delete children.repeatedByRetry
-  if (type === 'loop' && (children.next === 0 || children.completed === children.total))
-    children.total = children.completed + maxRounds!
   if (type !== 'map') return
   const items = itemsOf(run, node)
   const length = lengthOf(items)
@@ -59,7 +57,7 @@ export function reopenItems(run: RunState, node: NodeState, items: readonly numb
   node.children = { ...noChildren(), total, next: total, completed, failed, deferred: [] }
 }
 
-/** Returns the item or round that a running node may start now, or null. */
+/** Returns the item that a running node may start now, or null. */
 export function nextItem(run: RunState, node: NodeState): number | null {
   const { open, failed, next, total } = node.children!
   if (node.error !== null || node.dueAt !== null || isStopping(run, node)) return null
@@ -69,7 +67,7 @@ export function nextItem(run: RunState, node: NodeState): number | null {
 
 export function childInput(run: RunState, node: NodeState, item: number): unknown {
   if (node.spec.type === 'map') return itemAt(itemsOf(run, node), item)
-  return item === 0 ? inputValue(run, node.spec.inputs[0]!) : node.children!.results[0]
+  return inputValue(run, node.spec.inputs[0]!)
 }
 
 export function openChild(run: RunState, node: NodeState, item: number): void {
@@ -112,10 +110,6 @@ export function storeResult(node: NodeState, item: number, result: ChildResult, 
     children.results[item] = result.value
     children.bytes += result.bytes
     if (result.needsPages) children.largeBytes = (children.largeBytes ?? 0) + largeBytesOf(result.value)
-  } else if (node.spec.type === 'loop') {
-    children.results = [result.value]
-    children.bytes = result.bytes
-    if (node.spec.ms! > 0) node.dueAt = at + node.spec.ms!
   }
 }
 
@@ -140,11 +134,9 @@ export function advanceChildren(run: RunState, node: NodeState, at: number): voi
   const { open, failed, next, total, deferred } = node.children!
   if (open.length > 0) return
   const isExhausted = next >= total && failed.length === 0
-  if (isExhausted && node.spec.type === 'loop' && node.error === null)
-    recordError(run, node, { error: `the loop is not done after ${total} rounds; retry it, or raise maxRounds` })
   if (node.error !== null) {
     node.count++
-    setStatus(node, 'sidelined', at)
+    setStatus(node, 'stuck', at)
   } else if (isExhausted && deferred?.length) {
     if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
     for (const item of deferred.splice(0)) failed.push([item, node.jobNumber])

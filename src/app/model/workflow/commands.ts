@@ -17,7 +17,7 @@ import { encode, encodeChecked } from '../entity/values.js'
 import { expectPriority } from '../limit/priority.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
-import { type Edge, type Graph, RERUN_COMMAND, RERUN_INPUT } from './graph.js'
+import type { Edge, Graph } from './graph.js'
 import { resetOf } from './output-events.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
@@ -53,9 +53,9 @@ export interface BuiltGraph {
   readonly parentScope?: RunState['parentScope']
 }
 
-const RERUNS_MAX = 5
+const RESTARTS_MAX = 5
 const DEPTH_MAX = 16
-const ACTION_TYPES = ['task', 'step', 'command', 'child', 'map', 'loop'] as const
+const ACTION_TYPES = ['task', 'step', 'command', 'child', 'map'] as const
 const NAMES_SHOWN = 20
 /** The latest time for which a signal can be scheduled: about the year 3000. */
 const TIME_MS_MAX = 32e12
@@ -97,7 +97,6 @@ export function start(
     fairnessKey,
     value: input,
     bytes,
-    hashesKeys: true,
     ...(versions && { versions }),
     ...(keyOrigin && { keyOrigin }),
     ...(priority && { priority }),
@@ -114,7 +113,7 @@ export function parentLink({ caller }: RunContext, depth: number, tag: unknown):
   if (depth > DEPTH_MAX)
     throw rejection(
       'TOO_DEEP',
-      `child runs are nested more than ${DEPTH_MAX} deep; use a loop in a durable function instead of recursion`,
+      `child runs are nested more than ${DEPTH_MAX} deep; use a loop in a workflow function instead of recursion`,
     )
   const slash = caller!.indexOf('/')
   return { type: caller!.slice(0, slash), id: caller!.slice(slash + 1), depth, tag }
@@ -143,7 +142,7 @@ export const commands = {
 
   override(ctx: RunContext, name: string, value: unknown): void {
     expectGraph(ctx, 'overridden')
-    const { run, node, baseEvent } = findNode(ctx, name, ['signal', RERUN_INPUT, ...ACTION_TYPES])
+    const { run, node, baseEvent } = findNode(ctx, name, ['signal', 'restartInput', ...ACTION_TYPES])
     expectOpen(ctx, run, `${name} cannot be overridden`)
     if (node.bytes === 0)
       throw rejection(
@@ -181,22 +180,22 @@ export const commands = {
     ctx.emit('overridden', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
-  [RERUN_COMMAND](ctx: RunContext, name: string, value: unknown): void {
-    expectGraph(ctx, 'rerun')
-    const { run, node, baseEvent } = findNode(ctx, name, [RERUN_INPUT])
+  restartFromInput(ctx: RunContext, name: string, value: unknown): void {
+    expectGraph(ctx, 'restarted with a value')
+    const { run, node, baseEvent } = findNode(ctx, name, ['restartInput'])
     // The parent of a completed child has already used its result.
-    if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be rerun")
+    if (run.status !== 'completed' || run.parent) expectActive(ctx, run, "it can't be restarted")
     const task = dependentsOf(run, baseEvent.node)[0]!
     if (task.status !== 'completed' && task.status !== 'failed' && !hasFailed(task)) {
       throw rejection(
         'INVALID_STATE',
-        `${task.name} is ${task.status}; only a completed, retrying or sidelined task can be rerun`,
+        `${task.name} is ${task.status}; only a completed, retrying or stuck task can be restarted`,
       )
     }
-    if (node.count === RERUNS_MAX)
-      throw rejection('TOO_MANY_RERUNS', `${name} has reached the limit of ${RERUNS_MAX} reruns; start a new run`)
-    for (const each of downstreamOf(run, baseEvent.node)) expectRerunnable(run, each)
-    ctx.emit('replayed', { ...baseEvent, ...checkedValue(run, node, value) })
+    if (node.count === RESTARTS_MAX)
+      throw rejection('TOO_MANY_RESTARTS', `${name} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
+    for (const each of downstreamOf(run, baseEvent.node)) expectRestartable(run, each)
+    ctx.emit('restartedFromInput', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
   /** Retries the named step, or all failed steps. Returns how many were retried, counting each stuck child as one. */
@@ -219,7 +218,7 @@ export const commands = {
     expectNoStuckDescendant(ctx, run, node)
     if (!hasFailed(node) && node.overdueOn === undefined) {
       expectOpen(ctx, run, 'its steps cannot be retried')
-      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or sidelined task can be retried`)
+      throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or stuck task can be retried`)
     }
     if (node.isResultLost)
       throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
@@ -295,7 +294,7 @@ function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState
 
 function expectGraph(ctx: RunContext, verb: string): void {
   if (requireRun(ctx).function === undefined) return
-  const problem = `${ctx.id} is a run of a durable function, whose steps cannot be ${verb}`
+  const problem = `${ctx.id} is a run of a workflow function, whose steps cannot be ${verb}`
   throw rejection(
     'INVALID_STATE',
     `${problem}; use restart to run a step again, or retry or complete for a failed step`,
@@ -309,8 +308,8 @@ function expectNoRepeatedEffect(node: NodeState): void {
   throw rejection('INVALID_STATE', `${warning}; ${advice}`)
 }
 
-/** A rerun forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
-function expectRerunnable(run: RunState, node: NodeState): void {
+/** A restart forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
+function expectRestartable(run: RunState, node: NodeState): void {
   if (node.status === 'running' && node.spec.type !== 'task')
     throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
   const index = numberOf(run, node)
@@ -393,7 +392,7 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   const node = candidates.find((each) => each.name === name)
   if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: numberOf(run, node) } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
-  const what = types.length > 1 ? 'step' : types[0]!.replace(RERUN_INPUT, 'rerun input')
+  const what = types.length > 1 ? 'step' : types[0]!.replace('restartInput', 'restart input')
   throw rejection(
     'UNKNOWN_NAME',
     `${ctx.id} has no ${what} ${formatArgument(name)}; it has ${names.join(', ') || 'none'}`,

@@ -51,7 +51,7 @@ export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }:
 
 /**
  * Marks a step whose handler has succeeded too late, and the compensations that may have come before its effect.
- * Returns whether there are any. If the handler ran in a child, `item` is the child's item or round.
+ * Returns whether there are any. If the handler ran in a child, `item` is the child's item.
  */
 export function noteLateResult(run: RunState, step: number, item?: number): boolean {
   run.nodes[step]!.isUncertain = true

@@ -10,12 +10,13 @@ import {
   workflowsIn,
 } from '../entity/definition.js'
 import { protectBuiltIns } from '../entity/isolation/built-ins.js'
-import { type PendingMessage, RUN_SCHEMA_VERSION } from '../entity/rows.js'
+import type { PendingMessage } from '../entity/rows.js'
+import { RUN_FORMAT } from '../entity/run-format.js'
 import { validate } from '../entity/schema.js'
 import { decode } from '../entity/values.js'
 import { limitSpecsOf } from '../limit/limit.js'
 import type { LimitSpec } from '../limit/protocol.js'
-import { buildGraph, copyIntoRun } from './builder.js'
+import { ASYNC_ADVICE, buildGraph, copyIntoRun } from './builder.js'
 import type { GraphBuilder, Ref } from './builder-types.js'
 import type { ChildOptions } from './child-protocol.js'
 import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
@@ -53,7 +54,7 @@ interface WorkflowCode {
     readonly output: Schema | undefined
     readonly signals: ReadonlyMap<string, Schema>
   }
-  /** Calls the user's workflow function. The caller must validate the result with `checkGraph`. */
+  /** Calls the user's function. The caller must validate the result with `checkGraph`. */
   graphOf(input: unknown): Graph
 }
 
@@ -71,7 +72,8 @@ export interface WorkflowDefinition extends Omit<EntityDefinition, 'workflowVers
 }
 
 /**
- * Defines a workflow. `build` describes the graph of a run and returns its result: a `Ref`, a plain value or nothing.
+ * Defines a graph: a workflow whose steps are all declared when a run starts. For async code, use {@link workflow}.
+ * `build` describes the steps of a run and returns its result: a `Ref`, a plain value or nothing.
  *
  * `build` is called when a run starts and is never replayed, so it need not be deterministic. It may loop and branch on
  * the input. Each run stores its graph, so changing `build` affects only new runs.
@@ -86,7 +88,7 @@ export function graph<Input = void, Result = void, Name extends string = string>
   name: Name,
   build: (w: GraphBuilder, input: Input) => Result,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
-/** Defines a workflow with its own retention, version or number of shards. See {@link GraphOptions}. */
+/** Defines a graph with its own retention, version or number of shards. See {@link GraphOptions}. */
 export function graph<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
   name: Name,
   options: GraphOptions<Input, Signals>,
@@ -96,11 +98,13 @@ export function graph(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
   expectArgument('the options', options, 'an object')
   const definition = defineWorkflow(name, options, (settings, input) => buildGraph(build, settings, input))
-  expectArgument('the workflow function', build, 'a function')
+  expectArgument("the graph's function", build, 'a function')
+  if (Reflect.get(build, Symbol.toStringTag) === 'AsyncFunction')
+    throw invalid(`the function of the graph ${name} is async; ${ASYNC_ADVICE}`)
   return definition
 }
 
-/** Defines a graph or a durable function. `graphFrom` gets a validated copy of a run's input. */
+/** Defines a graph or a workflow function. `graphFrom` gets a validated copy of a run's input. */
 export function defineWorkflow(
   name: string,
   options: GraphOptions,
@@ -164,7 +168,7 @@ export function withHostedVersions(
     ...taskVersions(tasksIn(modules).keys()),
     ...Object.fromEntries(newest.map(({ type, workflowVersion }) => [workflowKey(type), workflowVersion])),
   }
-  // The host's own tasks were deployed with its workflow functions, whereas other hosts may be ahead or behind.
+  // The host's own tasks were deployed with its functions, whereas other hosts may be ahead or behind.
   const versions = () => ({ ...taskVersions(workerTaskIds()), ...localVersions })
   const result = new Map(definitions)
   for (const definition of newest) {
@@ -185,7 +189,7 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
     'workflow',
     name,
     {
-      version: RUN_SCHEMA_VERSION,
+      version: RUN_FORMAT,
       shards,
       retention: 'forever',
       initialState: (): RunEntityState => ({}),
@@ -281,7 +285,7 @@ export function schedulingOf(argument: string | SchedulingOptions | undefined): 
   return argument
 }
 
-/** Deep-copies a run's input. A workflow function might mutate it, and repeated starts are compared with it. */
+/** Deep-copies a run's input. A graph's function might mutate it, and repeated starts are compared with it. */
 function copyOf<T>(what: string, value: T): T {
   return typeof value === 'object' ? decode(encodeRunValue(what, value, COLLECTED_BYTES_MAX)) : value
 }

@@ -10,7 +10,7 @@ export const COLORS: Readonly<Record<GraphNode['status'], readonly [string, stri
   completed: ['#dafbe1', '#1a7f37'],
   triggered: ['#dafbe1', '#1a7f37'],
   retrying: ['#fff8c5', '#9a6700'],
-  sidelined: ['#ffebe9', '#cf222e'],
+  stuck: ['#ffebe9', '#cf222e'],
   failed: ['#ffebe9', '#cf222e'],
   cancelled: ['#eaeef2', '#afb8c1'],
   skipped: ['#eaeef2', '#afb8c1'],
@@ -46,7 +46,7 @@ export function edgesOf({ nodes }: RunGraph) {
 
 /** Steps that do work are drawn as boxes, and those that wait as pills. */
 export function doesWork({ type }: GraphNode): boolean {
-  return ['function', 'step', 'task', 'command', 'child', 'map', 'loop'].includes(type)
+  return ['function', 'step', 'task', 'command', 'child', 'map'].includes(type)
 }
 
 export function statusOf({ status, execution, hasNoWorker, isOverdue, compensates, children }: GraphNode): string {
@@ -56,5 +56,5 @@ export function statusOf({ status, execution, hasNoWorker, isOverdue, compensate
 }
 
 export function colorOf({ status, hasNoWorker, isOverdue, children }: GraphNode): GraphNode['status'] {
-  return hasNoWorker || isOverdue || children?.stuck ? 'sidelined' : status
+  return hasNoWorker || isOverdue || children?.stuck ? 'stuck' : status
 }

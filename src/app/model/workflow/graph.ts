@@ -6,7 +6,7 @@ import type { LimitSpec } from '../limit/protocol.js'
 import type { StepType } from './types.js'
 
 export const NODES_MAX = 1_000
-/** The limit on the items of a map, on the rounds of a loop, and on the total concurrency of a run's maps. */
+/** The limit on the items of a map, and on the total concurrency of a run's maps. */
 export const CHILDREN_MAX = 10_000
 /**
  * How often a task may take the same node as an argument. Each is a copy, and all must fit into one message to a
@@ -14,12 +14,6 @@ export const CHILDREN_MAX = 10_000
  */
 const REPEATS_MAX = 8
 const ACTIONS = 'a task, command, child or map'
-
-/** The type under which a rerun input is stored. It is the name that 0.2.0 used, and users do not see it. */
-export const RERUN_INPUT = 'replay'
-
-/** The command that `run.rerun` sends. It also keeps its name, because callers and hosts are upgraded one by one. */
-export const RERUN_COMMAND = 'replay'
 
 /** A dependency on another node. */
 export interface Edge {
@@ -34,17 +28,17 @@ export interface Edge {
 export type NodeInput = Edge | { readonly value: unknown }
 
 export interface NodeSpec {
-  readonly type: Exclude<StepType, 'rerunInput' | 'function'> | typeof RERUN_INPUT
+  readonly type: Exclude<StepType, 'function'>
   /**
    * `name@version` for a task, the entity type for a command, the workflow for a step with child runs, and otherwise
    * the name of the step.
    */
   readonly target: string
-  /** The version of the workflow of a step's child runs. Graphs of release 0.2.0 lack it. */
+  /** The version of the workflow of a step's child runs. */
   readonly version?: number
   /** The first input of a command is the entity's id. */
   readonly inputs: readonly NodeInput[]
-  /** The duration of a timer, the timeout of a signal, or the delay between the rounds of a loop. */
+  /** The duration of a timer, or the timeout of a signal. */
   readonly ms?: number
   readonly onTimeout?: 'skip' | 'fail'
   readonly command?: string
@@ -52,7 +46,6 @@ export interface NodeSpec {
   readonly isTransaction?: true
   readonly concurrency?: number
   readonly collect?: false
-  readonly maxRounds?: number
   /** The index of the node that this one undoes. It then starts only if the run fails or is cancelled. */
   readonly compensates?: number
   /** The limits of which each attempt needs a permit. */
@@ -73,7 +66,7 @@ export interface Graph extends RunSettings {
   /** In topological order: every node comes after its inputs, so there are no cycles. */
   readonly nodes: readonly NodeSpec[]
   readonly result: NodeInput
-  /** The only node is a durable function, which adds the others. */
+  /** The only node is a workflow function, which adds the others. */
   readonly isFunction?: true
 }
 
@@ -84,7 +77,7 @@ export interface Graph extends RunSettings {
  */
 export function checkGraph({ nodes, result }: Graph): void {
   if (nodes.length > NODES_MAX) throw tooMany()
-  const rerunTasks = new Map<number, string>()
+  const restartTasks = new Map<number, string>()
   const names = nodeNames(nodes)
   const sourceOf = (name: string, { node }: Edge): NodeSpec => {
     if (Number.isInteger(node) && nodes[node] !== undefined) return nodes[node]
@@ -92,39 +85,39 @@ export function checkGraph({ nodes, result }: Graph): void {
   }
   for (const [index, { type, target, inputs, compensates, onUnknown }] of nodes.entries()) {
     const name = names[index]!
-    if (type === 'signal' || type === RERUN_INPUT) expectName('the name of a signal or rerun input', target)
-    if (name !== target && (type === 'signal' || type === RERUN_INPUT)) {
-      throw invalid(`the name ${target} is used twice; each signal and rerun input needs a unique name`)
+    if (type === 'signal' || type === 'restartInput') expectName('the name of a signal or restarted input', target)
+    if (name !== target && (type === 'signal' || type === 'restartInput')) {
+      throw invalid(`the name ${target} is used twice; each signal and restart input needs a unique name`)
     }
     if (inputs.length > REPEATS_MAX) checkRepeats(name, inputs, names)
     if (compensates !== undefined && !isAction(sourceOf(name, { node: compensates })))
       throw invalid(`${name} compensates ${names[compensates]}, which has no effect; expected ${ACTIONS}`)
     if (type === 'task' && onUnknown !== undefined)
       throw invalid(`onUnknown does not apply to the task ${name}; check its last argument, the step's outcome`)
-    let ownRerunInput: number | undefined
+    let ownRestartInput: number | undefined
     for (const edge of inputs.filter(isEdge)) {
       const source = sourceOf(name, edge)
       if (edge.node >= index)
         throw invalid(`${name} needs ${names[edge.node]}, which does not precede it; a graph cannot have a cycle`)
       if (type === 'catch' && !isAction(source))
         throw invalid(`w.catch was given ${names[edge.node]}, which cannot fail; expected ${ACTIONS}`)
-      if (source.type !== RERUN_INPUT || ownRerunInput === edge.node) continue
-      const other = rerunTasks.get(edge.node)
+      if (source.type !== 'restartInput' || ownRestartInput === edge.node) continue
+      const other = restartTasks.get(edge.node)
       const owner = compensates === undefined ? type : 'compensation'
-      if (owner !== 'task') throw invalid(`the rerun input ${source.target} belongs to a ${owner}; expected a task`)
-      if (other) throw invalid(`the rerun input ${source.target} belongs to ${other} and ${name}; expected one task`)
-      if (ownRerunInput !== undefined)
-        throw invalid(`${name} has the rerun inputs ${names[ownRerunInput]} and ${source.target}; expected one`)
-      ownRerunInput = edge.node
-      rerunTasks.set(ownRerunInput, name)
+      if (owner !== 'task') throw invalid(`the restart input ${source.target} belongs to a ${owner}; expected a task`)
+      if (other) throw invalid(`the restart input ${source.target} belongs to ${other} and ${name}; expected one task`)
+      if (ownRestartInput !== undefined)
+        throw invalid(`${name} has the restart inputs ${names[ownRestartInput]} and ${source.target}; expected one`)
+      ownRestartInput = edge.node
+      restartTasks.set(ownRestartInput, name)
     }
   }
   const concurrency = nodes.reduce((sum, node) => sum + (node.concurrency ?? 0), 0)
   if (concurrency > CHILDREN_MAX)
     throw invalid(`the maps of the graph have a total concurrency of ${concurrency}; expected at most ${CHILDREN_MAX}`)
   if (isEdge(result)) sourceOf('the result', result)
-  const unused = nodes.find(({ type }, index) => type === RERUN_INPUT && !rerunTasks.has(index))
-  if (unused !== undefined) throw invalid(`the rerun input ${unused.target} belongs to no task; pass it to one`)
+  const unused = nodes.find(({ type }, index) => type === 'restartInput' && !restartTasks.has(index))
+  if (unused !== undefined) throw invalid(`the restart input ${unused.target} belongs to no task; pass it to one`)
 }
 
 function checkRepeats(name: string, inputs: readonly NodeInput[], names: readonly string[]): void {
@@ -156,7 +149,7 @@ export function isAction(spec: NodeSpec): boolean {
 }
 
 export function hasChildren({ type }: NodeSpec): boolean {
-  return type === 'child' || type === 'map' || type === 'loop'
+  return type === 'child' || type === 'map'
 }
 
 export function isEdge(input: NodeInput): input is Edge {

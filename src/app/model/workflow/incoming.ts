@@ -24,7 +24,7 @@ import {
   type RunEntityState,
   type RunState,
 } from './run.js'
-import { VERSION_CHANGED, type Versions } from './versions.js'
+import { VERSION_CHANGED } from './versions.js'
 
 /** A run no longer knows how often a step was retried once that has left its state. */
 const FORGOTTEN_ATTEMPTS_MAX = 100
@@ -82,15 +82,7 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
   }
   const result = checked(() => childResultOf(run, node, outcome))
   if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
-  else if (result !== null)
-    ctx.emit('childCompleted', { ...event, ...result, ...newVersionsOf(node, outcome.versions) })
-  else
-    ctx.emit('childFailed', {
-      ...event,
-      needsUndo: true,
-      repeatedSteps: 'every step',
-      error: `a round of ${node.name} must return either { next } or { done }`,
-    })
+  else ctx.emit('childCompleted', { ...event, ...result })
 }
 
 /** The command with which a child reports that it has begun to write output. */
@@ -147,30 +139,14 @@ function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessag
   else ctx.emit('completed', { ...event, value, bytes })
 }
 
-/** Returns the versions that a round of a loop has used, unless earlier rounds have used all of them. */
-function newVersionsOf({ spec, children }: NodeState, versions: Versions = {}): { versions?: Versions } {
-  const isNew = Object.keys(versions).some((key) => children!.versions?.[key] === undefined)
-  return spec.type === 'loop' && isNew ? { versions } : {}
-}
-
-/** Returns null if a round of a loop has returned a value of the wrong shape. */
 function childResultOf(
   run: RunState,
   node: NodeState,
   { value, isSkipped }: { value: unknown; isSkipped?: true },
-): ChildResult | null {
+): ChildResult {
   const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
   if (node.spec.type === 'map') return mapResultOf(run, node, sized(value))
-  if (node.spec.type === 'child')
-    return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
-  if (isLargeValue(value))
-    throw new HoldfastError(
-      'TOO_LARGE',
-      `a round of ${node.name} returned ${largeBytesOf(value)} bytes, but a loop passes on at most ${INLINE_BYTES_MAX}; use a durable function`,
-    )
-  const round = Object(value) as { next?: unknown; done?: unknown }
-  if (Object.hasOwn(round, 'next') === Object.hasOwn(round, 'done')) return null
-  return Object.hasOwn(round, 'next') ? sized(round.next) : { ...sized(round.done), ends: 'completed' }
+  return isSkipped ? { value, bytes: 0, ends: 'skipped' } : { ...sized(value), ends: 'completed' }
 }
 
 /** @throws HoldfastError if the results of the map would be too large together. */

@@ -25,7 +25,7 @@ import {
 import { noWorkerMessage } from './step-problems.js'
 import { BACKOFF_DEFAULT } from './task.js'
 
-/** A task is sidelined once it has been lost with its host this many times while running as a suspect. */
+/** A task is stuck once it has been lost with its host this many times while running as a suspect. */
 const CRASHES_MAX = 3
 
 /** Identifies a job within a run. `startedAt` distinguishes the run from deleted earlier runs with the same id. */
@@ -52,8 +52,9 @@ export type JobOutcome = (
   | { readonly type: 'suspected' }
   /** See `Job.reportsStart`. */
   | { readonly type: 'started' }
-  /** See `NodeState.overdueOn`. This is not a type of its own, which an owner of release 0.2.0 would take for a result. */
-  | { readonly type: 'progressed'; readonly isOverdue?: true }
+  /** See `NodeState.overdueOn`. */
+  | { readonly type: 'overdue' }
+  | { readonly type: 'progressed' }
   | { readonly type: 'interrupted' }
   /** The run has cancelled the job, and the handler has ended without a reliable outcome. */
   | { readonly type: 'aborted' }
@@ -73,12 +74,12 @@ export interface JobReport {
   readonly durationMs: number
   readonly outcome: JobOutcome
   readonly progress?: Progress
-  /** Output, which comes with the outcome 'progressed', so that an owner of release 0.2.0 ignores it. */
+  /** Output, which comes with the outcome 'progressed'. */
   readonly chunks?: ChunkBatch
 }
 
 export function isNotice({ type }: JobOutcome): boolean {
-  return type === 'started' || type === 'suspected' || type === 'progressed' || type === 'interrupted'
+  return ['started', 'suspected', 'progressed', 'overdue', 'interrupted'].includes(type)
 }
 
 function isResult({ type }: JobOutcome): boolean {
@@ -161,11 +162,12 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   switch (outcome.type) {
     case 'late':
+    case 'progressed':
       return
     case 'started':
       return recordStart(ctx, requireRun(ctx), jobId.node)
-    case 'progressed':
-      if (outcome.isOverdue && node.overdueOn === undefined) ctx.emit('overdue', baseEvent)
+    case 'overdue':
+      if (node.overdueOn === undefined) ctx.emit('overdue', baseEvent)
       return
     case 'suspected':
     case 'interrupted':
@@ -206,7 +208,7 @@ function resultIdOf({ host, serial }: JobReport): string {
 }
 
 /**
- * Records that a job which may already have started is being dispatched again, or sidelines its task if it keeps
+ * Records that a job which may already have started is being dispatched again, or gives up its task if it keeps
  * crashing its hosts.
  */
 export function reassign(ctx: RunContext, node: number, reason: string, wasLost: boolean): void {

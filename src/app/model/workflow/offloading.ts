@@ -54,7 +54,7 @@ export function offloadOf(run: RunState, node: NodeState): Offload {
   return { ...place, value: page, pageBytes: children!.bytes }
 }
 
-/** Whether the run still holds what was stored. An operator may have replaced it meanwhile, or rerun its step. */
+/** Whether the run still holds what was stored. An operator may have replaced it meanwhile, or restarted its step. */
 export function isStillHeld(run: RunState | undefined, offload: Offload): boolean {
   const node = run?.startedAt === offload.startedAt ? run.nodes[offload.node] : undefined
   if (node?.execution !== offload.execution || isFinished(run!.status)) return false

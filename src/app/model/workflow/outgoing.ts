@@ -30,12 +30,11 @@ import {
   isFinished,
   missingResultOf,
   type NodeState,
-  nodesOf,
   type RunState,
 } from './run.js'
 import { stuckReportOf } from './stuck.js'
 import type { TaskFailure } from './types.js'
-import { type VersionPins, versionsIn, workflowKey } from './versions.js'
+import type { VersionPins } from './versions.js'
 
 /** A parent stores the names of the steps that a retry would repeat, so their length is limited. */
 const STEP_NAMES_LENGTH_MAX = 100
@@ -61,7 +60,7 @@ export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }
 }
 
 /** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
-export function isReportDue(name: string, run: RunState): boolean {
+function isReportDue(name: string, run: RunState): boolean {
   if (run.parent === undefined || isFinished(run.status)) return false
   return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
 }
@@ -183,9 +182,7 @@ function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'ancestor
 }
 
 function pinsOf(run: RunState, { spec, children }: NodeState): VersionPins {
-  const { versions: inEarlierRounds, isUnpinned } = children!
-  const workflow = inEarlierRounds?.[workflowKey(spec.target)] ?? (isUnpinned ? undefined : spec.version)
-  return { workflow, inEarlierRounds, atStart: isUnpinned ? undefined : run.versions }
+  return children!.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
 }
 
 function keyOriginOf(parent: string, run: RunState, index: number, item: number): KeyOrigin | undefined {
@@ -221,7 +218,7 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     if (isUndone(run)) return { status, error, isUndone: true }
     const needsUndo = status !== 'terminated' && compensationsOf(run).length === 0
     // A function may take another path the next time, on which the same key would belong to another step.
-    const keepsKeys = needsUndo && run.hashesKeys && run.function === undefined
+    const keepsKeys = needsUndo && run.function === undefined
     // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
     const repeated = stepsNotUndone(run).filter(({ spec }) => !keepsKeys || spec.type !== 'task')
     const { firstEffect } = run.function ?? {}
@@ -240,12 +237,7 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
   const bytes = checked(() => payloadBytes(`the result of ${name}`, value))
   if (bytes instanceof HoldfastError)
     return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
-  const ownVersion = { [workflowKey(name.slice(0, name.indexOf('/')))]: run.version }
-  return {
-    status: 'completed',
-    value,
-    versions: { ...versionsIn(nodesOf(run).map(({ spec }) => spec)), ...ownVersion },
-  }
+  return { status: 'completed', value }
 }
 
 function listOf(names: readonly string[]): string {

@@ -47,7 +47,7 @@ export function maybeResetOutput(ctx: RunContext, run: RunState, node: NodeState
   if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
 }
 
-/** Resets the output of the steps that have started again, or that a rerun has made pending or skipped. */
+/** Resets the output of the steps that have started again, or that a restart has made pending or skipped. */
 export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
   if (!run.hasOutput) return
   for (const node of nodesOf(run)) {

@@ -40,7 +40,6 @@ import {
   setStatus,
 } from './run.js'
 import { retryableItems, storeReport } from './stuck.js'
-import type { Versions } from './versions.js'
 
 const RESULT_IDS_MAX = 3
 const REFUSAL_DELAY_MS = { min: 1_000, max: 300_000 }
@@ -81,7 +80,7 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 
 interface StartEvent
   extends SizedValue,
-    Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'hashesKeys' | 'versions' | 'keyOrigin'>,
+    Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
     Pick<RunState, 'priority' | 'ancestorLimits' | 'parentScope'> {
   readonly at: number
   readonly graph: Graph
@@ -106,10 +105,9 @@ export const reducers = {
       result,
       status: 'running',
       updatedAt: at,
-      replays: 0,
+      restarts: 0,
       ...(graph.timeoutMs !== undefined && { deadline: at + graph.timeoutMs }),
       ...(e.traceparent && { traceparent: e.traceparent }),
-      ...(e.hashesKeys && { hashesKeys: true }),
       ...(e.versions && { versions: e.versions }),
       ...(e.parentScope && { parentScope: e.parentScope }),
       ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
@@ -144,9 +142,9 @@ export const reducers = {
     if (node.spec.isTransaction) completeTransaction(node)
     rememberResult(node, e)
   }),
-  /** An attempt failed. The task is retried at `dueAt`, or sidelined if that is null. */
+  /** An attempt failed. The task is retried at `dueAt`, or stuck if that is null. */
   failed: reducer((node, e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null }, run) => {
-    setStatus(node, e.dueAt === null ? 'sidelined' : 'retrying', e.at)
+    setStatus(node, e.dueAt === null ? 'stuck' : 'retrying', e.at)
     node.count++
     if (e.isDeferral) node.deferrals = (node.deferrals ?? 0) + 1
     // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
@@ -183,7 +181,7 @@ export const reducers = {
   }),
   /** A command or child has succeeded, but the run has no room for its result. */
   resultLost: reducer((node, e: NodeEvent & Partial<ChildEvent> & AttemptFailure, run) => {
-    if (e.item === undefined) setStatus(node, 'sidelined', e.at)
+    if (e.item === undefined) setStatus(node, 'stuck', e.at)
     else countCompleted(node, e.item)
     recordError(run, node, e)
     node.isResultLost = true
@@ -199,9 +197,8 @@ export const reducers = {
   childStarted({ run }: RunEntityState, { node, item }: ChildEvent): void {
     openChild(run!, run!.nodes[node]!, item)
   },
-  childCompleted: reducer((node, e: ChildEvent & ChildResult & { versions?: Versions }) => {
+  childCompleted: reducer((node, e: ChildEvent & ChildResult) => {
     countCompleted(node, e.item)
-    if (e.versions) node.children!.versions = { ...node.children!.versions, ...e.versions }
     storeResult(node, e.item, e, e.at)
   }),
   /** `isExpected` is set if this run has cancelled the child. The step reports its first other failure. */
@@ -238,7 +235,6 @@ export const reducers = {
   /** An operator has retried a step whose child was refused, and so accepts the present versions. */
   unpinned: reducer((node, _: NodeEvent) => {
     node.children!.isUnpinned = true
-    delete node.children!.versions
     delete node.children!.refusal
     node.dueAt = null
   }),
@@ -274,9 +270,8 @@ export const reducers = {
     node.hasNoWorker = true
     delete node.overdueOn
   }),
-  /** A handler has succeeded, but the step cannot use its result. Events of release 0.2.0 have no `resultId`. */
+  /** A handler has succeeded, but the step cannot use its result. */
   discarded({ run }: RunEntityState, e: LateResultEvent): void {
-    if (e.resultId === undefined) return
     const node = run!.nodes[e.node]!
     rememberResult(node, e)
     node.hasLateResult = true
@@ -298,13 +293,13 @@ export const reducers = {
       delete each.progress
     }
   }),
-  replayed: reducer((rerunInput, e: NodeEvent & SizedValue, run) => {
-    setStatus(rerunInput, 'triggered', e.at, e)
-    rerunInput.count++
-    rerunInput.execution = ++run.replays
+  restartedFromInput: reducer((restartInput, e: NodeEvent & SizedValue, run) => {
+    setStatus(restartInput, 'triggered', e.at, e)
+    restartInput.count++
+    restartInput.execution = ++run.restarts
     reopen(run, e.at)
     for (const node of downstreamOf(run, e.node)) {
-      node.execution = run.replays
+      node.execution = run.restarts
       reset(node, e.at)
       for (const field of ['startedAt', 'progress', 'children', 'isResultLost'] as const) delete node[field]
     }

@@ -38,7 +38,7 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
    * `timeout` is at most `'10m'`, or `Infinity`, and defaults to the app's timeout.
    *
-   * @throws RejectedError `STUCK` if a task of the run or of a descendant is sidelined (call again after repairing
+   * @throws RejectedError `STUCK` if a task of the run or of a descendant is stuck (call again after repairing
    * it), `FAILED` with a `StepError` as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
    * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout. The run continues.
    */
@@ -58,7 +58,7 @@ export interface Run<Result = unknown, Signals = AnySignals> {
   /**
    * Sends the signal that `waitForSignal(name)` waits for.
    *
-   * A durable function queues its signals, so equal data is a second signal unless it has the same `idempotencyKey`. The
+   * A workflow function queues its signals, so equal data is a second signal unless it has the same `idempotencyKey`. The
    * run remembers its last 1,000 keys. A graph takes each signal once, and sending the same data again does nothing.
    * With `at` (cluster time, in milliseconds since the Unix epoch), a graph gets the signal at that time.
    *
@@ -82,16 +82,10 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   override(step: string, data: unknown): Promise<void>
   /**
-   * Sets a rerun input, and reruns its task and everything downstream under the next execution number. Also works on a
-   * completed run.
+   * Runs a part of the run again, after a wrong result or a divergence. Also works on a completed run that has no parent.
    *
-   * @throws RejectedError `INVALID_STATE` if the task has neither completed nor failed, or `TOO_MANY_RERUNS` after
-   * five reruns of this input.
-   */
-  rerun(name: string, data: unknown): Promise<void>
-  /**
-   * Takes a durable function back to the moment before it asked for `step`, or to the start of its round. Use it after a
-   * wrong result, or if the run has diverged. Also works on a completed run that has no parent.
+   * In a graph, `step` names a `w.restartInput`, which gets `value`. Its task and everything downstream run again, at most
+   * five times per input. A workflow function goes back to the moment before it asked for `step`, or to the start of its round.
    *
    * The step, those asked for together with it, and all later ones run again, with new idempotency keys, and their output
    * is reset. Such a step that waits for a signal needs a new one. Earlier steps keep their results.
@@ -100,17 +94,17 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * ```ts
    * await app.getRun('checkout', 'o-1').restart('price')
    * ```
-   * @throws RejectedError `INVALID_STATE` if the run is that of a graph, if one of those steps is a running command or
+   * @throws RejectedError `INVALID_STATE` if a graph's task has not ended, if one of those steps is a running command or
    * child, or if one of them has a compensation and may have taken effect. Without `force`, also if a task or inline step
    * would be aborted, or if an entity command, a transaction, a child run, or work that was asked for together with
-   * `step` would be repeated. `TOO_MANY_RERUNS` after ten restarts in one round.
+   * `step` would be repeated. `TOO_MANY_RESTARTS` after ten restarts in one round.
    */
-  restart(step?: string, options?: RetryRunOptions): Promise<void>
+  restart(step?: string, options?: RestartRunOptions): Promise<void>
   /**
    * Immediately retries the named step, or all failed steps, with a fresh attempt count. The retry is passed on to
    * stuck children and their descendants. Returns the number of steps and children retried.
    *
-   * @throws RejectedError `INVALID_STATE` if the named step is neither retrying nor sidelined, or if the retry
+   * @throws RejectedError `INVALID_STATE` if the named step is neither retrying nor stuck, or if the retry
    * would repeat the effects of a failed child and `force` is not set. Without a name, such a step is left alone, and
    * causes the rejection only if nothing else can be retried. The same holds for a descendant that needs a decision;
    * the error names it.
@@ -137,7 +131,7 @@ export interface Run<Result = unknown, Signals = AnySignals> {
   /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
   history(): Promise<HistoryEvent[]>
   /**
-   * Returns the turns of a durable function's current round. Reads the store directly, so no host is needed.
+   * Returns the turns of a workflow function's current round. Reads the store directly, so no host is needed.
    *
    * @throws RejectedError `INVALID_STATE` if the run is that of a graph.
    */
@@ -185,7 +179,7 @@ export type OutputEvent = {
 )
 
 /**
- * The options of `run.retry` and `run.restart`.
+ * The options of `run.retry`.
  * @inline
  */
 export interface RetryRunOptions {
@@ -194,6 +188,15 @@ export interface RetryRunOptions {
    * @defaultValue false
    */
   readonly force?: boolean | undefined
+}
+
+/**
+ * The options of `run.restart`.
+ * @inline
+ */
+export interface RestartRunOptions extends RetryRunOptions {
+  /** The new value of the restart input. A graph requires it, and a workflow function takes none. */
+  readonly value?: unknown
 }
 
 /** One run, as listed by `app.listRuns`. */

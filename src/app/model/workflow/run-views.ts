@@ -5,7 +5,7 @@ import type { Commit } from '../entity/rows.js'
 import type { StuckReport } from './child-protocol.js'
 import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
-import { isEdge, RERUN_INPUT } from './graph.js'
+import { isEdge } from './graph.js'
 import { isOutputEvent } from './output-events.js'
 import { isPermitBookkeeping } from './permit-reducers.js'
 import { awaitedLimitOf } from './permit-state.js'
@@ -36,10 +36,10 @@ export function runOutcome(workflow: string, id: string, { run }: RunEntityState
   if (run.status === 'cancelled') return reject('CANCELLED', `run ${id} was cancelled`)
   if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
   if (run.status === 'stuck') {
-    const node = nodesOf(run).find(({ status }) => status === 'sidelined')
+    const node = nodesOf(run).find(({ status }) => status === 'stuck')
     if (node?.number === FUNCTION_NODE)
-      return reject('STUCK', `the function of ${id} is sidelined until you retry or restart the run: ${node.error}`)
-    if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is sidelined: ${node.error}`)
+      return reject('STUCK', `the function of ${id} is stuck until you retry or restart the run: ${node.error}`)
+    if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is stuck: ${node.error}`)
     const overdue = nodesOf(run).find(({ overdueOn }) => overdueOn !== undefined)
     if (overdue !== undefined) return reject('STUCK', `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`)
     const report = stuckReportOf(`${workflow}/${id}`, run)
@@ -99,12 +99,12 @@ export function nodeOf(runName: string, run: RunState, index: number): GraphNode
   const node = nodes[index]!
   const { name, spec, updatedAt, execution, value, progress } = node
   const { type, compensates } = spec
-  // Unused compensations stay pending in the state, because a rerun can reopen the run.
+  // Unused compensations stay pending in the state, because a restart can reopen the run.
   const isUnused = compensates !== undefined && run.status === 'completed'
   const status = isUnused ? 'skipped' : node.isInDoubt ? 'running' : node.status
   const entityId = type === 'command' ? inputValue(run, spec.inputs[0]!) : undefined
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
-    return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === RERUN_INPUT }
+    return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === 'restartInput' }
   })
   const cause = descendantCauseOf(runName, run, node)
   if (node.askedAfter !== undefined) inputs.push({ from: node.askedAfter, isOptional: false })
@@ -130,8 +130,8 @@ export function nodeOf(runName: string, run: RunState, index: number): GraphNode
     const shown = { status: functionStatusOf(run, node), failures: node.count }
     return { name, type: 'function', updatedAt, inputs, execution, ...shown, ...optional }
   }
-  if (type === RERUN_INPUT)
-    return { name, type: 'rerunInput', status, updatedAt, inputs, execution, failures: 0, ...optional }
+  if (type === 'restartInput')
+    return { name, type: 'restartInput', status, updatedAt, inputs, execution, failures: 0, ...optional }
   return { name, type, status, updatedAt, inputs, execution, failures: node.count, ...optional }
 }
 
@@ -207,7 +207,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     yield {
       revision,
       timestamp,
-      type: type === 'replayed' ? 'rerun' : type,
+      type: type === 'restartedFromInput' ? 'restarted' : type,
       ...optional,
       changes: Object.fromEntries(changed.map((each) => [each.name, each.status])),
     }

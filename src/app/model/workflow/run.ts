@@ -1,8 +1,8 @@
 /**
  * The state of a workflow run. The semantics follow Flipkart's Flux.
  *
- * A *node* is a step of the graph. A *job* is one attempt of a task. A *sidelined* task
- * has failed permanently and awaits repair. A *rerun* sets a rerun input, and reruns its task and everything
+ * A *node* is a step of the graph. A *job* is one attempt of a task. A *stuck* task
+ * has failed permanently and awaits repair. A *restart* sets a restart input, and restarts its task and everything
  * downstream, like a reset in Temporal.
  *
  * No task queue is stored. The tasks to dispatch are exactly the nodes whose status is 'running', so a commit cannot
@@ -42,13 +42,13 @@ export interface NodeState {
   updatedAt: number
   /** When the node's inputs became ready, and its limits first allowed it to start. */
   startedAt?: number
-  /** The number of the last rerun that reset this node, or 0. For a function, the number of restarts in its round. */
+  /** The number of the last restart that reset this node, or 0. For a function, the number of restarts in its round. */
   execution: number
   /**
    * Incremented whenever the node becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
    */
   jobNumber: number
-  /** For a task, the number of failed attempts. For a rerun input, the number of reruns. */
+  /** For a task, the number of failed attempts. For a restart input, the number of restarts. */
   count: number
   /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
   deferrals?: number
@@ -69,7 +69,7 @@ export interface NodeState {
   isUncertain?: true
   /** The work has succeeded, but its result did not fit into the run. A retry would repeat the effect. */
   isResultLost?: true
-  /** A compensation is sidelined because only an operator can find out whether there is anything to undo. */
+  /** A compensation is stuck because only an operator can find out whether there is anything to undo. */
   awaitsDecision?: true
   /** The host on which the handler is still running, long after its attempt has failed. The run waits for it. */
   overdueOn?: string
@@ -90,7 +90,7 @@ export interface NodeState {
   writer?: OutputWriter
   children?: Children
   /**
-   * For a step of a durable function that has ended: whether its outcome is waiting for a turn, has been delivered, or
+   * For a step of a workflow function that has ended: whether its outcome is waiting for a turn, has been delivered, or
    * is a failure that the function does not catch.
    */
   delivery?: 'ready' | 'delivered' | 'uncaught'
@@ -125,7 +125,7 @@ export interface Progress extends SizedValue {
   readonly at: number
 }
 
-/** A child run: the index of its item or round, and the `jobNumber` under which it was started. */
+/** A child run: the index of its item, and the `jobNumber` under which it was started. */
 export type Child = readonly [item: number, attempt: number]
 
 /** The last report of an open child that is stuck. */
@@ -136,9 +136,9 @@ export type StuckChild = readonly [
   cause?: StuckCause,
 ]
 
-/** The progress of a child, map or loop node. Apart from `results`, its size is bounded by the node's concurrency. */
+/** The progress of a child or map node. Apart from `results`, its size is bounded by the node's concurrency. */
 export interface Children {
-  /** The number of items, or the round at which a loop fails. */
+  /** The number of items. */
   total: number
   /** The first item that has never been started. Each earlier one is open, failed or completed. */
   next: number
@@ -161,13 +161,11 @@ export interface Children {
   /** The open children that have yet to be told of an operator's retry. */
   toRetry?: Child[]
   lastCompleted?: Child
-  /** The versions that the rounds of a loop have used. Each round gets the result of the last, so none may change. */
-  versions?: Versions
   /** Why the last child could not start with the required versions, and since when that has been so. */
   refusal?: { readonly error: string; readonly since: number }
   /** An operator has allowed the children to use other versions than those that the run started with. */
   isUnpinned?: true
-  /** The results of a map by item, or the input of a loop's next round. `bytes` is their encoded size. */
+  /** The results of a map by item. `bytes` is their encoded size. */
   results: unknown[]
   bytes: number
   /** Set once the results of a map are too large for the run: the size of those that are stored apart. */
@@ -195,7 +193,7 @@ export interface Permit {
 /** Why a run is stopping its steps and compensating them, or has done so. */
 export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
-/** The number of the node that runs a durable function. It is a task that adds the other nodes. */
+/** The number of the node that runs a workflow function. It is a task that adds the other nodes. */
 export const FUNCTION_NODE = 0
 
 /** How a function has ended: with its result, with the input of its next round, or with a deliberate error. */
@@ -216,7 +214,7 @@ export interface QueuedSignal extends SizedValue {
 /** The hashes of a signal's idempotency key and of its data. */
 export type SignalKey = readonly [key: string, data: number]
 
-/** What the run of a durable function has besides its nodes. */
+/** What the run of a workflow function has besides its nodes. */
 export interface FunctionState {
   /** How often the function has continued as new. Each round has its own journal, whose length is `entries`. */
   round: number
@@ -252,8 +250,8 @@ export interface RunState {
   readonly result: NodeInput
   status: RunStatus
   updatedAt: number
-  /** The number of reruns. Like the event `replayed`, the field keeps the name under which 0.2.0 stored it. */
-  replays: number
+  /** The number of restarts. */
+  restarts: number
   readonly onFailure?: 'fail'
   /** When the run times out. */
   deadline?: number
@@ -262,11 +260,9 @@ export interface RunState {
   readonly traceparent?: string
   /** For a run that can have children: the newest tasks and workflows that were hosted when its root started. */
   readonly versions?: Versions
-  /** Whether the idempotency keys of the steps are hashed. Runs that release 0.2.0 started keep their plain keys. */
-  readonly hashesKeys?: true
   /** See `ChildOptions.keyOrigin`. */
   readonly keyOrigin?: KeyOrigin
-  /** Set if the run is that of a durable function. */
+  /** Set if the run is that of a workflow function. */
   readonly function?: FunctionState
   /** The run may have rows of output. */
   hasOutput?: true
@@ -390,7 +386,7 @@ export function recordError(run: RunState, node: NodeState, { error, failure, is
   else if (isCaught(run, node)) node.failure = { ...errorKindOf(failure), message: node.error }
 }
 
-/** Sidelines a compensation, because a guess would either refund what was never charged, or keep what was. */
+/** Leaves a compensation to an operator, because a guess would either refund what was never charged, or keep what was. */
 export function awaitDecision(
   run: RunState,
   node: NodeState,
@@ -399,7 +395,7 @@ export function awaitDecision(
 ): void {
   const advice = `retry ${node.name} by name to undo it, or complete ${node.name} if there is nothing to undo`
   const error = `${run.nodes[node.spec.compensates!]!.name} ${finding}; ${advice}`
-  setStatus(node, 'sidelined', at)
+  setStatus(node, 'stuck', at)
   recordError(run, node, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
   node.awaitsDecision = true
 }
@@ -459,7 +455,7 @@ export function isRunningTask({ status, spec }: NodeState): boolean {
 
 /** Whether a node has failed and can be repaired. */
 export function hasFailed({ status }: NodeState): boolean {
-  return status === 'retrying' || status === 'sidelined'
+  return status === 'retrying' || status === 'stuck'
 }
 
 /** Whether a step is waiting for a host that can build its next child with the required versions. */

@@ -6,7 +6,6 @@
  */
 import type { StuckReport } from './child-protocol.js'
 import { childId, forgetStuck } from './children.js'
-import { RERUN_INPUT } from './graph.js'
 import {
   isRefused,
   isSafeToRetry,
@@ -39,7 +38,7 @@ export function isStuckUndoing({ status, children }: NodeState): boolean {
 
 /** Returns the steps that a stopping run waits for before it compensates. */
 export function forwardSteps(run: RunState): NodeState[] {
-  return nodesOf(run).filter(({ spec }) => spec.compensates === undefined && spec.type !== RERUN_INPUT)
+  return nodesOf(run).filter(({ spec }) => spec.compensates === undefined && spec.type !== 'restartInput')
 }
 
 /** Returns the stuck children of a step, except those that the step's cancellation has yet to reach. */
@@ -93,7 +92,7 @@ export function describeCause({ workflow, id, step, error }: StuckCause): string
 }
 
 function repairOf(run: RunState, node: NodeState): StuckReport['repair'] | null {
-  if (node.status === 'sidelined' && !node.isInDoubt) return isSafeToRetry(node) ? 'retry' : 'decision'
+  if (node.status === 'stuck' && !node.isInDoubt) return isSafeToRetry(node) ? 'retry' : 'decision'
   if (node.overdueOn !== undefined) return 'decision'
   const child = mostUrgent(stuckChildren(run, node))
   if (child !== undefined) return child[1]

@@ -1,4 +1,4 @@
-/** Returns a task's id as operators see it. A durable function is dispatched as the task `name()@version`. */
+/** Returns a task's id as operators see it. A workflow function is dispatched as the task `name()@version`. */
 export function taskLabel(id: string): string {
   return id.replace(/^(.+)\(\)(@\d+)$/, 'function $1$2')
 }

@@ -13,13 +13,13 @@ export interface TaskContext {
   readonly runId: string
   /**
    * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
-   * on any host, and changes only when the step is meant to run again, as in `run.rerun`. It is opaque, and has at most
+   * on any host, and changes only when the step is meant to run again, as in `run.restart`. It is opaque, and has at most
    * 36 ASCII characters, so it can be an HTTP header or the id of another run.
    */
   readonly idempotencyKey: string
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */
   readonly attempt: number
-  /** Aborted when the result is no longer needed: on a timeout, a rerun, host shutdown, or the end of the run. */
+  /** Aborted when the result is no longer needed: on a timeout, a restart, host shutdown, or the end of the run. */
   readonly signal: AbortSignal
   /** The store client of the host that runs this attempt. */
   readonly db: Holdfast

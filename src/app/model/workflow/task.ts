@@ -67,7 +67,7 @@ brandClass(RetryAfter, 'RetryAfter')
 export const DEFERRALS_MAX = 100
 
 export const BACKOFF_DEFAULT = { initialMs: 1_000, factor: 2, maxMs: 60_000, jitter: 0.2 }
-/** With the default backoff, this many attempts of a durable function take four minutes, and outlast a rolling deploy. */
+/** With the default backoff, this many attempts of a workflow function take four minutes, and outlast a rolling deploy. */
 const FUNCTION_ATTEMPTS_MAX = 10
 const CONCURRENCY_DEFAULT = 100
 /** A simulation must not depend on the machine that runs it. */
@@ -112,7 +112,7 @@ export interface TaskDefinition {
   readonly heartbeatTimeoutMs: number | null
   readonly limits: readonly LimitSpec[] | undefined
   readonly handler: Handler
-  /** The handler is a durable function, whose job takes turns instead of calling it once. */
+  /** The handler is a workflow function, whose job takes turns instead of calling it once. */
   readonly isDurable?: true
   /** The handler is the body of `ctx.transaction`, and takes a `Transaction`. */
   readonly isTransaction?: true
@@ -164,7 +164,7 @@ function taskOf(definition: TaskDefinition & AnyTask): Task {
 }
 
 /**
- * Defines the task that runs a durable function. Its id differs from that of any ordinary task, so a function can share
+ * Defines the task that runs a workflow function. Its id differs from that of any ordinary task, so a function can share
  * its name with a task, and can replace one in a deploy.
  */
 export function functionTask(name: string, options: TaskOptions, handler: Handler): TaskDefinition {

@@ -17,9 +17,9 @@ export interface AnyTask {
 /** The signals of a workflow that does not declare them: any name, with any data. */
 export type AnySignals = Record<string, unknown>
 
-/** The options of {@link graph}. */
+/** The options of {@link graph}. {@link workflow} takes them too. */
 export interface GraphOptions<Input = unknown, Signals = AnySignals> {
-  /** Validates the input of each run. The workflow function gets the parsed value, and always runs on a host. */
+  /** Validates the input of each run. The function gets the parsed value, and always runs on a host. */
   readonly input?: Schema<Input>
   /** Describes the result in the OpenAPI document. Results are not validated. */
   readonly output?: Schema
@@ -90,7 +90,7 @@ export interface RunCommands<Input> {
   terminate(ctx: never): void
 }
 
-/** A workflow definition, as returned by {@link graph}. */
+/** A workflow definition, as returned by {@link workflow}, {@link graph} or {@link fn}. */
 export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
   extends Entity<unknown, unknown, RunCommands<Input>> {
   /** Carries the types for the compiler. It does not exist at run time. */
@@ -100,7 +100,7 @@ export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
 }
 
 /**
- * The status of a run. It is `stuck` while one of its tasks is sidelined, is overdue or has no worker, or while one
+ * The status of a run. It is `stuck` while one of its tasks is stuck, is overdue or has no worker, or while one
  * of its children is stuck; other branches continue.
  */
 export type RunStatus = 'running' | 'stuck' | 'completed' | 'failed' | 'cancelled' | 'terminated'
@@ -132,7 +132,7 @@ export interface StepError {
 }
 
 /**
- * Why a step of a durable function failed permanently.
+ * Why a step of a workflow function failed permanently.
  * @inline
  */
 export interface StepFailure extends StepError {
@@ -156,7 +156,7 @@ export type StepOutcome<T = unknown> =
 
 /**
  * The kind of a step. `run` adds a task, `call` a command, `sleep` a timer, `waitForSignal` a signal, and `ctx.step` an
- * inline step. Only code written for 0.2.0 has a `loop`. The first step of a durable function's run is the function itself.
+ * inline step. The first step of a workflow function's run is the function itself.
  */
 export type StepType =
   | 'function'
@@ -165,9 +165,8 @@ export type StepType =
   | 'command'
   | 'child'
   | 'map'
-  | 'loop'
   | 'signal'
-  | 'rerunInput'
+  | 'restartInput'
   | 'timer'
   | 'catch'
 
@@ -198,7 +197,7 @@ export interface ChildRuns {
  * - `completed`: its result is recorded.
  * - `skipped`: it threw `SkipBranch`, a required input was skipped, or the run was terminated.
  * - `retrying`: an attempt failed, and the next one is scheduled.
- * - `sidelined`: it failed permanently, and waits for `retry`, `override` or `complete`.
+ * - `stuck`: it failed permanently, and waits for `retry`, `override` or `complete`.
  * - `failed`: it failed permanently, and `w.catch` has handled that, or the run has stopped.
  * - `cancelled`: the run failed or was cancelled before the step had an outcome.
  */
@@ -209,10 +208,10 @@ export type TaskStatus =
   | 'completed'
   | 'skipped'
   | 'retrying'
-  | 'sidelined'
+  | 'stuck'
   | 'failed'
   | 'cancelled'
-/** The status of a signal, timer, catch or rerun input. A signal that times out is `skipped` by default. */
+/** The status of a signal, timer, catch or restarted input. A signal that times out is `skipped` by default. */
 export type SignalStatus = 'pending' | 'triggered' | 'skipped' | 'cancelled'
 
 /** The error that a task threw. */
@@ -264,11 +263,11 @@ export interface GraphNode {
   readonly progress?: { readonly value: unknown; readonly updatedAt: number }
   /** The steps that this one depends on, by name. */
   readonly inputs: readonly { readonly from: string; readonly isOptional: boolean }[]
-  /** The number of the last rerun that reran this step, or 0 if none has. */
+  /** The number of the last restart that restarted this step, or 0 if none has. */
   readonly execution: number
   /** The number of failed attempts since the task last became ready. */
   readonly failures: number
-  /** The result of a task, or the data of a signal or rerun input. */
+  /** The result of a task, or the data of a signal or restarted input. */
   readonly value?: unknown
   /** Why the last attempt failed, or why the task cannot start. */
   readonly error?: string
@@ -332,12 +331,12 @@ export interface RunGraph {
   readonly deadline?: number
   /** For a child run, the run or other entity that started it. */
   readonly parent?: { readonly type: string; readonly id: string }
-  /** For a durable function, how often it has continued as new. */
+  /** For a workflow function, how often it has continued as new. */
   readonly round?: number
-  /** For a durable function, the signals that it has not read. If the run has ended, they were discarded. */
+  /** For a workflow function, the signals that it has not read. If the run has ended, they were discarded. */
   readonly unreadSignals?: readonly { readonly name: string; readonly value: unknown }[]
   /**
-   * The steps, each listed after its inputs. For a durable function, these are its open steps and the last 1,000 others
+   * The steps, each listed after its inputs. For a workflow function, these are its open steps and the last 1,000 others
    * of this round, and a step's input is the step after whose outcome the function asked for it.
    */
   readonly nodes: readonly GraphNode[]
@@ -358,7 +357,7 @@ export interface HistoryEvent {
    * `childRefused` means that a deploy has changed the versions that a child would use, and `unpinned` that an
    * operator has accepted that.
    * `permitRequested` begins the wait for a limit, and `admitted` means that a step or the run has all its permits.
-   * `resumed` means that a durable function has started or has received the outcome of a step, `uncaught` that it
+   * `resumed` means that a workflow function has started or has received the outcome of a step, `uncaught` that it
    * has not caught a step's failure, `restarted` that `run.restart` was called, and `continued` that it has continued as new.
    * `overdue` means that the run is waiting for a handler that has timed out.
    * `resultLost` means that one of those has succeeded with a result that is too large.
@@ -381,7 +380,6 @@ export interface HistoryEvent {
     | 'discarded'
     | 'retried'
     | 'overridden'
-    | 'rerun'
     | 'progressed'
     | 'aborted'
     | 'sent'
@@ -428,12 +426,12 @@ export interface HistoryEvent {
   readonly error?: string
   /** What the task threw, for a `failed` event. */
   readonly failure?: TaskFailure
-  /** The new status of each step that this event changed or reran, by step name. */
+  /** The new status of each step that this event changed or restarted, by step name. */
   readonly changes: Readonly<Record<string, TaskStatus | SignalStatus>>
 }
 
 /**
- * The outcome of a step, as a durable function has received it.
+ * The outcome of a step, as a workflow function has received it.
  * @inline
  */
 export interface JournalOutcome {
@@ -448,7 +446,7 @@ export interface JournalOutcome {
 }
 
 /**
- * A step that a durable function has asked for. A replay must ask for an equal one in the same turn.
+ * A step that a workflow function has asked for. A replay must ask for an equal one in the same turn.
  * @inline
  */
 export interface JournalStep {
@@ -465,7 +463,7 @@ export interface JournalStep {
 }
 
 /**
- * One turn of a durable function: it receives one outcome, and runs until it has to wait.
+ * One turn of a workflow function: it receives one outcome, and runs until it has to wait.
  * @inline
  */
 export interface JournalTurn {
@@ -481,7 +479,7 @@ export interface JournalTurn {
   readonly ending?: 'returned' | 'failed' | 'continued'
 }
 
-/** Everything that is needed to replay the current round of a durable function. */
+/** Everything that is needed to replay the current round of a workflow function. */
 export interface Journal {
   /** The name of the function. */
   readonly workflow: string

@@ -21,8 +21,6 @@ export interface VersionPins {
   readonly workflow?: number | undefined
   /** See `RunState.versions`. */
   readonly atStart?: Versions | undefined
-  /** See `Children.versions`. */
-  readonly inEarlierRounds?: Versions | undefined
 }
 
 export function workflowKey(name: string): string {
@@ -39,7 +37,7 @@ export function taskVersions(ids: Iterable<string>): Versions {
 }
 
 /** Returns the versions of the tasks and child workflows of a graph. */
-export function versionsIn(nodes: readonly NodeSpec[]): Versions {
+function versionsIn(nodes: readonly NodeSpec[]): Versions {
   const taskIds = nodes.filter(({ type }) => type === 'task').map(({ target }) => target)
   const workflows = nodes.flatMap(({ target, version }) => (version ? [{ [workflowKey(target)]: version }] : []))
   return highestVersions([taskVersions(taskIds), ...workflows])
@@ -58,7 +56,7 @@ export function versionsToPin(
 
 /**
  * Drops the versions of a parent's host if that host had other code than the process that built the parent's graph, as
- * happens in a rolling deploy. They then say nothing about the child's workflow function.
+ * happens in a rolling deploy. They then say nothing about the child's function.
  */
 export function applicablePins(workflow: string, pins: VersionPins): VersionPins {
   const hostedVersion = pins.atStart?.[workflowKey(workflow)] ?? pins.workflow
@@ -69,8 +67,6 @@ export function applicablePins(workflow: string, pins: VersionPins): VersionPins
 /** @throws RejectedError `VERSION_CHANGED` if a child's graph does not use the versions that its parent requires. */
 export function expectPinnedVersions(nodes: readonly NodeSpec[], pins: VersionPins, hosted: () => Versions): void {
   for (const [key, version] of Object.entries(versionsIn(nodes))) {
-    const earlier = pins.inEarlierRounds?.[key] ?? version
-    if (earlier !== version) throw versionChanged(`it would use version ${version} of the ${key}, not ${earlier}`)
     const atStart = pins.atStart?.[key] ?? version
     // A workflow may keep using an older version than the newest one. That is a rollback only if the newest is gone.
     const isRolledBack = version < atStart && (hosted()[key] ?? atStart) < atStart

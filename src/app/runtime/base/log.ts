@@ -9,7 +9,6 @@ import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import {
   type Commit,
   type EntityKey,
-  emptySnapshotBefore,
   entityName,
   keys,
   type PendingMessage,
@@ -17,6 +16,7 @@ import {
   type Snapshot,
   type Suspension,
 } from '../../model/entity/rows.js'
+import { emptySnapshotBefore } from '../../model/entity/run-format.js'
 import { decode } from '../../model/entity/values.js'
 
 /** An encoded row of an entity: a commit, a snapshot, or its suspension. */
@@ -135,9 +135,10 @@ async function scanTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise
     commitBytes += row.bytes.length
   }
   if (revision === 0) return { tail: null, snapshotAt: 0, suspension }
-  if (commits.at(-1)!.isOrigin !== true) throw trimmedError(entity, revision)
+  const snapshot = emptySnapshotBefore(commits.at(-1)!)
+  if (snapshot === null) throw trimmedError(entity, revision)
   const tail = {
-    snapshot: emptySnapshotBefore(commits.at(-1)!),
+    snapshot,
     revision,
     timeMs: commits[0]!.timeMs,
     snapshotBytes: 0,

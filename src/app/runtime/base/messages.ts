@@ -192,8 +192,6 @@ export interface Job extends EntityAddress {
   readonly reportsStart?: true
   /** This suspect need not run alone. */
   readonly mayJoinSuspects?: true
-  /** See `RunState.hashesKeys`. */
-  readonly hashesKeys?: true
   /** See `RunState.keyOrigin`. */
   readonly keyOrigin?: KeyOrigin
   /** See `ValueOwner`. */
@@ -217,7 +215,7 @@ export type WorkerRequest =
   /**
    * `follow` waits like `run`, for a job that the worker already has. `abort` and `cancel` both signal the handler.
    * After `abort` the worker forgets the job, whereas after `cancel` it reports when the handler has ended. `wake`
-   * tells the job of a durable function that its run has new work for it.
+   * tells the job of a workflow function that its run has new work for it.
    */
   | { readonly op: 'follow' | 'abort' | 'cancel' | 'wake'; readonly name: string }
   | { readonly op: 'list'; readonly type: string; readonly shard: number }

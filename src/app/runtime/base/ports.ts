@@ -106,7 +106,7 @@ export interface AppPorts {
   /** The name that a runner has given this host. Undefined on a self-managed host. */
   readonly hostName?: string | undefined
   /**
-   * Set in tests and development. Durable functions are then replayed whenever they resume or end, and
+   * Set in tests and development. Workflow functions are then replayed whenever they resume or end, and
    * become stuck at their first fault.
    */
   readonly checksReplay?: boolean | undefined

@@ -11,11 +11,11 @@ const HASH_LENGTH = 22
  */
 export function stepKeyOf(
   app: string,
-  { type, id, hashesKeys, keyOrigin }: Pick<Job, 'type' | 'id' | 'hashesKeys' | 'keyOrigin'>,
+  { type, id, keyOrigin }: Pick<Job, 'type' | 'id' | 'keyOrigin'>,
   { startedAt, node, execution }: Omit<JobId, 'jobNumber'>,
 ): string {
   const origin = keyOrigin ?? { id, startedAt }
   const path = `${app}/${type}/${origin.id}/${node}.${execution}`
-  const text = hashesKeys ? createHash('sha256').update(path).digest('hex').slice(0, HASH_LENGTH) : path
+  const text = createHash('sha256').update(path).digest('hex').slice(0, HASH_LENGTH)
   return `${text}@${origin.startedAt}`
 }

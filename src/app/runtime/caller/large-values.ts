@@ -66,7 +66,7 @@ export async function completeResult(context: AppContext, run: EntityAddress, fi
   bytes.set(firstChunk)
   for (let offset = firstChunk.length; offset < size; ) {
     const reply = await fetch(offset)
-    // A rerun may have changed the result meanwhile.
+    // A restart may have changed the result meanwhile.
     if (!isLargeValue(reply)) return reply
     if (!isEqualValue(reply.$largeValue.key, first.$largeValue.key)) return completeResult(context, run, await fetch(0))
     const { chunk } = reply as ResultChunk

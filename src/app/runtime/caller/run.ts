@@ -14,11 +14,12 @@ import { encodeChecked } from '../../model/entity/values.js'
 import { expectPriority } from '../../model/limit/priority.js'
 import { workflowOf } from '../../model/workflow/definition.js'
 import { isStalePlan } from '../../model/workflow/functions/restart.js'
-import { checkGraph, RERUN_COMMAND } from '../../model/workflow/graph.js'
+import { checkGraph } from '../../model/workflow/graph.js'
 import type {
   InvokeOptions,
   OutputEvent,
   OutputOptions,
+  RestartRunOptions,
   RetryRunOptions,
   Run,
   StartOptions,
@@ -169,25 +170,18 @@ export class RunHandle implements Run {
     await this.#call('override', name, data)
   }
 
-  async rerun(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
-    expectNoExtraArguments('run.rerun', extra, ONE_VALUE)
-    await this.#call(RERUN_COMMAND, name, data)
-  }
-
-  /** The name of `rerun` in 0.2.0, for the releases that it has deployed. The public type lacks it. */
-  replay(name: string, data: unknown): Promise<void> {
-    return this.rerun(name, data)
-  }
-
   async retry(task?: string, options: RetryRunOptions = {}): Promise<number> {
     expectOptions(options, { force: 'true or false or undefined' })
     if (options.force && task === undefined) throw invalidArgument('the step', task, 'a name, because force is set')
     return (await this.#call('retry', task, options.force)) as number
   }
 
-  async restart(step?: string, options: RetryRunOptions = {}): Promise<void> {
+  async restart(step?: string, options: RestartRunOptions = {}): Promise<void> {
     expectArgument('the step', step, 'a string or undefined')
-    expectOptions(options, { force: 'true or false or undefined' })
+    if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object, such as { value }')
+    const { value, ...others } = options
+    expectOptions(others, { force: 'true or false or undefined' })
+    if (value !== undefined) return void (await this.#call('restartFromInput', step, value))
     const { db } = this.#context
     const key = await this.#key()
     for (let attempt = 1; ; attempt++) {

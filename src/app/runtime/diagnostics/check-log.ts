@@ -5,13 +5,8 @@ import { EntityMachine } from '../../model/entity/machine.js'
 import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { PendingWork } from '../../model/entity/pending-work.js'
-import {
-  type Commit,
-  type EntityKey,
-  emptySnapshotBefore,
-  type PendingMessage,
-  type Snapshot,
-} from '../../model/entity/rows.js'
+import type { Commit, EntityKey, PendingMessage, Snapshot } from '../../model/entity/rows.js'
+import { emptySnapshotBefore } from '../../model/entity/run-format.js'
 import { hasRecord } from '../owner/idempotency.js'
 
 /**
@@ -68,7 +63,8 @@ export class LogCheck {
     if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
     if (call !== undefined) this.calls.set(call.id, revision)
     if (call !== undefined && ('rejected' in outcome || 'failed' in outcome)) this.rejected.add(call.id)
-    if (commit.isOrigin) this.#compare(emptySnapshotBefore(commit), commit)
+    const origin = emptySnapshotBefore(commit)
+    if (origin !== null) this.#compare(origin, commit)
     if (this.pending !== null) {
       const dueMs = fired === undefined ? timeMs : this.pending.timers.get(fired)
       if (dueMs === undefined || timeMs < dueMs) report(`fires the timer ${fired}, which was not due`)

@@ -2,6 +2,7 @@ import type { Holdfast } from '../../../client/types.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../model/entity/rows.js'
+import { skipOtherFormat } from '../../model/entity/run-format.js'
 import { childId } from '../../model/workflow/children.js'
 import { genericWorkflow } from '../../model/workflow/definition.js'
 import { nextSender } from '../../model/workflow/outgoing.js'
@@ -48,11 +49,13 @@ export class RunLinkCheck {
 
   async *finish(): AsyncGenerator<string> {
     for (const [childName, parentName] of this.#unmatched) {
-      const parent = await this.#read(parentName)
+      const parent = await this.#read(parentName).catch(skipOtherFormat)
+      if (parent === undefined) continue
       // A terminated parent may have more messages to send than its outbox holds.
       const isTerminating = parent.run?.status === 'terminated' && parent.messages.length > 0
       if (isTerminating || parent.messages.some(({ type, to }) => `${type}/${to}` === childName)) continue
-      const child = await this.#read(childName)
+      const child = await this.#read(childName).catch(skipOtherFormat)
+      if (child === undefined) continue
       const isOpen = child.run !== undefined && !isFinished(child.run.status)
       if (!awaitedChildren(parent).includes(childName)) {
         if (isOpen && isAwaited(child.run!))

@@ -25,6 +25,7 @@ import {
   shardNumber,
   shardOfRow,
 } from '../../model/entity/rows.js'
+import { RUN_FORMAT, RunFormatError, runFormatOf } from '../../model/entity/run-format.js'
 import type { Message } from '../../model/entity/types.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
 import { genericWorkflow } from '../../model/workflow/definition.js'
@@ -95,7 +96,7 @@ const STUCK_MS = 20_000
  * - the timer index covers all pending timers and messages;
  * - every checkpoint of a live state belongs to an entity that exists;
  * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
- * - the journals of durable functions are complete, and none outlives its run;
+ * - the journals of workflow functions are complete, and none outlives its run;
  * - the rows of a transaction step exist only until its outcome is known;
  * - the large values of runs exist, and none is left over from a run that is gone;
  * - each step that waits for a child run or an entity will get an answer, and no child outlives its parent.
@@ -184,6 +185,8 @@ class ShardCheck {
   readonly #outputs = new OutputCheck((id, problem) => this.#report('problems', id, problem))
   readonly #journals = new JournalCheck()
   readonly #intents = new IntentCheck()
+  /** The runs whose rows this release cannot interpret, and so cannot check. */
+  readonly #inOtherFormat = new Set<string>()
   #record: ShardRecord | undefined
   #log: LogCheck | null = null
   #newestVersion = 0
@@ -221,8 +224,8 @@ class ShardCheck {
       this.#report('problems', id, 'it has no log')
     for (const id of this.#journals.remainingIds) this.#report('problems', id, 'it has a journal, but no log')
     for (const id of this.#intents.remainingIds) this.#report('problems', id, 'it has an intent row, but no log')
-    for (const problem of this.#runIndexes.finish(this.#record))
-      this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
+    const indexProblems = this.#inOtherFormat.size > 0 ? [] : this.#runIndexes.finish(this.#record)
+    for (const problem of indexProblems) this.#report('problems', '*', `shard ${this.key[2]} ${problem}`)
     if (this.#newestVersion > this.#recordVersion) {
       this.#report('problems', '*', `shard ${this.key[2]} has rows that were written without updating the shard record`)
     }
@@ -269,11 +272,22 @@ class ShardCheck {
 
   #addLogRow(id: string, [negatedRevision, state]: RowKey, value: unknown, version: number): void {
     const { definition, result } = this.#context
+    if (this.#inOtherFormat.has(id)) return
+    if (definition?.category === 'workflow') {
+      const format = state === undefined ? runFormatOf(value as Commit) : (value as Snapshot).schemaVersion
+      if (format !== undefined && format !== RUN_FORMAT) return this.#skipRun(id, format)
+    }
     this.#log ??= new LogCheck({ shard: this.key, id }, definition, (text) => this.#report('problems', id, text))
     this.#newestVersion = Math.max(this.#newestVersion, version)
     if (state !== undefined) return this.#log.addSnapshot(-(negatedRevision as number), value as Snapshot)
     result.commits++
     this.#log.addCommit(-(negatedRevision as number), value as Commit)
+  }
+
+  #skipRun(id: string, format: number): void {
+    this.#report('warnings', id, new RunFormatError({ shard: this.key, id }, format).message)
+    this.#inOtherFormat.add(id)
+    this.#log = null
   }
 
   #finishLog(): void {
@@ -334,7 +348,8 @@ class ShardCheck {
 
   #report(list: 'problems' | 'warnings', id: string, text: string): void {
     const lines = this.#context.result[list]
-    if (lines.length < LINES_MAX) lines.push(`${entityName({ shard: this.key, id })}: ${text}`)
+    if (lines.length < LINES_MAX && !this.#inOtherFormat.has(id))
+      lines.push(`${entityName({ shard: this.key, id })}: ${text}`)
   }
 }
 

@@ -16,7 +16,7 @@ import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
  * `retentionHold`, or one of its migrations or state fields is new. Returns the definition to host, which has the row's
- * backfills, and `needsStoredSnapshot` if that applies.
+ * backfills.
  *
  * @throws HoldfastError `FAILED_PRECONDITION` if the type is stored with a different category, source or shard count,
  * or if its entities lack a state field that was added without a new version and a migration.
@@ -63,15 +63,11 @@ export async function registerEntityType(
   const { backfills } = stored
   let hosted = definition
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
-  // The live hosts would not tell, because an older one may start or wake up at any time.
-  const hadOlderHosts = entry !== undefined && (stored.replayVersion ?? stored.schemaVersion) < schemaVersion
-  if (category === 'workflow' && hadOlderHosts) hosted = { ...hosted, needsStoredSnapshot: true }
   if (!isNewer && migrations.length === (stored.migrations?.length ?? 0)) return hosted
   const row: EntityTypeRow = {
     ...(isNewer ? current : stored),
     ...(backfills && { backfills }),
     ...(migrations.length > 0 && { migrations }),
-    ...(entry !== undefined && { replayVersion: stored.replayVersion ?? stored.schemaVersion }),
   }
   if (entry === undefined && isConsumer(definition) && definition.isFromNow)
     await writeOrigins(ports.db, app, definition)

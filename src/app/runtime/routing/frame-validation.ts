@@ -111,7 +111,6 @@ const isJob = objectOf({
   mayJoinSuspects: anyOf(exactly(undefined), exactly(true)),
   parentScope: anyOf(exactly(undefined), listOf(anyOf(isText, isCount))),
   round: anyOf(exactly(undefined), isCount),
-  hashesKeys: anyOf(exactly(undefined), exactly(true)),
   keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),
   traceparent: isTraceparent,
   progress: anyOf(exactly(undefined), isBytes),

@@ -1,4 +1,4 @@
-/** Reads the journals of durable functions. Their rows never change, so this does not require owning the shard. */
+/** Reads the journals of workflow functions. Their rows never change, so this does not require owning the shard. */
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { entityName, type RowKey } from '../../model/entity/rows.js'

@@ -53,7 +53,7 @@ export class CommittedResult {
   }
 }
 
-/** A job on a worker: the attempt of a task, or the execution of a durable function. */
+/** A job on a worker: the attempt of a task, or the execution of a workflow function. */
 export interface WorkerJob {
   readonly job: Job
   /** Distinguishes this job from all others on its worker. */
@@ -79,7 +79,7 @@ export interface ExecutionHost {
   readonly name: string
   readonly values: RunValues
   readonly outputChannel: OutputChannel
-  /** The jobs are inline steps of a durable function, and `Job.task` is the name of the step. */
+  /** The jobs are inline steps of a workflow function, and `Job.task` is the name of the step. */
   readonly runsInlineSteps?: true
   report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void
   /** Called exactly once, when the handler has finished, has lost its slot, or will never be called. */
@@ -418,7 +418,7 @@ export class JobExecution implements WorkerJob {
     this.#cancelTimer = this.#host.ports.clock.setTimer(SLOT_RELEASED_AFTER_MS - OVERDUE_AFTER_MS, () => this.stop())
     if (this.#phase !== 'running') return
     this.#warn(`ignores ctx.signal after its ${this.#fault!.kind}; the run is stuck until the handler ends`)
-    this.#host.report(this, { type: 'progressed', isOverdue: true }, this.#elapsedMs())
+    this.#host.report(this, { type: 'overdue' }, this.#elapsedMs())
   }
 
   #warn(problem: string): void {

@@ -171,9 +171,9 @@ export class Worker implements FunctionHost {
   report(execution: WorkerJob, outcome: JobOutcome, durationMs: number): void {
     const { logger, metrics } = this.ports
     const { type, id, task } = execution.job
-    const endsJob = !['started', 'suspected', 'progressed', 'late'].includes(outcome.type)
+    const endsJob = !['started', 'suspected', 'progressed', 'overdue', 'late'].includes(outcome.type)
     // A handler that never ends must not keep the other suspects from running.
-    if (outcome.type === 'progressed' && outcome.isOverdue) this.#suspects.remove(execution)
+    if (outcome.type === 'overdue') this.#suspects.remove(execution)
     if (endsJob) metrics?.onTaskAttempt(task, outcome.type, durationMs)
     if (outcome.type === 'late' && this.#phase === 'closed')
       logger.log('warn', `task ${task} of ${type}/${id} succeeded after its host had closed, and may have run twice`)

@@ -1,4 +1,4 @@
-/** The parts of a run's page that only a durable function has. */
+/** The parts of a run's page that only a workflow function has. */
 import { randomUUID } from 'node:crypto'
 import { isFinished } from '../../../app/model/workflow/run.js'
 import type { GraphNode, RunGraph } from '../../../app/model/workflow/types.js'
@@ -31,7 +31,7 @@ const DIVERGENCE_REPAIRS = [
 ]
 
 export function hasDiverged({ type, status, failure }: GraphNode): boolean {
-  return type === 'function' && (status === 'retrying' || status === 'sidelined') && failure?.name === 'DivergenceError'
+  return type === 'function' && (status === 'retrying' || status === 'stuck') && failure?.name === 'DivergenceError'
 }
 
 /** Shows how the code differs from the run's journal, and what an operator can do about it. */

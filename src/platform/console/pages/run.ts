@@ -57,13 +57,12 @@ const repairs: Readonly<Record<string, Repair>> = {
   signal: (run, name, data, request) =>
     run.signal(name, data, { idempotencyKey: request.optional('key') }).then(() => `Sent signal ${name}.`),
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),
-  rerun: (run, name, data) => run.rerun(name, data).then(() => `Started a rerun with ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
   forceRetry: (run, name) => run.retry(name, { force: true }).then(() => `Retrying ${name}.`),
   complete: (run, name, data) => run.complete(name, data).then(() => `Completed ${name}.`),
-  restart: (run, name, _, request) =>
+  restart: (run, name, value, request) =>
     run
-      .restart(name || undefined, { force: request.optional('force') !== undefined })
+      .restart(name || undefined, { value, force: request.optional('force') !== undefined })
       .then(() => `Restarted from ${name || 'the beginning'}.`),
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
   terminate: (run) => run.terminate().then(() => 'Run terminated.'),
@@ -165,7 +164,7 @@ export function problemsOf({ workflow, nodes, error }: RunGraph): { text: string
   const problems = nodes
     .filter(
       (node) =>
-        node.status === 'sidelined' ||
+        node.status === 'stuck' ||
         (node.type === 'function' && node.status === 'retrying') ||
         node.hasNoWorker ||
         node.isOverdue ||
@@ -220,15 +219,15 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
       label,
       data === undefined ? {} : { data: `${data} of ${name}`, initial: node.value },
     )
-  const hasFailed = (each: GraphNode) => each.status === 'retrying' || each.status === 'sidelined'
+  const hasFailed = (each: GraphNode) => each.status === 'retrying' || each.status === 'stuck'
   const dependents = graph.nodes.filter((each) => each.inputs.some(({ from }) => from === name))
   const failed = dependents.filter(hasFailed).map((each) => each.name)
   if (
-    type === 'rerunInput' &&
+    type === 'restartInput' &&
     (graph.status === 'completed' || !(isFinished(graph.status) || graph.endingAs)) &&
     (failed.length > 0 || dependents[0]!.status === 'completed')
   ) {
-    yield button('rerun', `Rerun from ${dependents[0]!.name}`, 'Data')
+    yield button('restart', `Restart from ${dependents[0]!.name}`, 'Data')
   }
   if (isFinished(graph.status)) return
   if (type === 'function') {
@@ -244,7 +243,7 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
   } else if (hasFailed(node) || node.isOverdue || hasStuckChild(node)) yield button('retry', `Retry ${name}`)
   if (hasFailed(node) || node.isOverdue || node.hasNoWorker)
     yield button('complete', `Complete ${name} manually`, 'Result')
-  if (!isOfFunction && type !== 'rerunInput' && 'value' in node && failed.length > 0) {
+  if (!isOfFunction && type !== 'restartInput' && 'value' in node && failed.length > 0) {
     yield button('override', `Override ${name} and retry ${failed.join(', ')}`, 'New value')
   }
 }

@@ -7,7 +7,7 @@ import type { Duration } from '../../../common/base/duration.js'
 /** The options of `cluster.host` and `cluster.app`, which are those of `createApp`. */
 export interface SimulatedAppOptions extends AppOptions {
   /**
-   * Replays a durable function whenever it resumes, and once more when it ends, so that nondeterministic code makes its
+   * Replays a workflow function whenever it resumes, and once more when it ends, so that nondeterministic code makes its
    * run stuck at once. With `false`, the host caches suspended functions and retries their faults, as in production.
    * @defaultValue true
    */

@@ -13,7 +13,7 @@ export class RealTimeError extends Error {
     super(
       `${what} waits for real time, but a simulated cluster runs on virtual time: ` +
         'use cluster.clock.sleep(ms) or cluster.clock.setTimer(ms, action), and pass cluster.clock to code that needs timers. ' +
-        'Between the steps of a durable function, use ctx.sleep',
+        'Between the steps of a workflow function, use ctx.sleep',
     )
   }
 }

@@ -1,10 +1,9 @@
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { check, fn, graph, type Workflow } from '../../../../src/app/index.js'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { sweep } from '../../../support/sweep.js'
 import { isFullVolume } from '../../../support/volume.js'
 import { errorOf, scenario, take, upTo } from '../entities/fixtures.js'
-import { loop } from './earlier-builder.js'
 import { Account, balanceOf } from './fixtures.js'
 
 const shards = 1
@@ -144,23 +143,6 @@ describe('a map', () => {
       const [short, long] = [await costPerItem(200), await costPerItem(isFullVolume ? 10_000 : 1_000)]
       expect(long.rows).toBeLessThan(1.1 * short.rows)
       expect(long.bytes).toBeLessThan(1.2 * short.bytes)
-    })
-  })
-})
-
-describe('a loop', () => {
-  it('waits between rounds, fails at maxRounds, and continues from there when retried', () => {
-    const round = fn('round', { shards }, (_, n: number) => (n === 0 ? { done: 'liftoff' } : { next: n - 1 }))
-    const flow = graph('flow', { shards }, (w, n: number) => loop<string>(w, round, n, { delay: '1s', maxRounds: 3 }))
-    return scenario({ modules: [flow, round] }, async ({ app }) => {
-      const run = await app.start(flow, 4)
-      expect(await errorOf(run.result())).toMatch(/not done after 3 rounds/)
-      const { startedAt, updatedAt } = (await run.graph()).nodes[0]!
-      expect(Math.floor((updatedAt - startedAt!) / 1_000)).toBe(2)
-      await run.retry()
-      expectTypeOf(await run.result()).toEqualTypeOf<string>()
-      expect(await run.result()).toBe('liftoff')
-      expect(await app.listRuns({ workflow: round }).counts()).toMatchObject({ completed: 5 })
     })
   })
 })

@@ -81,7 +81,7 @@ describe('the attempts of a task', () => {
     return scenario({ modules: [limited] }, async ({ app, cluster }) => {
       const run = await app.start(limited)
       await cluster.clock.sleep(15_000)
-      expect([calls, (await run.graph()).nodes[0]!.status]).toEqual([102, 'sidelined'])
+      expect([calls, (await run.graph()).nodes[0]!.status]).toEqual([102, 'stuck'])
       await run.retry()
       await cluster.clock.sleep(15_000)
       expect(calls).toBe(204)

@@ -53,7 +53,7 @@ function withHosts(body: (fixture: Fixture) => Promise<void>) {
 const results = (runs: readonly Run[]) => Promise.all(runs.map((run) => run.result({ timeout: '2m' })))
 
 describe('a task that kills its process', () => {
-  sweep(it).each([1, 3])('is the only task that is sidelined, with %i hosts', (count) =>
+  sweep(it).each([1, 3])('is the only task that is stuck, with %i hosts', (count) =>
     withHosts(async ({ addHost, app, startRuns, starts }) => {
       for (const _ of upTo(count)) await addHost()
       const [before, poison, after] = await Promise.all([startRuns(10, 700), startRuns(1, 'crash'), startRuns(10, 700)])
@@ -66,7 +66,7 @@ describe('a task that kills its process', () => {
   )
 })
 
-it('a task for which the watchdog kills the host on every attempt gets no neighbour sidelined', () =>
+it('a task for which the watchdog kills the host on every attempt gets no neighbour stuck', () =>
   scenario({ hosts: 0 }, async ({ app, cluster }) => {
     const db = cluster.client()
     const work = task('work', async ({ runId, attempt }, what: Work) => {

@@ -14,7 +14,6 @@ import {
 import type { SimulatedCluster, SimulatedHost } from '../../../../src/testing/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
-import { loop } from './earlier-builder.js'
 import { Account, balanceOf } from './fixtures.js'
 
 const shards = 1
@@ -43,7 +42,6 @@ interface Script {
 }
 
 const decline = task('decline', () => Promise.reject(new NonRetryableError('declined')))
-const finish = task('finish', (_, done: string) => ({ done }))
 
 /** Hosts `checkout`, which charges and can refund, and `order`, which has it as a child. */
 function withBank(script: Script, body: (bank: Bank) => Promise<void>) {
@@ -76,16 +74,14 @@ function withBank(script: Script, body: (bank: Bank) => Promise<void>) {
   // In these workflows, the refund is up to a run above the one that charges.
   const pay = graph('pay', { shards }, (w) => w.run(charge))
   const nested = graph('nested', { shards }, (w) => w.child(pay, undefined))
-  const round = graph('round', { shards }, (w) => w.run(finish, w.run(charge)))
   const item = graph('item', { shards }, (w, id: string) => void (id === 'late' && w.run(charge)))
   const undo = graph('undo', { shards }, (w, id: string) => w.call(Account, id).add(1))
   const parents = [
     graph('of-child', { shards }, (w) => w.compensate(w.child(pay, undefined)).run(refund)),
     graph('of-grandchild', { shards }, (w) => w.compensate(w.child(nested, undefined)).run(refund)),
-    graph('of-loop', { shards }, (w) => w.compensate(loop<string>(w, round, undefined)).run(refund)),
     graph('of-map', { shards }, (w) => w.compensate(w.map(item, ['early', 'late']), { onUnknown: 'run' }).each(undo)),
   ]
-  const modules = [checkout, order, refund, decline, finish, Account, pay, nested, round, item, undo, ...parents]
+  const modules = [checkout, order, refund, decline, Account, pay, nested, item, undo, ...parents]
   return scenario({ modules }, ({ app, cluster, hosts }) => {
     sleep = (ms) => cluster.clock.sleep(ms)
     const addWorker = async () => {
@@ -291,7 +287,7 @@ describe('a success on a host that was presumed dead', () => {
     return run
   }
 
-  it.each(['child', 'grandchild', 'loop'])('in a %s reopens the compensation of the top-level run', (kind) =>
+  it.each(['child', 'grandchild'])('in a %s reopens the compensation of the top-level run', (kind) =>
     withBank({}, async (bank) => {
       const run = await succeedAfterCancel(bank, `of-${kind}`)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*succeeded after it had been given up/)

@@ -15,7 +15,7 @@ function withChat(handler: Handler, body: (fixture: ChatFixture) => Promise<void
   let clock: SimulatedCluster['clock']
   const options = { maxAttempts: 2, backoff: { initial: 100 } }
   const answer = task('answer', options, (ctx, _?: unknown) => handler(ctx, (ms) => clock.sleep(ms)))
-  const chat = graph('chat', { shards: 1, retention: '1m' }, (w) => w.run(answer, w.rerunInput('again')))
+  const chat = graph('chat', { shards: 1, retention: '1m' }, (w) => w.run(answer, w.restartInput('again')))
   const team = graph('team', { shards: 1 }, (w) => w.map(chat, [undefined, undefined]))
   const lead = graph('lead', { shards: 1 }, (w) => w.child(team, undefined))
   return scenario({ modules: [chat, team, lead], limits }, async (fixture) => {
@@ -185,7 +185,7 @@ describe('a step that has written is reset', () => {
   it.each([
     { how: 'retry', repair: (run: Run) => run.retry(), expected: ['reset', 3] },
     { how: 'complete', repair: (run: Run) => run.complete('answer', 'by hand'), expected: ['reset'] },
-    { how: 'rerun', repair: (run: Run) => run.rerun('again', 1), expected: ['reset', 3] },
+    { how: 'restart', repair: (run: Run) => run.restart('again', { value: 1 }), expected: ['reset', 3] },
   ])("by an operator's $how", ({ repair, expected }) =>
     withChat(failing(2), async ({ start }) => {
       const run = await start()

@@ -70,8 +70,8 @@ describe('a run', () => {
       w.run(double, w.run(text, n))
       // @ts-expect-error it may be undefined
       w.run(double, w.optional(w.run(double, n)))
-      // @ts-expect-error so may a rerun input
-      w.run(double, w.rerunInput<number>('again'))
+      // @ts-expect-error so may a restart input
+      w.run(double, w.restartInput<number>('again'))
       // @ts-expect-error an input is missing
       w.run(double)
       expectTypeOf(w.run(text, w.waitForSignal<number>('n'))).toEqualTypeOf<Ref<string>>()
@@ -79,7 +79,7 @@ describe('a run', () => {
     expect(typed.type).toBe('typed')
   })
 
-  it('retries a task after 1, 2 and 4 s with one idempotency key, sidelines it, and continues after retry()', () => {
+  it('retries a task after 1, 2 and 4 s with one idempotency key, gives up, and continues after retry()', () => {
     const keys: string[] = []
     const flaky = task('flaky', { maxAttempts: 4 }, ({ idempotencyKey, attempt }) => {
       if (keys.push(idempotencyKey) < 5) throw new Error(`down at attempt ${attempt}`, { cause: { status: 503 } })
@@ -288,16 +288,16 @@ describe('bad input', () => {
       const cases: [(w: GraphBuilder) => unknown, RegExp][] = [
         [
           (w) => {
-            foreign = w.rerunInput('fix')
+            foreign = w.restartInput('fix')
           },
-          /rerun input fix belongs to no task/,
+          /restart input fix belongs to no task/,
         ],
         [(w) => w.run(any, foreign), /the input fix is a Ref of another run/],
         [(w) => [w.waitForSignal('e'), w.waitForSignal('e')].length, /name e is used twice/],
         [(w) => w.run(any, { nested: w.waitForSignal('e') }), /Ref.* a separate argument/],
         [(w) => `${w.waitForSignal('e')}`, /a Ref has no value/],
         [(w) => Reflect.get(w.waitForSignal('e'), 'field'), /a Ref has no value/],
-        [async (w) => w.run(any), /returned a promise/],
+        [(w) => Promise.resolve(w.run(any)), /returned a promise/],
         [(w) => upTo(1_001).map(() => w.run(any)), /more than 1000 nodes/],
         [(w) => w.sleep('soon' as never), /w.sleep is "soon"/],
       ]
@@ -319,12 +319,12 @@ describe('bad input', () => {
     expect(check(needing('a', 7))).toThrow(/a has an input that is not in the graph/)
   })
 
-  it('sidelines a task whose result exceeds the size limit, and lets it be completed manually', () =>
+  it('gives up a task whose result exceeds the size limit, and lets it be completed manually', () =>
     scenario({ modules: runs }, async ({ app, cluster }) => {
       const run = await app.start(texts, [34_000_000, 150_000])
       await cluster.clock.sleep(2_000)
       expect(await errorOf(run.result())).toMatch(/^STUCK.*TOO_LARGE: the result takes 340000\d\d bytes/)
-      expect(await statuses(run)).toBe('text sidelined, text#2 completed')
+      expect(await statuses(run)).toBe('text stuck, text#2 completed')
       expect(await errorOf(run.complete('text', 'x'.repeat(400_000)))).toMatch(/^TOO_LARGE/)
       await run.complete('text', '')
       expect(await run.result()).toBeUndefined()

@@ -111,7 +111,7 @@ describe('a compensation', () => {
       await app.entity(Account, 'b').add(-2)
       await run.cancel()
       expect(await errorOf(run.result())).toMatch(/^STUCK/)
-      expect(await statusesOf(run)).toBe('completed pending completed sidelined failed skipped')
+      expect(await statusesOf(run)).toBe('completed pending completed stuck failed skipped')
       await app.entity(Account, 'b').add(2)
       expect(await run.retry()).toBe(1)
       expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
@@ -173,14 +173,14 @@ describe('a compensation', () => {
     })
   })
 
-  it('keeps its step from being rerun', () => {
+  it('keeps its step from being restart', () => {
     const step = task('step', (_, _input: unknown) => {})
-    const flow = graph('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.rerunInput('again'))).run(step))
+    const flow = graph('flow', { shards: 1 }, (w) => w.compensate(w.run(step, w.restartInput('again'))).run(step))
     return scenario({ modules: [flow, step] }, async ({ app }) => {
       const run = await app.start(flow)
       await run.result()
       expect(await statusesOf(run)).toBe('pending completed skipped')
-      expect(await errorOf(run.rerun('again', 1))).toMatch(/compensated only once/)
+      expect(await errorOf(run.restart('again', { value: 1 }))).toMatch(/compensated only once/)
     })
   })
 })

@@ -1,7 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { fn, graph, task } from '../../../../src/app/index.js'
-import { type Commit, keys as rowKeys } from '../../../../src/app/model/entity/rows.js'
-import type { Holdfast } from '../../../../src/client/index.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
 
 const shards = 1
@@ -48,25 +46,4 @@ describe('ctx.idempotencyKey', () => {
       expect(used).toEqual([used[0], used[0], used[0]])
     })
   })
-
-  it('keeps its form in a run that release 0.2.0 started', () =>
-    scenario({ modules: [flow] }, async ({ app, cluster, hosts }) => {
-      const run = await app.start(flow, undefined, { id: 'old' })
-      await hosts[0]!.close()
-      await removeFromStartEvent(cluster.db, 'hashesKeys')
-      await cluster.host({ name: 'test', modules: [flow, charge, refund] })
-      await cluster.clock.sleep(2_000)
-      await run.cancel()
-      await errorOf(run.result())
-      const { startedAt } = await run.graph()
-      expect(keys.splice(0)).toEqual([0, 0, 1].map((step) => `test/flow/old/${step}.0@${startedAt}`))
-    }))
 })
-
-/** Rewrites the first commit of the run `flow/old`. */
-async function removeFromStartEvent(db: Holdfast, field: string): Promise<void> {
-  const key = rowKeys.commit({ shard: ['test', 'flow', 0], id: 'old' }, 1)
-  const commit = (await db.get<Commit>(key))!
-  Reflect.deleteProperty(commit.events![0]![1] as object, field)
-  await db.put(key, commit, { codec: 'msgpack' })
-}

@@ -8,11 +8,9 @@ import {
   type Workflow,
   workflow,
 } from '../../../../src/app/index.js'
-import { type Commit, keys } from '../../../../src/app/model/entity/rows.js'
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario, take } from '../entities/fixtures.js'
-import { loop } from './earlier-builder.js'
 import { Account, balanceOf } from './fixtures.js'
 
 const ONE_SHARD = { shards: 1 }
@@ -52,7 +50,6 @@ function fixture() {
         child,
         Array.from({ length: 20 }, () => 0),
       )
-    if (shape === 'loop') loop(next, child, 0)
     if (shape === 'compensation') w.compensate(next.call(Account, 'seats').add(1)).child(child, 0)
     if (shape === 'compensation') next.waitForSignal('never', { timeout: '1s', onTimeout: 'fail' })
   })
@@ -65,7 +62,7 @@ async function expectStatus(cluster: SimulatedCluster, run: Run, status: RunStat
   expect((await run.graph()).status).toBe(status)
 }
 
-const SHAPES = ['child', 'grandchild', 'map', 'loop']
+const SHAPES = ['child', 'grandchild', 'map']
 
 describe('a run with a stuck descendant', () => {
   sweep(it).each([...SHAPES, 'compensation'])('is stuck, names it, and is repaired from the top: %s', (shape) => {
@@ -114,28 +111,7 @@ describe('a run with a stuck descendant', () => {
     })
   })
 
-  it('learns of a child that became stuck under release 0.2.0, which sent no report', () => {
-    const { top, modules } = fixture()
-    return scenario({ modules: [top, Account] }, async ({ app, cluster, hosts }) => {
-      const others = modules.filter((each) => each !== top)
-      const childHost = await cluster.host({ name: 'test', modules: others.filter((each) => !('name' in each)) })
-      const run = await app.start(top, ['child', 'leaf'])
-      await cluster.clock.sleep(1_000)
-      hosts[0]!.crash()
-      await childHost.restart({ modules: others })
-      await cluster.clock.sleep(2_000)
-      childHost.crash()
-      const id = (await run.graph()).nodes.at(-1)!.children!.open[0]!
-      const prefix = keys.entity({ shard: ['test', 'leaf', 0], id })
-      const rows = await take(9, cluster.db.scan<Commit>({ prefix }))
-      const { key, value } = rows.find((row) => row.value.sends !== undefined)!
-      await cluster.db.put(key, { ...value, sends: [], events: value.events!.slice(0, -1) }, { codec: 'msgpack' })
-      await childHost.restart({ modules })
-      await expectStatus(cluster, run, 'stuck')
-    })
-  })
-
-  it('behaves the same if it is a durable function', () => {
+  it('behaves the same if it is a workflow function', () => {
     const { world, badUndo, modules } = fixture()
     const order = workflow('order', ONE_SHARD, async (ctx) => {
       await ctx

@@ -3,10 +3,9 @@ import { fn, type GraphBuilder, graph, type Run, task } from '../../../../src/ap
 import type { SimulatedCluster } from '../../../../src/testing/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, scenario } from '../entities/fixtures.js'
-import { loop } from './earlier-builder.js'
 
 const shards = 1
-const KINDS = ['loop', 'map', 'child', 'grandchild', 'compensation', 'each', 'retry'] as const
+const KINDS = ['map', 'child', 'grandchild', 'compensation', 'each', 'retry'] as const
 type Kind = (typeof KINDS)[number]
 
 /** The code of one deploy. Each parent starts a child of the given kind five seconds after its own start. */
@@ -15,13 +14,12 @@ function release(taskVersion: number, workflowVersion: number, used: number[]) {
   const count = task('count', { version: taskVersion, maxAttempts: 1 }, (_, n: number) => {
     used.push(taskVersion)
     if (n < 0 && used.length === 1) throw new Error('down')
-    return n === 1 ? { next: 2 } : { done: n }
+    return n
   })
   const round = graph('round', options, (w, n: number) => w.run(count, n))
   const middle = graph('middle', options, (w) => w.child(round, 2))
   const idle = graph('idle', { shards }, (_, n: number) => n)
   const steps: Record<Kind, (w: GraphBuilder) => unknown> = {
-    loop: (w) => loop(w, round, 1, { delay: '5s' }),
     map: (w) => w.after(w.sleep('5s')).map(round, [2, 3]),
     child: (w) => w.after(w.sleep('5s')).child(round, 2),
     grandchild: (w) => w.after(w.sleep('5s')).child(middle, undefined),
@@ -98,7 +96,7 @@ describe('a run whose child would use another version', () => {
   const errorsOf = async (run: Run) => (await run.graph()).nodes.map(({ error }) => error).join()
 
   it('is stuck, says why, and goes on with the new code only after a retry by name', () =>
-    withDeploys(v1.all, 'loop', async ({ run, cluster, deploy }) => {
+    withDeploys(v1.all, 'child', async ({ run, cluster, deploy }) => {
       await deploy(...v2.all, v1.count)
       await cluster.clock.sleep(6_000)
       expect((await run.graph()).status).toBe('stuck')
@@ -122,13 +120,6 @@ describe('a run whose child would use another version', () => {
       await deploy(...v1.all)
       await cluster.clock.sleep(6_000)
       expect(await errorsOf(run)).toMatch(/version 1 of the task count, not 2/)
-    }))
-
-  it('is stuck in a loop even if both tasks were hosted from the start', () =>
-    withDeploys([...v1.all, v2.count], 'loop', async ({ run, cluster, deploy }) => {
-      await deploy(...v2.all, v1.count)
-      await cluster.clock.sleep(6_000)
-      expect(await errorsOf(run)).toMatch(/version 2 of the task count, not 1/)
     }))
 
   it('is stuck if the tasks have workers of their own', () =>

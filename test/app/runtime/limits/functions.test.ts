@@ -3,7 +3,7 @@ import { type Limits, limit, StepFailedError, workflow } from '../../../../src/a
 import { upTo } from '../entities/fixtures.js'
 import { Calls, limitedApp, limitsOf, one, perKey, resultsOf, type Work, withApp } from './fixtures.js'
 
-/** Defines a durable function whose only step is an inline one with these limits. */
+/** Defines a workflow function whose only step is an inline one with these limits. */
 function inlineApp(limit: Limits, options: { concurrency?: number } = {}) {
   const calls = new Calls()
   const job = workflow('job', options, (ctx, input: Work) => ctx.step('work', { limit }, () => calls.record(input)))

@@ -33,15 +33,15 @@ describe('a limit on whole runs', () => {
     })
   })
 
-  it('is acquired again by a rerun', () => {
+  it('is acquired again by a restart', () => {
     const calls = new Calls()
     const work = task('work', (_, input: Work, _again: unknown) => calls.record(input))
-    const job = graph('job', { limit: one }, (w, input: Work) => w.run(work, input, w.rerunInput('again')))
+    const job = graph('job', { limit: one }, (w, input: Work) => w.run(work, input, w.restartInput('again')))
     return withApp({ calls, modules: [work, job] }, async ({ start }) => {
       const first = await start('first', 500)
       await first.result()
       const second = await start('second', 2_000)
-      await first.rerun('again', 1)
+      await first.restart('again', { value: 1 })
       await resultsOf([first, second])
       expect([calls.all.length, calls.peak()]).toEqual([3, 1])
     })

@@ -69,7 +69,7 @@ it.each<[string, () => Promise<void>, RegExp]>([
         graph('order', () => {}),
         journal,
       ),
-    /a durable function/,
+    /a workflow function/,
   ],
   ['a path instead of the content', () => checkReplay(order, 'order.json'), /output of holdfast workflow journal/],
   ['an unknown format', () => checkReplay(order, { ...journal, format: 'other' }), /the journal/],

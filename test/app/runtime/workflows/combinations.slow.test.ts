@@ -1,4 +1,4 @@
-/** Scenarios in which several features of durable functions meet. */
+/** Scenarios in which several features of workflow functions meet. */
 import { describe, expect, it } from 'vitest'
 import {
   limit,

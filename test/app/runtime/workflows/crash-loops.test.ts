@@ -6,7 +6,7 @@ import { withHost } from './fixtures.js'
 const echo = task('echo', (_, value: number) => value)
 const CRASHES_MAX = 10
 
-describe('a durable function that crashes its host outside its steps', () => {
+describe('a workflow function that crashes its host outside its steps', () => {
   sweep(it).each<[string, (ctx: WorkflowContext) => Promise<unknown>]>([
     ['at its start', async () => {}],
     ['after a timer', (ctx) => ctx.sleep('nap', '1m')],

@@ -60,7 +60,7 @@ describe('an uncaught failure of a step', () => {
         [order],
         async ({ app }) => {
           const run = await app.start(order)
-          expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky of .* is sidelined: .*down/)
+          expect(await errorOf(run.result())).toMatch(/^STUCK.*flaky of .* is stuck: .*down/)
           heal()
           expect(await run.retry()).toBe(1)
           expect(await run.result()).toBe('up')

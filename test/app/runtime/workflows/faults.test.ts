@@ -74,7 +74,7 @@ const mistakes: [string, Mistake, RegExp][] = [
     (ctx) => ctx.step('a', { isolated: true } as never, nothing),
     /ctx.step\('a'\).*isolated/,
   ],
-  ['passes a promise as an argument', (ctx) => ctx.run(echo, ctx.run(echo, 1)), /ctx.run\(echo\).*can't be stored/],
+  ['passes a promise as an argument', (ctx) => ctx.run(echo, ctx.run(echo, 1)), /ctx.run\(echo\).*has not been awaited/],
   ['runs a function as a task', (ctx) => ctx.run(other as never), /start it with ctx.child/],
   ['calls an entity without an id', (ctx) => ctx.call(Wallet, '').add(1), /ctx.call.*the id of the wallet/],
   ['maps over something else than an array', (ctx) => ctx.map(other, 5 as never), /ctx.map.*an array/],
@@ -152,7 +152,6 @@ describe('an operation that does not apply is rejected:', () => {
 
   it.each([
     ['override', /^INVALID_STATE.*use restart/],
-    ['rerun', /^INVALID_STATE.*use restart/],
     ['complete', /^INVALID_STATE.*cannot be completed manually/],
   ] as const)('%s on a function', (operation, expected) =>
     withHost([waiter], async ({ app }) => {

@@ -7,7 +7,7 @@ const LARGE = 300 * KiB
 const make = graph('make', { shards: 1 }, (w, length: number) => w.run(produce, length, length))
 const measure = workflow('measure', { shards: 1 }, async (_, value: unknown) => digestOf([value]))
 
-describe('a durable function', () => {
+describe('a workflow function', () => {
   it('gets a large result of a step, passes it to a task and a child, and returns it', () => {
     const relay = workflow('relay', async (ctx) => {
       const text = await ctx.step('write', () => textOf(2 * MiB))

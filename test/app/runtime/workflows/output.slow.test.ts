@@ -11,7 +11,7 @@ const shown = (events: readonly OutputEvent[]) =>
 const storedRows = ({ db }: SimulatedCluster) =>
   take(Number.POSITIVE_INFINITY, db.scan({ prefix: keys.index(['test', 'chat', 0], 'output') }))
 
-describe('the output of a durable function', () => {
+describe('the output of a workflow function', () => {
   it('has the chunks of inline steps and tasks once, however often the function is replayed', () => {
     const say = task('say', ({ write }, text: string) => write(text))
     const helper = workflow('helper', { shards: 1 }, (ctx) => ctx.run(say, 'hidden'))

@@ -346,7 +346,7 @@ describe('even a forced restart is rejected', () => {
       async (run) => {
         const restart = () => run.result().then(() => run.restart())
         for (let count = 0; count < 10; count++) await restart()
-        expect(await errorOf(restart())).toMatch(/^TOO_MANY_RERUNS/)
+        expect(await errorOf(restart())).toMatch(/^TOO_MANY_RESTARTS/)
       },
     ))
 
@@ -365,8 +365,8 @@ it('the operations for graphs and for functions name each other', () => {
   const flow = graph('graph', (w) => w.run(echo, 1))
   return withHost([flow, helper, echo], async ({ app }) => {
     const [ofGraph, ofFunction] = [await app.start(flow), await app.start(helper)]
-    expect(await errorOf(ofGraph.restart())).toMatch(/^INVALID_STATE.*use rerun or override/)
-    expect(await errorOf(ofFunction.rerun('a', 1))).toMatch(/^INVALID_STATE.*use restart/)
+    expect(await errorOf(ofGraph.restart())).toMatch(/^INVALID_STATE.*name of a restart input/)
+    expect(await errorOf(ofFunction.restart('a', { value: 1 }))).toMatch(/^INVALID_STATE.*use restart/)
     expect(await errorOf(ofFunction.override('a', 1))).toMatch(/^INVALID_STATE.*use restart/)
   })
 })

@@ -13,7 +13,7 @@ const quadruple = graph('quadruple', (w, value: number) => w.run(double, w.run(d
 describe.each([
   ['with replay checks', {}],
   ['as in production', PRODUCTION],
-])('a durable function %s', (_, options) => {
+])('a workflow function %s', (_, options) => {
   it('runs every kind of step', () => {
     const all = workflow('all', async (ctx, start: number) => {
       const inline = await ctx.step('inline', () => start + 1)

@@ -1,4 +1,4 @@
-/** Durable functions over HTTP, in the CLI and in the metrics. */
+/** Workflow functions over HTTP, in the CLI and in the metrics. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { expose, limit, type RunningApp, workflow } from '../../../../src/app/index.js'
@@ -101,8 +101,8 @@ describe('in the CLI', () => {
     await pay('long', -1, 60)
     const { out, err } = await holdfast('workflow signal order/long note "hi"')
     expect(out).toContain('unread signal: note "hi"\nearlier steps are left out')
-    expect(out).toMatch(/charge +inline step +sidelined +1 +.*declined/)
-    expect(out).not.toMatch(/price#2 |^function|\(\)@|RERUN/m)
+    expect(out).toMatch(/charge +inline step +stuck +1 +.*declined/)
+    expect(out).not.toMatch(/price#2 |^function|\(\)@|RESTART/m)
     expect(err).toContain('Repair it with retry, complete or restart')
   })
 

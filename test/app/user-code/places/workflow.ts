@@ -144,7 +144,7 @@ export const inlineStep: Place = {
 }
 
 export const durableFunction: Place = {
-  name: 'a durable function',
+  name: 'a workflow function',
   // It may await only steps, so its code is given no timer to await.
   isAsync: false,
   define(code) {

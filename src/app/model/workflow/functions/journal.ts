@@ -1,5 +1,5 @@
 /**
- * The stored form of a durable function's journal. See decision 0083.
+ * The stored form of a workflow function's journal. See decision 0083.
  *
  * In a *turn*, the function receives the outcome of one step, and runs until it has to wait. The journal lists the
  * committed turns of one round. Its rows are written with the run's commits, and never change.

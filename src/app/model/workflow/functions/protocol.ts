@@ -1,4 +1,4 @@
-/** The messages between the job of a durable function and the owner of its run. See decision 0083. */
+/** The messages between the job of a workflow function and the owner of its run. See decision 0083. */
 import type { NodeSpec } from '../graph.js'
 import type { JobId, JobOutcome } from '../jobs.js'
 import type { Ending } from '../run.js'

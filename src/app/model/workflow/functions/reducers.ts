@@ -1,4 +1,4 @@
-/** The events that only the runs of durable functions have. */
+/** The events that only the runs of workflow functions have. */
 import { advance, stop } from '../advance.js'
 import { isAction, type NodeSpec } from '../graph.js'
 import {
@@ -76,7 +76,7 @@ export const functionReducers = {
     if (isWithdrawn) state.entries++
     state.ready = state.ready.filter((each) => each !== node)
     run.nodes[node]!.delivery = 'uncaught'
-    setStatus(run.nodes[node]!, 'sidelined', at)
+    setStatus(run.nodes[node]!, 'stuck', at)
   }),
   restarted: reducer(restarted),
   /** The value of a step that is waiting to be delivered has moved to a row of its own. */

@@ -1,4 +1,4 @@
-/** The command that makes a durable function take a turn again, and all that follow it. See decision 0083. */
+/** The command that makes a workflow function take a turn again, and all that follow it. See decision 0083. */
 import { HandlerContext } from '../../entity/context.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../commands.js'
@@ -46,7 +46,10 @@ export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): vo
 /** @throws RejectedError `INVALID_STATE` if the run is that of a graph. */
 export function requireFunction(id: string, run: RunState): FunctionState {
   if (run.function !== undefined) return run.function
-  throw rejection('INVALID_STATE', `${id} is a run of a graph, which cannot be restarted; use rerun or override`)
+  throw rejection(
+    'INVALID_STATE',
+    `${id} is a run of a graph, so a restart needs the name of a restart input, and its value`,
+  )
 }
 
 function expectRestartable(ctx: RunContext, run: RunState, { basis }: RestartPlan): void {
@@ -57,7 +60,7 @@ function expectRestartable(ctx: RunContext, run: RunState, { basis }: RestartPla
   else if (ctx.nowMs - run.updatedAt >= HandlerContext.senderOf(ctx).definition.retentionMs)
     throw rejection('FINISHED', `the retention period of ${ctx.id} is over, so it cannot be restarted`)
   if (run.nodes[FUNCTION_NODE]!.execution >= RESTARTS_MAX)
-    throw rejection('TOO_MANY_RERUNS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
+    throw rejection('TOO_MANY_RESTARTS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
   const isSameJournal = basis.startedAt === run.startedAt && basis.round === round && basis.entries === entries
   if (!isSameJournal)
     throw rejection('INVALID_STATE', `the function of ${ctx.id} ${HAS_MOVED_ON}; try again, or cancel the run`)

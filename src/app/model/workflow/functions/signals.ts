@@ -1,4 +1,4 @@
-/** The signals of a durable function, which are queued until it reads them. */
+/** The signals of a workflow function, which are queued until it reads them. */
 
 import { formatArgument } from '../../../../common/base/arguments.js'
 import { ValidationError } from '../../../../common/base/schema.js'
@@ -9,7 +9,7 @@ import { childIdFrom } from '../child-protocol.js'
 import { expectActive, type RunContext, rejection, requireRun, sizeOf } from '../commands.js'
 import type { SignalKey } from '../run.js'
 
-const AT_ADVICE = 'a durable function takes no scheduled signals; use ctx.sleep in it'
+const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
 const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
 interface Signal {

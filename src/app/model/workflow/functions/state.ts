@@ -1,5 +1,5 @@
 /**
- * Derives what a durable function has to do from the state of its run.
+ * Derives what a workflow function has to do from the state of its run.
  *
  * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
  * step is open until a turn has delivered its outcome.
@@ -48,9 +48,9 @@ export function matchSignal({ signals }: FunctionState, node: NodeState, at: num
 /** Queues the outcome of a step for the function, if the step has just ended. */
 export function collectOutcome(run: RunState, state: FunctionState, node: NodeState, at: number): void {
   // An operator has repaired the step, or the function has ended without it.
-  if (node.delivery === 'uncaught' && (node.status !== 'sidelined' || state.ending)) delete node.delivery
+  if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.ending)) delete node.delivery
   if (node.delivery !== undefined || node.isInDoubt) return
-  if (node.status === 'sidelined') setStatus(node, 'failed', at)
+  if (node.status === 'stuck') setStatus(node, 'failed', at)
   if (node.status === 'skipped' && isAction(node.spec)) failSkipped(run, node, at)
   if (!isSettled(node)) return
   if (state.ending !== undefined) return abandon(run, node)

@@ -2,7 +2,7 @@ import { brandClass } from '../../../../common/base/brand.js'
 import type { StepFailure } from '../types.js'
 
 /**
- * The rejection of a step of a durable function that has failed permanently. It is built from the stored failure, and
+ * The rejection of a step of a workflow function that has failed permanently. It is built from the stored failure, and
  * so is the same during replay.
  *
  * @example

@@ -63,7 +63,7 @@ interface WaitForDeclaredSignal<Signals> {
 }
 
 /**
- * The first argument of a durable function. A name that is used again becomes `name#2`, `name#3` and so on. Invalid
+ * The first argument of a workflow function. A name that is used again becomes `name#2`, `name#3` and so on. Invalid
  * arguments cannot be caught: they make the run stuck, so that a fixed deploy can continue it.
  */
 export interface WorkflowContext<Input = unknown, Signals = AnySignals> {

@@ -8,7 +8,7 @@ import type { WorkflowContext, WorkflowOptions } from './types.js'
 const CONCURRENCY_DEFAULT = 1_000
 
 /**
- * Defines a durable function: a workflow written as ordinary async code. The result of each step is recorded, and after
+ * Defines a workflow, written as an ordinary async function. The result of each step is recorded, and after
  * a crash or a long wait the function is replayed with those results.
  *
  * Code outside steps therefore runs again. It may use only the input, the results of steps and `ctx`, and may await
@@ -28,7 +28,7 @@ export function workflow<Input = void, Result = void, Name extends string = stri
   name: Name,
   handler: (ctx: WorkflowContext<Input>, input: Input) => PromiseLike<Result>,
 ): Workflow<Input, Result> & { readonly type: Name }
-/** Defines a durable function with its own failure policy, signals or version. See {@link WorkflowOptions}. */
+/** Defines a workflow with its own failure policy, signals or version. See {@link WorkflowOptions}. */
 export function workflow<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
   name: Name,
   options: WorkflowOptions<Input, Signals>,
@@ -39,7 +39,7 @@ export function workflow(name: string, ...rest: unknown[]): Workflow {
   expectArgument('the options', options, 'an object')
   const { concurrency = CONCURRENCY_DEFAULT, ...workflowOptions } = options
   expectOptions({ concurrency }, { concurrency: 'a positive integer' })
-  expectArgument('the durable function', handler, 'a function')
+  expectArgument('the workflow function', handler, 'a function')
   if (handler.length > 2)
     throw invalidArgument(`the number of parameters of ${name}`, handler.length, 'ctx and one input, such as an object')
   const definition = defineWorkflow(name, workflowOptions, (settings, input) => {

@@ -1,5 +1,6 @@
 /** Follows the wait-for graph of limits through the stored state of limiters and runs (decision 0090). */
 import { shardNumber } from '../../../model/entity/rows.js'
+import { skipOtherFormat } from '../../../model/entity/run-format.js'
 import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
 import { childId } from '../../../model/workflow/children.js'
@@ -84,7 +85,8 @@ class Search {
   }
 
   async #read(workflow: string, id: string): Promise<RunState | undefined> {
-    return this.#mayRead() ? readRunIfPresent(this.#deps, workflow, id) : undefined
+    if (!this.#mayRead()) return undefined
+    return readRunIfPresent(this.#deps, workflow, id).catch(skipOtherFormat)
   }
 
   #mayRead(): boolean {

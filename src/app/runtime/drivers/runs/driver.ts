@@ -59,7 +59,6 @@ import { RunOutputs } from './outputs.js'
 import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { ResultWaiters } from './results.js'
 import { startRetention } from './retention.js'
-import { reportStuckChildren } from './stuck-children.js'
 import { TransactionResolver } from './transaction-resolver.js'
 
 /**
@@ -121,9 +120,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     })
     if (!hasRuns) return
     this.#reconciled = Promise.all(workers.map((worker) => this.reconcile(worker)))
-    this.#loadBusyRuns()
-      .then(() => reportStuckChildren(this.#shard))
-      .catch(this.#shard.end)
+    this.#loadBusyRuns().catch(this.#shard.end)
   }
 
   /** Forgets the shard's tasks. Jobs already at workers keep running, and report to the next owner. */
@@ -471,7 +468,6 @@ export class RunsDriver implements ShardDriver, TaskSource {
       ...(unreportedStarts(run, jobId.node).length > 0 && { reportsStart: true }),
       ...(mayJoinSuspects(node) && { mayJoinSuspects: true }),
       args,
-      ...(run.hashesKeys && { hashesKeys: true }),
       ...(run.parentScope && { parentScope: [...run.parentScope] }),
       ...(run.function && { round: run.function.round }),
       ...(run.keyOrigin && { keyOrigin: run.keyOrigin }),

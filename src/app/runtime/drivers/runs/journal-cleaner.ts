@@ -1,4 +1,4 @@
-/** Deletes the rows that a durable function no longer needs. All deletes go through the shard's fence. */
+/** Deletes the rows that a workflow function no longer needs. All deletes go through the shard's fence. */
 import type { Commit, EntityKey } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import {

@@ -63,7 +63,7 @@ export class OutputReaders {
     const endedAs = isFinished(status) ? status : undefined
     if (rows.length === 0 && endedAs === undefined) return false
     const reply = this.#replyOf(rows, rows.at(-1)?.last ?? after, endedAs)
-    // Committed events are final even if the shard has been lost since, but a rerun may have reopened the run.
+    // Committed events are final even if the shard has been lost since, but a restart may have reopened the run.
     if (endedAs === undefined) this.#shard.commits.afterCommit(() => respondAll(callers, reply))
     else this.#shard.afterConfirmedCommit(() => respondAll(callers, reply))
     return true

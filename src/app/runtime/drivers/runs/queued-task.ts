@@ -37,7 +37,7 @@ export interface QueuedTask {
   wasLost: boolean
   /** Whether this host has sent the attempt to a worker, or an earlier owner may have. */
   mayHaveStarted: boolean
-  /** For a durable function, the last `FunctionState.wakeups` that its workers know of. */
+  /** For a workflow function, the last `FunctionState.wakeups` that its workers know of. */
   wakeups?: number
   /** The workers that currently have the job. */
   workers: readonly WorkerLink[]

@@ -1,7 +1,9 @@
 import { type EntityKey, keys, type RowKey } from '../../../model/entity/rows.js'
+import { RUN_FORMAT } from '../../../model/entity/run-format.js'
 import { workflowOf } from '../../../model/workflow/definition.js'
 import { journalKeys } from '../../../model/workflow/functions/journal.js'
 import { ABSENT, isFinished, type RunEntityState } from '../../../model/workflow/run.js'
+import { readTail } from '../../base/log.js'
 import { coalesced, every } from '../../base/timing.js'
 import type { Shard } from '../../owner/shard.js'
 import { trimOutput } from './output-store.js'
@@ -55,6 +57,7 @@ async function eraseAll(
     await shard.commits.flushed()
     const page = await readKeys(shard, { start, end, limit: PAGE_RUNS })
     const eraseOne = async ([, , , ms, id]: RowKey) => {
+      if (await hasOtherFormat(shard, id as string)) return
       const isErased = !isInUse(id as string) && (await maybeErase(shard, id as string, beforeMs))
       if (isErased) shard.commits.afterCommit(onErased)
       else nextMs = Math.min(nextMs, ms as number)
@@ -125,4 +128,11 @@ export async function eraseSpan(shard: Shard, bounds: { start: RowKey; end: RowK
     shard.commits.add(rows.map((row) => ({ key: row, value: null })))
     await shard.commits.flushed()
   }
+}
+
+/** Such a run is passed over for good. Loading it would record a failure, although nobody has asked for the run. */
+async function hasOtherFormat(shard: Shard, id: string): Promise<boolean> {
+  if (shard.activations.get(id)?.machine) return false
+  const { tail } = await shard.fetch(() => readTail(shard.host.ports.db, { shard: shard.key, id }))
+  return tail !== null && tail.snapshot.schemaVersion !== RUN_FORMAT
 }

@@ -1,4 +1,4 @@
-/** Reads the journal and the steps of a durable function directly from the store. */
+/** Reads the journal and the steps of a workflow function directly from the store. */
 
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'

@@ -15,6 +15,7 @@ import {
   type Snapshot,
   shardNumber,
 } from '../../../model/entity/rows.js'
+import { expectRunFormat, RunFormatError } from '../../../model/entity/run-format.js'
 import { decode } from '../../../model/entity/values.js'
 import { rejection, runNotFound } from '../../../model/workflow/commands.js'
 import { genericWorkflow } from '../../../model/workflow/definition.js'
@@ -109,6 +110,8 @@ export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
 
 /** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readHistory(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
+  const { tail } = await readTail(db, key)
+  expectRunFormat(key, tail?.snapshot.schemaVersion)
   const entries: HistoryEvent[] = []
   // If retention has already truncated the log, start from its snapshot.
   let folded = { n: 0, state: {} as RunEntityState }
@@ -131,9 +134,14 @@ export async function readStuckReason(
   { id, status }: RunSummary,
 ): Promise<string> {
   if (status !== 'stuck') return ''
-  const { stuckOn } = await readOpenGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
-  if (stuckOn === undefined) return ''
-  return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
+  try {
+    const { stuckOn } = await readOpenGraph(db, { shard: [app, type, shardNumber(id, shards)], id })
+    if (stuckOn === undefined) return ''
+    return stuckOn.workflow === type && stuckOn.id === id ? `${stuckOn.step}: ${stuckOn.error}` : describeCause(stuckOn)
+  } catch (error) {
+    if (error instanceof RunFormatError) return error.message
+    throw error
+  }
 }
 
 export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promise<RunCounts> {

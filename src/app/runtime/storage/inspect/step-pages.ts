@@ -1,4 +1,4 @@
-/** Reads the steps of a durable function in pages, because a run can have thousands. */
+/** Reads the steps of a workflow function in pages, because a run can have thousands. */
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/functions/journal.js'

@@ -5,6 +5,7 @@ import { versionMs } from '../../../../common/base/version.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/entity/rows.js'
+import { RunFormatError } from '../../../model/entity/run-format.js'
 import { genericWorkflow } from '../../../model/workflow/definition.js'
 import { INPUT_SCOPE, isLargeValue, type ValueKey } from '../../../model/workflow/large-values.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
@@ -28,6 +29,15 @@ export interface LivenessDeps {
  * from an erased child. It needs the value until it has left the round after the one named in the key.
  */
 export async function isNeeded(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
+  try {
+    return await isNeededByOwner(deps, key)
+  } catch (error) {
+    if (error instanceof RunFormatError) return true
+    throw error
+  }
+}
+
+async function isNeededByOwner(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
   for (let at = key.length - 1 - CHILD_ELEMENTS; at >= ROOT_ELEMENTS; at -= CHILD_ELEMENTS) {
     const child = await readRunIfPresent(deps, key[at] as string, key[at + 1] as string)
     if (child !== undefined) return !hasDropped(child, key[at + 2] as number)

@@ -110,7 +110,7 @@ export class RunValues {
     }
   }
 
-  /** Loads a value for a durable function. It counts toward the host's memory budget only while it is loading. */
+  /** Loads a value for a workflow function. It counts toward the host's memory budget only while it is loading. */
   async loadDecoded(reference: LargeValue, scope: ValueKey, isWanted: () => boolean): Promise<unknown> {
     return decode(await retryTransient(this.#ports, isWanted, () => this.#loadWithinBudget(reference, scope)))
   }

@@ -1,4 +1,4 @@
-/** The `ctx` of a durable function. It validates each call, and describes the step in the terms of a graph. */
+/** The `ctx` of a workflow function. It validates each call, and describes the step in the terms of a graph. */
 
 import {
   expectArgument,
@@ -31,6 +31,14 @@ const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
 /** Without a type check, these parts of a step's context would be undefined, and `idempotencyKey` silently so. */
 const STEP_ONLY_PROPERTIES = Object.fromEntries(
   ['db', 'app', 'idempotencyKey', 'signal', 'write'].map((name) => [name, { get: () => refuseStepProperty(name) }]),
+)
+
+export const GRAPH_ADVICE = 'if this function builds a graph, define it with graph() instead of workflow()'
+const GRAPH_ONLY_PROPERTIES = Object.fromEntries(
+  ['after', 'optional', 'catch', 'compensate', 'restartInput'].map((name) => [
+    name,
+    { value: () => refuseGraphMethod(name) },
+  ]),
 )
 
 /** A step that the function has just asked for. */
@@ -120,7 +128,12 @@ export function createContext(target: ContextTarget): WorkflowContext {
         return target.continueAsNew(input)
       }),
   }
+  Object.defineProperties(context, GRAPH_ONLY_PROPERTIES)
   return Object.defineProperties(context, STEP_ONLY_PROPERTIES) as unknown as WorkflowContext
+}
+
+function refuseGraphMethod(name: string): never {
+  throw invalid(`a workflow has no ctx.${name}; ${GRAPH_ADVICE}`)
 }
 
 function refuseQuery(): never {
@@ -128,7 +141,7 @@ function refuseQuery(): never {
 }
 
 function refuseStepProperty(name: string): never {
-  throw invalid(`a durable function has no ctx.${name}, but its steps do: write ctx.step(name, ({ ${name} }) => …)`)
+  throw invalid(`a workflow function has no ctx.${name}, but its steps do: write ctx.step(name, ({ ${name} }) => …)`)
 }
 
 function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<unknown> {

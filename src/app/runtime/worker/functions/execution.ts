@@ -21,7 +21,7 @@ import { MESSAGE_BYTES_MAX } from '../../../model/workflow/outbox-room.js'
 import { type Ending, errorKindOf } from '../../../model/workflow/run.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/task.js'
 import type { JournalOutcome, JournalTurn, StepError } from '../../../model/workflow/types.js'
-import { type AskedStep, type ContextTarget, createContext } from './context.js'
+import { type AskedStep, type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
 import { divergence, divergenceOf } from './divergence.js'
 import { afterMicrotasks } from './microtasks.js'
 import { OutgoingValues } from './outgoing-values.js'
@@ -70,12 +70,12 @@ interface OpenStep {
 }
 
 /** An error of the function's author that is found by the runtime, so its own stack trace would say nothing. */
-export function faultError(name: 'DivergenceError' | 'DurableFunctionError', message: string): Error {
+export function faultError(name: 'DivergenceError' | 'WorkflowError', message: string): Error {
   return Object.assign(new Error(message), { name, stack: undefined })
 }
 
 /**
- * One call of a durable function. It does no I/O and reads no clock.
+ * One call of a workflow function. It does no I/O and reads no clock.
  *
  * Each turn delivers exactly one outcome and ends when the microtask queue is empty. The function's promises therefore
  * settle in the same order live and in replay, which makes `Promise.all`, `race` and shared variables deterministic.
@@ -165,6 +165,8 @@ export class Execution implements ContextTarget {
   }
 
   addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
+    if (inputs.some((input) => input instanceof StepPromise))
+      throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
     if (partial.type === 'command') expectCommandFits(values.slice(1))
     const name = this.#uniqueName(nodeNames([{ inputs: [], ...partial }])[0]!)
@@ -230,7 +232,12 @@ export class Execution implements ContextTarget {
   #start(): void {
     const { handler, input } = this.#call
     this.hasStarted = true
-    const call = async () => handler(createContext(this), cloneRunValue(input))
+    const call = async () => {
+      const returned = handler(createContext(this), cloneRunValue(input))
+      if (this.#open.size > 0 && !(returned instanceof Promise))
+        this.#misuse(`the function has started steps, but returned no promise; make it async, or ${GRAPH_ADVICE}`)
+      return returned
+    }
     call().then(
       (value) => this.#onReturn(value),
       (error) => this.#onThrow(error),
@@ -321,7 +328,7 @@ export class Execution implements ContextTarget {
 
   #misuse(message: string): void {
     if (this.fault !== null) return
-    this.fault = { type: 'misuse', error: faultError('DurableFunctionError', message) }
+    this.fault = { type: 'misuse', error: faultError('WorkflowError', message) }
     if (this.#turn === null) this.onFault(this.fault)
   }
 

@@ -42,7 +42,7 @@ export interface FunctionHost extends InlineStepsHost {
 }
 
 /**
- * Runs a durable function on a worker until it has nothing to do there (decision 0083).
+ * Runs a workflow function on a worker until it has nothing to do there (decision 0083).
  *
  * The job repeats one cycle: it takes a turn for each outcome at hand, reports the turns, and starts the inline steps
  * that the reply lists. No step therefore starts before the turn that asked for it is committed. The result of an inline
@@ -300,7 +300,7 @@ export class FunctionJob implements WorkerJob {
     this.#isLeaving = true
     // What the execution has done after the refused turn does not count, not even a fault.
     this.#function.execution.fault =
-      reply.refusal === undefined ? null : { type: 'threw', error: faultError('DurableFunctionError', reply.refusal) }
+      reply.refusal === undefined ? null : { type: 'threw', error: faultError('WorkflowError', reply.refusal) }
   }
 
   #end(isSuspended: boolean): void {

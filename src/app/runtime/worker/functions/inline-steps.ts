@@ -31,7 +31,7 @@ export interface InlineStepsHost extends ExecutionHost {
 }
 
 /**
- * Runs the inline steps of one job of a durable function. Each attempt is a `JobExecution`, like that of a task. Its
+ * Runs the inline steps of one job of a workflow function. Each attempt is a `JobExecution`, like that of a task. Its
  * outcome goes into the function's next report, whereas its notices and late results are sent like those of a task.
  */
 export class InlineSteps implements ExecutionHost {

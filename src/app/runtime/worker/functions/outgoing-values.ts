@@ -12,7 +12,7 @@ import type { PendingValue } from '../../storage/values/storage.js'
 /** The arguments of all steps in a run's state share this much. Further ones are stored apart. */
 const HELD_BYTES_TARGET = 128 * 1024
 
-/** Replaces the large values that a durable function passes to its steps, or ends with, with references. */
+/** Replaces the large values that a workflow function passes to its steps, or ends with, with references. */
 export class OutgoingValues {
   /** The values that must be stored before the current turn is reported. */
   pending: PendingValue[] = []

@@ -1,4 +1,4 @@
-/** Replays the journal of a durable function. A replay has no effects, because it never calls the body of a step. */
+/** Replays the journal of a workflow function. A replay has no effects, because it never calls the body of a step. */
 
 import { isEqualValue } from '../../../model/entity/equality.js'
 import { type JournalEntry, validTurns } from '../../../model/workflow/functions/journal.js'

@@ -42,27 +42,27 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       return [run]
     }))
 
-  it('TestReplayEventTriggerWorkflow: a rerun raises the execution number of all downstream tasks', () =>
+  it('TestReplayEventTriggerWorkflow: a restart raises the execution number of all downstream tasks', () =>
     withAndWithoutCrashes(graphs.replayTrigger, async ({ app }) => {
       const run = await start(app)
       const first = { t1: 1, t2: 2, t3: 3, t4: 4, t5: 5, t6: 6, t8: 8, t9: 9 }
       expect(await valuesOf(run)).toEqual(first)
-      await run.rerun('RE1', 42)
+      await run.restart('RE1', { value: 42 })
       expect(await tasksBy('execution', run)).toEqual({ 0: 't1 t2 t8', 1: 't5 t3 t4 t6 t7 t9 t10' })
-      await run.rerun('RE2', 50)
+      await run.restart('RE2', { value: 50 })
       expect(await tasksBy('execution', run)).toEqual({ 0: 't1 t2 t8', 1: 't5 t3 t4 t6 t7', 2: 't9 t10' })
       // With the input these are the 11 events of Flux.
       expect(await valuesOf(run)).toEqual({ ...first, RE1: 42, t5: 42, RE2: 50, t9: 50 })
       return [run]
     }))
 
-  it('ReplayEventWorkflow: two reruns meet in the last task', () =>
+  it('ReplayEventWorkflow: two restarts meet in the last task', () =>
     withAndWithoutCrashes(graphs.replay, async ({ app }) => {
       const run = await start(app)
       await run.result()
-      await run.rerun('RE1', 'a')
+      await run.restart('RE1', { value: 'a' })
       expect(await tasksBy('execution', run)).toEqual({ 0: 'task1 task6', 1: 'task2 task3 task4 task5 task7' })
-      await run.rerun('RE2', 'b')
+      await run.restart('RE2', { value: 'b' })
       expect(await tasksBy('execution', run)).toEqual({ 0: 'task1', 1: 'task2 task3 task4 task5', 2: 'task6 task7' })
       expect((await valuesOf(run)).task7).toBe(
         'task7(task4(task2(a,task1(x)),task3(task2(a,task1(x)))),task6(b,task1(x)))',
@@ -70,13 +70,13 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       return [run]
     }))
 
-  it('ReplayEventWorkflow2: the result of a task that a rerun overtook is discarded', () =>
+  it('ReplayEventWorkflow2: the result of a task that a restart overtook is discarded', () =>
     withAndWithoutCrashes(graphs.slowReplay, async ({ app, cluster, isFaultFree }) => {
       const run = await start(app)
       await until(cluster, run, 't3', 'running')
-      await run.rerun('RE1', 42)
-      await until(cluster, run, 't10', 'sidelined')
-      await run.rerun('RE2', 50)
+      await run.restart('RE1', { value: 42 })
+      await until(cluster, run, 't10', 'stuck')
+      await run.restart('RE2', { value: 50 })
       expect(await valuesOf(run)).toMatchObject({ t3: 44, t6: 42, t9: 50 })
       const log = (await run.history()).filter(({ node }) => node === 't3')
       expect(log.filter(({ type }) => type === 'completed')).toMatchObject([{ execution: 1, value: 44 }])
@@ -87,8 +87,8 @@ describe("Flux's example workflows, with and without host and leader crashes", (
     }))
 
   it.each([
-    ['the rerun input RE1 belongs to task2 and task3', graphs.sharedReplay],
-    ['task2 has the rerun inputs RE1 and RE2', graphs.doubleReplay],
+    ['the restart input RE1 belongs to task2 and task3', graphs.sharedReplay],
+    ['task2 has the restart inputs RE1 and RE2', graphs.doubleReplay],
   ])('rejects a graph in which %s', async (problem, define) => {
     const cluster = simulate({ seed: 1, nodes: 3 })
     await cluster.run(async () => {
@@ -116,7 +116,7 @@ describe("Flux's example workflows, with and without host and leader crashes", (
       // second call is rejected.
       const errors = await Promise.all(upTo(2).map(() => errorOf(run.override('task1', 'bad'))))
       expect(errors.join()).toMatch(/INVALID_STATE: .*task[24] is running/)
-      for (const name of ['task2', 'task4']) await until(cluster, run, name, 'sidelined')
+      for (const name of ['task2', 'task4']) await until(cluster, run, name, 'stuck')
       expect(await errorOf(run.result())).toMatch(/^STUCK/)
       await run.override('task1', 'good')
       expect((await valuesOf(run)).task6).toBe('task6(task3(task2(good)),task5(task4(good)))')

@@ -4,7 +4,7 @@ import type { Define } from './harness.js'
 
 /**
  * Describes one task. `inputs` is a space-separated list of: `input` (the run's), `task`, `?task` (optional), `!signal`
- * and `@rerunInput`.
+ * and `@restartInput`.
  */
 type Row = readonly [
   inputs: string,
@@ -32,7 +32,7 @@ function fromRows(rows: Record<string, Row>): Define {
       const resolve = (word: string) => {
         if (word === 'input') return input
         if (word[0] === '?') return w.optional(refs[word.slice(1)]!)
-        refs[word] ??= word[0] === '@' ? w.rerunInput(word.slice(1)) : w.waitForSignal(word.slice(1))
+        refs[word] ??= word[0] === '@' ? w.restartInput(word.slice(1)) : w.waitForSignal(word.slice(1))
         return refs[word]
       }
       for (const { step, words } of steps) refs[step.name] = w.run(step, ...words.map(resolve))

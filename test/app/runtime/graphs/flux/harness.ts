@@ -59,7 +59,7 @@ async function runScript(
       const start = (starts.get(name) ?? 0) + 1
       const nowMs = cluster.clock.now()
       starts.set(name, start)
-      // An attempt that keeps losing its host is sidelined by design, so let it finish on its third start.
+      // An attempt that keeps losing its host is stuck by design, so let it finish on its third start.
       if (start >= 3) sparedUntilMs[at] = Math.max(sparedUntilMs[at]!, nowMs + ms + DOWN_MS)
       if (start > 1) counts.repeated++
       else if (!isFaultFree && nowMs >= sparedUntilMs[at]!) crashing ??= crashAndRestart(hosts[at]!)
