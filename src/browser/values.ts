@@ -1,13 +1,17 @@
 /** The JSON notation of `valueToJson`, without Node's modules. Decoding trusts the server, and validates nothing. */
 import { clientError } from './errors.js'
 
+/** Node's `Buffer`, if the client runs there. A browser gets a Uint8Array in its place. */
+const NodeBuffer = (globalThis as { Buffer?: { isBuffer(value: unknown): boolean; from(bytes: ArrayBuffer): unknown } })
+  .Buffer
+
 /** @throws ClientError `INVALID_ARGUMENT` for a value that cannot be stored, such as a function or a DOM event. */
 export function toJson(value: unknown, ancestors: readonly unknown[] = []): unknown {
   if (value === undefined) return { $undefined: true }
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value
   if (typeof value === 'bigint') return { $bigint: String(value) }
   if (typeof value === 'number') return numberToJson(value)
-  if (value instanceof Uint8Array) return { $bytes: toBase64(value) }
+  if (value instanceof Uint8Array) return { [NodeBuffer?.isBuffer(value) ? '$buffer' : '$bytes']: toBase64(value) }
   if (value instanceof Date) return { $date: value.toJSON() }
   if (ancestors.includes(value)) throw clientError('INVALID_ARGUMENT', 'a value that contains itself cannot be sent')
   const path = [...ancestors, value]
@@ -36,7 +40,9 @@ export function fromJson(json: unknown): unknown {
     case '$number':
       return Number(content)
     case '$bytes':
-      return Uint8Array.from(atob(content), (char) => char.charCodeAt(0))
+      return fromBase64(content)
+    case '$buffer':
+      return NodeBuffer?.from(fromBase64(content).buffer) ?? fromBase64(content)
     case '$date':
       return new Date((content as string | null) ?? Number.NaN)
     case '$map':
@@ -50,6 +56,10 @@ export function fromJson(json: unknown): unknown {
 
 export function toBase64(bytes: Uint8Array): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
+}
+
+function fromBase64(text: string) {
+  return Uint8Array.from(atob(text), (char) => char.charCodeAt(0))
 }
 
 function numberToJson(value: number): unknown {

@@ -412,7 +412,7 @@ export interface Holdfast {
    * Stores `value` under `key`. Resolves once the write is on disk on a majority of the range's replicas. The write is
    * applied at most once, however often the client retries it.
    *
-   * A value can be null, a boolean, number, 64-bit bigint, string, Date or Uint8Array, or an array, plain object, Map or
+   * A value can be null, a boolean, number, 64-bit bigint, string, Date, Uint8Array or Buffer, or an array, plain object, Map or
    * Set of these. Map keys and Set members must be primitives. The value is read back exactly as it was written.
    *
    * @returns The version of the write.

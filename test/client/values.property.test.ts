@@ -50,6 +50,9 @@ const sources = {
   'no bytes': 'new Uint8Array(0)',
   'a piece of bytes': 'Uint8Array.of(1, 2, 3, 4).subarray(1, 3)',
   'a buffer': 'Buffer.from("bytes")',
+  'an empty buffer': 'Buffer.alloc(0)',
+  'a buffer of one byte': 'Buffer.of(1)',
+  'bytes of a class': 'new (class Hash extends Uint8Array {})(2)',
   'clamped bytes': 'Uint8ClampedArray.of(1)',
   floats: 'Float32Array.of(1, 2)',
   'long integers': 'BigInt64Array.of(1n)',
@@ -99,7 +102,7 @@ const { value: anyValue } = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 }))
 
-/** Whether two values are equal for users: Buffers count as bytes, accessors as their value, and the realm does not matter. */
+/** Whether two values are equal for users: accessors count as their value, and the realm does not matter. */
 function isSame(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || a === null || typeof b !== 'object' || b === null) return Object.is(a, b)
   if (kindOf(a) !== kindOf(b)) return false
@@ -114,8 +117,7 @@ function isSame(a: unknown, b: unknown): boolean {
 }
 
 function kindOf(value: object): string {
-  const name = (Object.getPrototypeOf(value) as object | null)?.constructor.name ?? 'Object'
-  return name === 'Buffer' ? 'Uint8Array' : name
+  return (Object.getPrototypeOf(value) as object | null)?.constructor.name ?? 'Object'
 }
 
 function bytesIn(value: unknown): Uint8Array[] {
@@ -134,9 +136,10 @@ function store(value: unknown, codec: (typeof codecs)[number]): 'back' | 'reject
   }
   // As in a received frame: within a larger buffer.
   const back = decodeValue(Buffer.concat([Buffer.from('x'), stored]).subarray(1), codec)
-  if (!isSame(value, back)) throw new Error(`${codec} gave back something else`)
+  // This codec stores no class.
+  const expected = codec === 'bytes' ? new Uint8Array(value as Uint8Array) : value
+  if (!isSame(expected, back)) throw new Error(`${codec} gave back something else`)
   for (const bytes of bytesIn(back)) {
-    expect(Object.getPrototypeOf(bytes)).toBe(Uint8Array.prototype)
     expect(bytes.buffer.byteLength).toBe(bytes.length)
   }
   return 'back'
@@ -172,6 +175,7 @@ describe('any value', () => {
       'a boxed string',
       'a boxed number',
       'a boxed bigint',
+      'bytes of a class',
       'clamped bytes',
       'floats',
       'long integers',

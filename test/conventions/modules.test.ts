@@ -40,7 +40,12 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   },
 
   'src/app/model/entity': {
-    imports: ['src/client/data/values.ts', 'src/client/data/encodable.ts', 'src/client/data/value-json.ts'],
+    imports: [
+      'src/client/data/values.ts',
+      'src/client/data/encodable.ts',
+      'src/client/data/buffers.ts',
+      'src/client/data/value-json.ts',
+    ],
   },
   'src/app/model/limit': { imports: ['src/app/model/entity'] },
   'src/app/model/workflow': {

@@ -1,3 +1,4 @@
+import { valueFromJson, valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { protectBuiltIns } from '../model/entity/isolation/built-ins.js'
 import { expectUnshared } from '../model/entity/isolation/shared-objects.js'
@@ -74,7 +75,8 @@ export function callSynchronously<T>(deps: HookDeps, description: string, hook: 
  */
 export function validateCopy<T>(deps: HookDeps, body: T, validate: (copy: T) => unknown): Promise<unknown> {
   return callHook(deps, 'a schema', () => {
-    const parsed = validate(structuredClone(body))
+    // The body came from JSON. `structuredClone` would turn its Buffers into Uint8Arrays.
+    const parsed = validate(valueFromJson(valueToJson(body)) as T)
     expectUnshared('the result of a schema', parsed)
     return parsed
   })

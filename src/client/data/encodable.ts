@@ -2,6 +2,7 @@ import { isDate, isMap, isSet } from 'node:util/types'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { limits } from '../../common/base/limits.js'
+import { EncodableBuffer, isBuffer } from './buffers.js'
 import { MAP_TAG, SET_TAG } from './collections.js'
 
 // Encoders silently change some values: JSON turns NaN into null, and class instances come back as plain objects. This
@@ -124,19 +125,34 @@ class EncodableVisitor {
     if (this.#path.length > DEPTH_MAX) this.#reject(`something nested over ${DEPTH_MAX} deep, or within itself`)
     if (Array.isArray(value)) return this.#array(value)
     if (isPlain(value)) return this.#plain(value)
-    // The encoder does not recognise bytes and dates of another realm, so they are copied.
-    if (this.#capabilities.hasExtendedTypes && isBytes(value))
-      return value instanceof Uint8Array ? value : new Uint8Array(value)
-    if (this.#capabilities.hasExtendedTypes && isDate(value) && isBuiltInInstance(value))
-      return value instanceof Date ? value : new Date(+value)
+    if (this.#capabilities.hasExtendedTypes && isBytes(value)) return this.#bytes(value)
+    if (this.#capabilities.hasExtendedTypes && isDate(value) && isBuiltInInstance(value)) return this.#date(value)
     if (this.#capabilities.hasExtendedTypes && (isMap(value) || isSet(value)) && isBuiltInInstance(value))
       return this.#collection(value as Map<unknown, unknown> | Set<unknown>)
     return this.#reject(`an object of class ${classOf(value)}`)
   }
 
-  #collection(value: Map<unknown, unknown> | Set<unknown>): unknown[] {
+  /** The encoder does not recognise bytes and dates of another realm, so they are copied. */
+  #bytes(value: Uint8Array): unknown {
+    if (value.constructor === Uint8Array) return value
+    if (isBuffer(value)) return new EncodableBuffer(value)
+    return classOf(value) === 'Uint8Array'
+      ? new Uint8Array(value)
+      : this.#reject(`an object of class ${classOf(value)}`)
+  }
+
+  #date(value: Date): Date {
+    this.#expectNoProperties(value)
+    return value instanceof Date ? value : new Date(+value)
+  }
+
+  #expectNoProperties(value: object): void {
     const [extra] = Object.keys(value)
     if (extra !== undefined) this.#reject(`a ${classOf(value)} with a property ${extra}`)
+  }
+
+  #collection(value: Map<unknown, unknown> | Set<unknown>): unknown[] {
+    this.#expectNoProperties(value)
     const hasValues = isMap(value)
     const items: unknown[] = [hasValues ? MAP_TAG : SET_TAG]
     for (const [key, inner] of value.entries()) {

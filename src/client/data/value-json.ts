@@ -2,11 +2,12 @@ import { formatArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { bytesFromBase64, exactNumber, numberFromText, numberToJson } from '../../common/json/elements.js'
+import { copyToBuffer, isBuffer } from './buffers.js'
 import { bytesToJson } from './key-json.js'
 
 /**
- * Converts a value to JSON. Types that JSON lacks become `{"$bytes": base64}`, `{"$bigint": "12"}`,
- * `{"$number": "NaN"}`, `{"$date": "2024-…"}`, `{"$map": [[key, value]]}`, `{"$set": [member]}` or
+ * Converts a value to JSON. Types that JSON lacks become `{"$bytes": base64}`, `{"$buffer": base64}`,
+ * `{"$bigint": "12"}`, `{"$number": "NaN"}`, `{"$date": "2024-…"}`, `{"$map": [[key, value]]}`, `{"$set": [member]}` or
  * `{"$undefined": true}`; an object that itself has a key beginning with `$` becomes `{"$object": {…}}`.
  * The inverse of `valueFromJson`.
  */
@@ -42,7 +43,7 @@ export function valueFromJson(json: unknown): unknown {
 }
 
 function objectToJson(value: object): unknown {
-  if (isBytes(value)) return bytesToJson(value)
+  if (isBytes(value)) return isBuffer(value) ? { $buffer: bytesToJson(value).$bytes } : bytesToJson(value)
   if (value instanceof Date) return { $date: Number.isNaN(value.getTime()) ? null : value.toISOString() }
   if (Array.isArray(value)) return [...value].map(valueToJson)
   if (value instanceof Map) return { $map: Array.from(value, valueToJson) }
@@ -63,6 +64,10 @@ function fromTaggedString(name: string, text: string): { value: unknown } | null
     case '$bytes': {
       const value = bytesFromBase64(text)
       return value === null ? null : { value }
+    }
+    case '$buffer': {
+      const bytes = bytesFromBase64(text)
+      return bytes === null ? null : { value: copyToBuffer(bytes) }
     }
     case '$bigint':
       return /^-?\d+$/.test(text) ? { value: BigInt(text) } : null

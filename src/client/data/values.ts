@@ -88,7 +88,7 @@ export function encodeTrusted(value: unknown): Uint8Array {
 }
 
 /**
- * Decodes a value. Bytes are returned as a Uint8Array whose `buffer` holds nothing else.
+ * Decodes a value. The `buffer` of each Uint8Array or Buffer in it holds nothing else.
  * @throws HoldfastError INTERNAL, if the bytes do not match the codec; INVALID_ARGUMENT, for arguments of the wrong
  * type.
  */

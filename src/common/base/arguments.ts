@@ -16,6 +16,7 @@ const kinds = {
   'a string or a number': (value: unknown) => isString(value) || Number.isFinite(value),
   // Checks only the type. `durationMs` parses the value and checks its bounds.
   'a duration': (value: unknown) => isString(value) || typeof value === 'number',
+  'a duration or a Date': (value: unknown) => isString(value) || typeof value?.valueOf() === 'number',
   'a number or a Date': (value: unknown) => Number.isFinite(value?.valueOf()),
   'an array': (value: unknown) => Array.isArray(value),
   'an array of strings': isStrings,

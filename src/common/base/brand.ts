@@ -19,6 +19,11 @@ export function brandClass(type: Class, name: string): void {
   defineInstanceTest(type, name, (value, brand) => typeof value === 'object' && value !== null && brand in value)
 }
 
+/** Makes one object an instance of the class that was branded with this name, whatever its prototype is. */
+export function brandObject(object: object, name: string): void {
+  Object.defineProperty(object, Symbol.for(`holdfast.${name}`), { value: COPY_VERSION })
+}
+
 /** Like `brandClass`, for a class whose internals are used. `instanceof` throws as {@link hasBrand} does. */
 export function brandInternalClass(type: Class, name: string): void {
   defineInstanceTest(type, name, hasBrand)
@@ -48,7 +53,7 @@ function defineInstanceTest(type: Class, name: string, test: (value: unknown, br
   Object.defineProperty(type.prototype, brand, { value: COPY_VERSION })
   Object.defineProperty(type, Symbol.hasInstance, {
     value(this: unknown, value: unknown): boolean {
-      if (this !== type) return Function.prototype[Symbol.hasInstance].call(this, value)
+      if (this !== type) return Object.getPrototypeOf(type)[Symbol.hasInstance].call(this, value)
       return test(value, brand)
     },
   })

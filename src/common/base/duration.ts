@@ -6,6 +6,8 @@ export { type Duration, parseDuration }
 export const DURATION_MS_MAX = 36_525 * DAY_MS
 /** Node's timers overflow at 2^31 ms, a little under 25 days, and then fire immediately. */
 const TIMEOUT_MS_MAX = 24 * DAY_MS
+/** An error suggests the valid duration that is closest to this one. */
+const EXAMPLE_MS = 5_000
 
 /** Formats milliseconds in the largest unit that divides them: 90,000 becomes `90s`. */
 export function formatDuration(ms: number): string {
@@ -22,7 +24,8 @@ export function durationMs(name: string, value: unknown, { minMs = 0, maxMs = DU
   const ms = parseDuration(value)
   if (ms >= minMs && ms <= maxMs) return Math.ceil(ms)
   const bounds = `from ${formatDuration(minMs)} to ${maxMs === DURATION_MS_MAX ? '100 years' : formatDuration(maxMs)}`
-  throw invalidArgument(name, value, `a duration ${bounds}, in milliseconds or as a string such as '5s', '10m' or '1h'`)
+  const example = formatDuration(Math.min(Math.max(EXAMPLE_MS, minMs), maxMs))
+  throw invalidArgument(name, value, `a duration ${bounds}, in milliseconds or as a string such as '${example}'`)
 }
 
 /** Like {@link durationMs}, for a duration that an in-process timer will wait for. */

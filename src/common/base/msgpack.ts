@@ -13,6 +13,8 @@ type MsgpackFormat = 'value' | 'frame'
 const FRAME_ITEMS_MAX = 2 ** 19
 /** The extension type of the tag that marks an array as a Map (0) or a Set (1). */
 export const COLLECTION_EXTENSION = 0x48
+/** The extension type whose data is the content of a Node.js Buffer. A Uint8Array is stored as `bin`. */
+export const BUFFER_EXTENSION = 0x49
 const EXTENSIONS = { undefined: 0, record: 0x72, timestamp: 0xff }
 /** The standard lengths, plus the single byte that msgpackr writes for an invalid Date. */
 const TIMESTAMP_LENGTHS = [1, 4, 8, 12]
@@ -106,6 +108,7 @@ class MsgpackScanner {
     const isRecord = type === EXTENSIONS.record && this.#format === 'frame'
     if (code === 0xd4 && (isRecord || type === EXTENSIONS.undefined)) return this.#skip(length)
     if (type === EXTENSIONS.timestamp && TIMESTAMP_LENGTHS.includes(length)) return this.#skip(length)
+    if (type === BUFFER_EXTENSION && this.#format === 'value') return this.#skip(length)
     throw new Error(`extension ${(type << 24) >> 24} differs between languages`)
   }
 

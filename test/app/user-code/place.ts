@@ -54,8 +54,8 @@ export interface Runner {
   stop(hook: string, options?: { readonly heartbeatMs?: number }): Promise<string>
 }
 
-/** What `Program.read` finds: exactly the user's own tags, no tags, or an error with this code. */
-export type Stored = 'own data' | 'nothing' | Uppercase<string>
+/** What `Program.read` finds: exactly the user's own tags, no tags, or an error with this code. A mere warning leaves it unchecked. */
+export type Stored = 'own data' | 'nothing' | 'unchecked' | Uppercase<string>
 
 export type Cell = { readonly text: string } & (
   | { readonly kind: 'outcome'; readonly sees: RegExp; readonly stored: Stored }

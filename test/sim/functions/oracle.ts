@@ -3,8 +3,8 @@
  * no replay and no cache, and shares no code with the host's `Execution`.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { StepFailedError } from '../../../src/app/index.js'
 import type { StoredOutcome } from '../../../src/app/model/workflow/functions/journal.js'
+import { rejectionOf } from '../../../src/app/model/workflow/functions/step-failed-error.js'
 import { isLargeValue } from '../../../src/app/model/workflow/large-values.js'
 import { type Input, paddedReceiptOf, type Receipt, type Request, type Steps } from './interpreter.js'
 import type { IndexedTurn } from './journals.js'
@@ -136,7 +136,7 @@ class PlainSteps implements Steps {
     if (signal !== undefined && value !== undefined)
       this.expected.signals.push({ name: signal, value: Number(value), node: outcome.node })
     if (outcome.error === undefined) open.resolve(structuredClone(value))
-    else open.reject(new StepFailedError(outcome.error))
+    else open.reject(rejectionOf(outcome.error))
   }
 }
 

@@ -1,5 +1,6 @@
 import { expectNoExtraArguments, ONE_VALUE } from '../../../common/base/arguments.js'
-import { type Duration, durationMs } from '../../../common/base/duration.js'
+import { dueTimeOf, parseDeadline } from '../../../common/base/deadline.js'
+import type { Duration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import {
   definitionOf,
@@ -195,13 +196,11 @@ export class HandlerContext {
     }
   }
 
-  readonly setTimer = (name: string, delay: Duration, ...extra: unknown[]): void => {
+  readonly setTimer = (name: string, delay: Duration | Date, ...extra: unknown[]): void => {
     const commit = this.#currentCommit()
     timerHandlerOf(this.#entity.definition, name)
     expectNoExtraArguments('ctx.setTimer', extra, "a timer has no data, but its handler gets the key of 'name:key'")
-    // A delay computed from a time that has already passed is negative. The timer is then due immediately.
-    const clamped = typeof delay === 'number' ? Math.max(0, delay) : delay
-    const dueMs = commit.timeMs + durationMs(`the delay of the timer ${name}`, clamped)
+    const dueMs = dueTimeOf(parseDeadline(`the delay of the timer ${name}`, delay), commit.timeMs)
     commit.timers ??= []
     commit.timers.push([name, dueMs])
   }

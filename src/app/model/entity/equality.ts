@@ -1,4 +1,6 @@
 /** Compares decoded values by content. The order of an object's properties does not matter, but that of a map or set does. */
+
+import { isBuffer } from '../../../client/data/buffers.js'
 import { bytesEqual } from '../../../common/base/bytes.js'
 import { pointerTo } from './patch/apply.js'
 
@@ -40,7 +42,7 @@ function findInRecords(a: Record<string, unknown>, b: Record<string, unknown>): 
 
 function isEqualLeaf(a: unknown, b: unknown): boolean {
   if (a instanceof Date && b instanceof Date) return Object.is(a.getTime(), b.getTime())
-  if (a instanceof Uint8Array && b instanceof Uint8Array) return bytesEqual(a, b)
+  if (a instanceof Uint8Array && b instanceof Uint8Array) return isBuffer(a) === isBuffer(b) && bytesEqual(a, b)
   if ((a instanceof Map && b instanceof Map) || (a instanceof Set && b instanceof Set))
     return a.size === b.size && isEqualValue([...a], [...b])
   return false

@@ -58,7 +58,7 @@ export interface Context<S, E> {
   emit<Name extends keyof E & string>(name: Name, ...data: Immutable<Arguments<E[Name]>>): void
   /**
    * Sets the durable timer with this name, replacing any earlier due time. After `delay`, the handler of the same name
-   * in `timers` runs exactly once, and never early. A negative number counts as 0.
+   * in `timers` runs exactly once, and never early. A Date is the due time itself. A time in the past is due at once.
    *
    * A name of the form `handler:key` lets many timers share one handler, which receives the key. A name has at most 256
    * characters, and timers count toward the size of the state.
@@ -68,7 +68,7 @@ export interface Context<S, E> {
    * ctx.setTimer('hold:42', '10m') // Runs timers.hold(ctx, '42').
    * ```
    */
-  setTimer(name: string, delay: Duration): void
+  setTimer(name: string, delay: Duration | Date): void
   /** Cancels the timer with this name. Does nothing if the timer is not set. */
   cancelTimer(name: string): void
   /**

@@ -6,6 +6,7 @@
  * that is stuck in its own compensations holds back only those of its step (decision 0088).
  */
 
+import { dueTimeOf } from '../../../common/base/deadline.js'
 import { advanceChildren, prepareChildren, reopenItems } from './children.js'
 import { compensationsOf, decide } from './compensation.js'
 import { collectOutcome, functionSteps, hasWork, loseJob, matchSignal, maybeHoldBack } from './functions/state.js'
@@ -44,7 +45,7 @@ export function advance(run: RunState, at: number): void {
     if (compensates !== undefined || type === 'restartInput') continue
     if (node.status === 'pending') advancePending(run, node, at)
     if (node.status === 'running' && node.children) advanceChildren(run, node, at)
-    if (node.status === 'stuck' && isCaught(run, node)) setStatus(node, 'failed', at)
+    if (node.status === 'stuck' && !node.isResultLost && isCaught(run, node)) setStatus(node, 'failed', at)
     if (failsRun(run, node)) return stop(run, { status: 'failed', error: stepErrorOf(node) }, at)
     isOpen ||= (type !== 'signal' || node.spec.onTimeout === 'fail') && !isSettled(node)
     isStuck ||= needsRepair(run, node)
@@ -131,11 +132,13 @@ function advancePending(run: RunState, node: NodeState, at: number): void {
   node.startedAt ??= at
   if (node.dueAt !== null) return
   if (node.bytes > 0) setStatus(node, 'triggered', at)
-  else if (ms !== undefined) node.dueAt = at + ms
+  else if (ms !== undefined) node.dueAt = dueTimeOf(node.spec, at)
 }
 
 function failsRun(run: RunState, node: NodeState): boolean {
   if (run.onFailure !== 'fail') return false
+  // The step has succeeded, so neither a catch nor a parent run may treat it as a failure.
+  if (node.isResultLost && (isCaught(run, node) || run.parentScope !== undefined)) return false
   // A map with a failed item cannot succeed any more, so its other children are cancelled instead of awaited.
   const hasFailedItem = node.status === 'running' && node.children !== undefined && node.error !== null
   return node.status === 'stuck' || (hasFailedItem && !isCaught(run, node))

@@ -27,10 +27,11 @@ export interface MapOptions {
 /** The options of `w.waitForSignal`. */
 export interface WaitForSignalOptions {
   /**
-   * How long to wait, counted from the end of the steps given to `w.after`, or else from the start of the run.
+   * How long to wait, counted from the end of the steps given to `w.after`, or else from the start of the run. A Date
+   * is the time at which the wait ends.
    * @defaultValue no limit
    */
-  readonly timeout?: Duration
+  readonly timeout?: Duration | Date
   /**
    * With `'skip'`, a timeout skips this step and those that require it, and the run completes without undoing anything.
    * With `'fail'`, the run fails and runs its compensations, whatever `onFailure` says.
@@ -128,8 +129,8 @@ export interface StepBuilder<Signals = AnySignals> {
   readonly waitForSignal: string extends keyof Signals
     ? <T>(name: string, options?: WaitForSignalOptions) => Ref<T>
     : <Name extends keyof Signals>(name: Name, options?: WaitForSignalOptions) => Ref<Signals[Name]>
-  /** Adds a durable timer. Use it with `w.after` to delay other steps. */
-  sleep(duration: Duration): Ref<void>
+  /** Adds a durable timer, for a duration or until a Date. Use it with `w.after` to delay other steps. */
+  sleep(duration: Duration | Date): Ref<void>
 }
 
 /** Builds the graph of a run, which can have up to 1,000 steps. */

@@ -1,7 +1,8 @@
 /** The builder with which a graph's function creates the graph of a run. */
 
 import { expectNoExtraArguments, expectOptions, invalidArgument, ONE_VALUE } from '../../../common/base/arguments.js'
-import { type Duration, durationMs } from '../../../common/base/duration.js'
+import { parseDeadline } from '../../../common/base/deadline.js'
+import type { Duration } from '../../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
 import { protectBuiltIns } from '../entity/isolation/built-ins.js'
 import { expectUnshared, type Owner } from '../entity/isolation/shared-objects.js'
@@ -162,15 +163,16 @@ export function stepBuilder(add: AddNode, self = 'w') {
         throw invalidArgument('concurrency', concurrency, `at most ${MAP_CONCURRENCY.max}`)
       return add({ type: 'map', ...childWorkflow(workflow), concurrency, ...(!collect && { collect }) }, items)
     },
-    sleep: (time: Duration) => add({ type: 'timer', target: 'sleep', ms: durationMs('the duration of w.sleep', time) }),
+    sleep: (time: Duration | Date) =>
+      add({ type: 'timer', target: 'sleep', ...parseDeadline('the duration of w.sleep', time) }),
     waitForSignal(target: string, options: WaitForSignalOptions = {}) {
-      expectOptions(options, { timeout: 'a duration or undefined', onTimeout: 'a string or undefined' })
+      expectOptions(options, { timeout: 'a duration or a Date or undefined', onTimeout: 'a string or undefined' })
       const { timeout, onTimeout } = options
       if (onTimeout !== undefined && onTimeout !== 'skip' && onTimeout !== 'fail')
         throw invalidArgument('onTimeout', onTimeout, "'skip' or 'fail'")
       if (timeout === undefined && onTimeout) throw invalid(`the signal ${target} has onTimeout; give it a timeout too`)
       if (timeout === undefined) return add({ type: 'signal', target })
-      return add({ type: 'signal', target, ms: durationMs('timeout', timeout), ...(onTimeout && { onTimeout }) })
+      return add({ type: 'signal', target, ...parseDeadline('timeout', timeout), ...(onTimeout && { onTimeout }) })
     },
   }
 }

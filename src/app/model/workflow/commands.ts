@@ -220,7 +220,8 @@ export const commands = {
       expectOpen(ctx, run, 'its steps cannot be retried')
       throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or stuck task can be retried`)
     }
-    if (node.isResultLost)
+    // A handler can be fixed, and gets the same idempotency key again.
+    if (node.isResultLost && node.spec.type !== 'task' && node.spec.type !== 'step')
       throw rejection('INVALID_STATE', `${name} has taken effect, and only its result was lost; use complete`)
     if (force !== true) expectNoRepeatedEffect(node)
     ctx.emit('retried', baseEvent)

@@ -40,6 +40,8 @@ export interface NodeSpec {
   readonly inputs: readonly NodeInput[]
   /** The duration of a timer, or the timeout of a signal. */
   readonly ms?: number
+  /** See `Deadline`. */
+  readonly notBefore?: number
   readonly onTimeout?: 'skip' | 'fail'
   readonly command?: string
   /** The inline step is that of `ctx.transaction`. */

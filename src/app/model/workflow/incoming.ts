@@ -9,13 +9,12 @@ import { LIMITER } from '../limit/protocol.js'
 import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
 import { type ChildResult, childId, largeBytesOf } from './children.js'
 import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } from './commands.js'
-import { describeFailure } from './failure.js'
+import { describeFailure, fromStepError } from './failure.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from './large-values.js'
 import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
 import { linkChildOutput } from './output.js'
 import { onLimiterResponse } from './permits.js'
 import {
-  errorKindOf,
   FUNCTION_NODE,
   feedsCommand,
   isRefused,
@@ -67,7 +66,7 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
     const failed = {
       ...event,
       error: step ? `${step}: ${message}` : message,
-      failure: { ...errorKindOf(outcome.error), message },
+      failure: fromStepError(outcome.error),
     }
     if (outcome.status === 'completed') return ctx.emit('resultLost', failed)
     const isExpected = outcome.status === 'cancelled' && isStopping(run, node)
@@ -210,7 +209,8 @@ function failureOf(outcome: Outcome): ReturnType<typeof definiteFailure> | null 
     unwrapOutcome(outcome)
     return null
   } catch (error) {
-    return definiteFailure({ code: '', ...describeFailure(error) })
+    const { stack: _stack, ...failure } = { code: '', ...describeFailure(error) }
+    return { ...definiteFailure(failure), failure }
   }
 }
 

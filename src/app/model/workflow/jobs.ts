@@ -178,7 +178,7 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
     case 'failed': {
       const { delayMs = nominalBackoffMs(node.count, BACKOFF_DEFAULT) } = outcome
       const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
-      const { error, failure, killedHost, isDeferral, isDefinite } = outcome
+      const { error, failure, killedHost, isDeferral, isDefinite, isResultLost } = outcome
       return ctx.emit('failed', {
         ...baseEvent,
         error,
@@ -186,6 +186,7 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
         ...(killedHost && { killedHost }),
         ...(isDeferral && { isDeferral }),
         ...(isDefinite && { isDefinite }),
+        ...(isResultLost && { isResultLost }),
         dueAt,
       })
     }
@@ -196,7 +197,7 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
       if (sizeError === null)
         return ctx.emit('completed', { value, bytes, ...baseEvent, ...(node.isUncertain && { resultId }) })
       const error = `${sizeError.code}: ${sizeError.message}`
-      return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId })
+      return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId, isResultLost: true })
     }
     default:
       return assertNever(outcome)

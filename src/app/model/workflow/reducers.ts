@@ -150,6 +150,8 @@ export const reducers = {
     // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
     node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
     node.dueAt = e.dueAt
+    if (e.isResultLost) node.isResultLost = true
+    else delete node.isResultLost
     recordError(run, node, e)
     rememberResult(node, e)
   }),

@@ -14,7 +14,7 @@ export interface StartOptions extends SchedulingOptions {
 /** The options of `app.invoke`. */
 export interface InvokeOptions extends StartOptions {
   /**
-   * How long to wait for the result: at most `'10m'`, or `Infinity`. The run continues after a timeout.
+   * How long to wait for the result: at most `'24d'`, or `Infinity`. The run continues after a timeout.
    * @defaultValue the app's timeout
    */
   readonly timeout?: Duration | undefined
@@ -36,11 +36,12 @@ export interface Run<Result = unknown, Signals = AnySignals> {
   readonly id: string
   /**
    * Waits for the run to complete and returns its result. Works from any process for as long as the run is retained.
-   * `timeout` is at most `'10m'`, or `Infinity`, and defaults to the app's timeout.
+   * `timeout` is at most `'24d'`, or `Infinity`, and defaults to the app's timeout.
    *
    * @throws RejectedError `STUCK` if a task of the run or of a descendant is stuck (call again after repairing
    * it), `FAILED` with a `StepError` as its `details`, `CANCELLED`, `TERMINATED`, or `SKIPPED` if the step that the workflow returns was skipped.
-   * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout. The run continues.
+   * @throws HoldfastError `DEADLINE_EXCEEDED` on timeout, with the last error if the function or a step keeps failing.
+   * The run continues.
    */
   result(options?: { readonly timeout?: Duration | undefined }): Promise<Result>
   /**

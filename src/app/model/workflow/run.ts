@@ -14,7 +14,7 @@ import { encode } from '../entity/values.js'
 import type { Grant, LimitSpec, Position } from '../limit/protocol.js'
 import type { Priority } from '../limit/types.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
-import { messageWithMembers } from './failure.js'
+import { shrinkFailure, toStepError } from './failure.js'
 import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
 import type { ValueKey } from './large-values.js'
 import type { RunStatus, SignalStatus, StepError, StuckCause, TaskFailure, TaskStatus } from './types.js'
@@ -299,6 +299,8 @@ export interface AttemptFailure {
   readonly killedHost?: true
   /** See `NodeState.deferrals`. */
   readonly isDeferral?: true
+  /** The handler has succeeded, but its result cannot be stored. */
+  readonly isResultLost?: true
   /** The attempt is known to have had no effect. */
   readonly isDefinite?: boolean
 }
@@ -383,7 +385,7 @@ export function recordError(run: RunState, node: NodeState, { error, failure, is
   const failures = [failure, ...nodesOf(run).flatMap((each) => each.failure ?? [])]
   if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = failure
   // The steps after a catch may branch on the name or the code.
-  else if (isCaught(run, node)) node.failure = { ...errorKindOf(failure), message: node.error }
+  else if (isCaught(run, node)) node.failure = shrinkFailure(failure, nodesOf(run).length)
 }
 
 /** Leaves a compensation to an operator, because a guess would either refund what was never charged, or keep what was. */
@@ -401,14 +403,7 @@ export function awaitDecision(
 }
 
 export function stepErrorOf({ name, error, failure }: NodeState): StepError {
-  const message = failure === undefined ? (error ?? '') : messageWithMembers(failure)
-  return { step: name, ...errorKindOf(failure ?? { name: 'Error' }), message }
-}
-
-type ErrorKind = Pick<TaskFailure, 'name' | 'code' | 'status'>
-
-export function errorKindOf({ name, code, status }: ErrorKind): ErrorKind {
-  return { name, ...(code !== undefined && { code }), ...(status !== undefined && { status }) }
+  return toStepError(name, failure ?? { name: 'Error', message: error ?? '' })
 }
 
 export function isCaught(run: RunState, node: NodeState): boolean {

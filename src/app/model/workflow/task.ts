@@ -6,6 +6,7 @@ import {
 } from '../../../common/base/arguments.js'
 import { type BackoffPolicy, backoffMs } from '../../../common/base/backoff.js'
 import { brandClass, COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
+import { parseDeadline } from '../../../common/base/deadline.js'
 import { type Duration, durationMs, timeoutMs } from '../../../common/base/duration.js'
 import type { Random } from '../../../common/base/ports.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
@@ -53,12 +54,16 @@ brandClass(SkipBranch, 'SkipBranch')
 export class RetryAfter extends Error {
   /** The name of the error class. */
   override readonly name = 'RetryAfter'
-  /** The delay in milliseconds. */
+  /** The delay in milliseconds. It is 0 if a Date was given. */
   readonly delayMs: number
+  /** The Date that was given, in milliseconds since the Unix epoch. */
+  readonly notBefore: number | undefined
 
-  constructor(delay: Duration, message = 'the task asked to be retried later', options?: ErrorOptions) {
+  constructor(delay: Duration | Date, message = 'the task asked to be retried later', options?: ErrorOptions) {
     super(message, options)
-    this.delayMs = durationMs('the delay of RetryAfter', delay)
+    const { ms, notBefore } = parseDeadline('the delay of RetryAfter', delay)
+    this.delayMs = ms
+    this.notBefore = notBefore
   }
 }
 brandClass(RetryAfter, 'RetryAfter')

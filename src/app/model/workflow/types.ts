@@ -118,17 +118,13 @@ export interface StuckCause {
 }
 
 /** Why a step failed permanently: the value of `w.catch`, and the `details` of a `FAILED` rejection. */
-export interface StepError {
+export interface StepError extends Omit<TaskFailure, 'stack'> {
   /** The name of the step. It is empty if the run as a whole has failed, for example by timing out. */
   readonly step: string
-  /** The name of the error, such as `'TypeError'`. */
-  readonly name: string
   /** The error's message, possibly shortened. For an `AggregateError`, the messages of its `errors` follow. */
   readonly message: string
-  /** The error's `code` property, such as the code of a `RejectedError`. */
-  readonly code?: string | number
-  /** The error's integer `status` or `statusCode`, which HTTP clients set. */
-  readonly status?: number
+  /** The message without those of `errors`, if there are any. */
+  readonly ownMessage?: string
 }
 
 /**
@@ -235,6 +231,16 @@ export interface TaskFailure {
   readonly errors?: readonly TaskFailure[]
   /** How many entries of the error's `errors` are left out. */
   readonly omittedErrors?: number
+  /** The error's other enumerable properties. They take at most 4 KiB, together with those of its causes. */
+  readonly fields?: Readonly<Record<string, unknown>>
+  /** The names of the properties that are too large, or cannot be stored. */
+  readonly omittedFields?: readonly string[]
+  /** The names of the error's class and its superclasses. It is missing for a built-in class. */
+  readonly classes?: readonly string[]
+  /** The keys of the error's `Symbol.for` properties that are true, by which some libraries recognize their errors. */
+  readonly markers?: readonly string[]
+  /** The value itself, if it is plain data instead of an error. */
+  readonly value?: unknown
 }
 
 /** One step of a run. Times are cluster time, in milliseconds since the Unix epoch. */

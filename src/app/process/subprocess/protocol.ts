@@ -4,6 +4,7 @@ import type { CredentialOptions } from '../../../client/credentials.js'
 import type { Duration } from '../../../common/base/duration.js'
 import type { LogLevel } from '../../../common/base/ports.js'
 import { describeFailure } from '../../model/workflow/failure.js'
+import { rebuildError } from '../../model/workflow/rebuild-error.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../../model/workflow/task.js'
 import type { TaskContext } from '../../model/workflow/task-types.js'
 import type { TaskFailure } from '../../model/workflow/types.js'
@@ -67,26 +68,14 @@ const ERROR_CLASSES = [NonRetryableError, SkipBranch, RetryAfter, UnstorableResu
 
 interface PackedError extends TaskFailure {
   readonly classIndex?: number
-  readonly delayMs?: number
 }
 
 export function packError(error: unknown): PackedError {
   const classIndex = ERROR_CLASSES.findIndex((type) => error instanceof type)
-  return { ...describeFailure(error), classIndex, ...(error instanceof RetryAfter && { delayMs: error.delayMs }) }
+  return { ...describeFailure(error), classIndex }
 }
 
-export function unpackError(packed: PackedError): Error {
-  const { classIndex = -1, message, stack = '', cause, errors = [], omittedErrors = 0, ...fields } = packed
-  const error: Error = Reflect.construct(
-    Error,
-    [message, cause && { cause: unpackError(cause) }],
-    ERROR_CLASSES[classIndex] ?? Error,
-  )
-  // Empty slots stand for the omitted members, so that the host records the same number of them.
-  const members = errors.map(unpackError)
-  members.length += omittedErrors
-  return Object.assign(error, fields, {
-    stack: `${fields.name}: ${message}\n${stack}`,
-    ...(members.length > 0 && { errors: members }),
-  })
+export function unpackError({ classIndex = -1, ...failure }: PackedError): Error {
+  const error = rebuildError(failure)
+  return Object.setPrototypeOf(error, (ERROR_CLASSES[classIndex] ?? Error).prototype)
 }

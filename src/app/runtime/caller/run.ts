@@ -6,7 +6,7 @@ import {
   invalidArgument,
   ONE_VALUE,
 } from '../../../common/base/arguments.js'
-import { durationMs } from '../../../common/base/duration.js'
+import { timeoutMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
@@ -24,6 +24,7 @@ import type {
   Run,
   StartOptions,
 } from '../../model/workflow/run-types.js'
+import { graphOf } from '../../model/workflow/run-views.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../model/workflow/types.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
 import { readGraph, readHistory, readJournal, readRun, readWithRun } from '../storage/inspect/runs.js'
@@ -31,8 +32,8 @@ import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
+import { findRunProblem } from './run-problem.js'
 
-const RESULT_TIMEOUT_MS_MAX = 600_000
 /** A busy function can take a turn between the read of its journal and the restart. */
 const RESTART_ATTEMPTS_MAX = 10
 
@@ -88,7 +89,7 @@ function resultTimeoutMs(context: AppContext, options: Pick<InvokeOptions, 'time
   const { timeout = context.timeoutMs, ...others } = options
   const isEndless = timeout === Number.POSITIVE_INFINITY
   expectOptions(isEndless ? others : options, { timeout: 'a duration or undefined' })
-  return isEndless ? null : durationMs('timeout', timeout, { minMs: 1, maxMs: RESULT_TIMEOUT_MS_MAX })
+  return isEndless ? null : timeoutMs('timeout', timeout)
 }
 
 /**
@@ -149,7 +150,9 @@ export class RunHandle implements Run {
         throw error
       const name = `${this.workflow}/${this.id}`
       const advice = `the run continues: call result() again, or see what it waits for with graph() or holdfast workflow describe ${name}`
-      const reason = error.code === 'UNAVAILABLE' ? ` (${error.message})` : ''
+      const problem = await findRunProblem(this.#context.clock, this.#readOpenSteps())
+      const unavailability = error.code === 'UNAVAILABLE' ? ` (${error.message})` : ''
+      const reason = problem === null ? unavailability : ` (${problem})`
       throw new HoldfastError('DEADLINE_EXCEEDED', `${name} has no result after ${waitMs} ms${reason}; ${advice}`, {
         cause: error,
       })
@@ -218,6 +221,11 @@ export class RunHandle implements Run {
 
   async journal(): Promise<Journal> {
     return readJournal(this.#context.db, await this.#key())
+  }
+
+  /** Unlike `graph`, this leaves out the steps that are only in a function's journal. */
+  async #readOpenSteps(): Promise<RunGraph> {
+    return graphOf(this.workflow, this.id, await readRun(this.#context.db, await this.#key()))
   }
 
   #call(command: string, ...args: unknown[]): Promise<unknown> {

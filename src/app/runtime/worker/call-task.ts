@@ -1,29 +1,39 @@
 import type { Handler } from '../../model/entity/definition.js'
-import { expectUnshared } from '../../model/entity/isolation/shared-objects.js'
+import { hasChangedSharedObject } from '../../model/entity/isolation/shared-objects.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { decodeArguments } from '../../model/entity/values.js'
 import type { TaskContext } from '../../model/workflow/task-types.js'
 import { UnstorableResultError } from '../base/isolation.js'
 
+const reportedResults = new WeakSet<object>()
+
 /**
  * Calls a task's handler, in a host or in a subprocess, and returns its result.
  *
- * @throws Whatever the handler throws, or `UnstorableResultError` if the result holds the changes of another run.
+ * @throws Whatever the handler throws, or `checkForSharing` does.
  */
 export async function callTask(handler: Handler, context: TaskContext, args: Uint8Array): Promise<unknown> {
   const returned = handler(context, ...decodeArguments(args))
   // Record a synchronous result at once, because the next task starts before this function continues.
-  if (typeof (returned as PromiseLike<unknown> | null)?.then !== 'function') expectOwnResult(context, returned)
+  if (typeof (returned as PromiseLike<unknown> | null)?.then !== 'function') checkForSharing(context, returned)
   const result = await returned
-  expectOwnResult(context, result)
+  checkForSharing(context, result)
   return result
 }
 
-/** @throws UnstorableResultError if the result holds the changes of another run. */
-export function expectOwnResult({ workflow, runId }: TaskContext, result: unknown): void {
+/**
+ * Warns if the result may hold the changes of another run. That is only a guess, because a cache looks the same.
+ *
+ * @throws UnstorableResultError if the task has changed the initial state of an entity.
+ */
+export function checkForSharing(context: TaskContext, result: unknown): void {
+  if (typeof result !== 'object' || result === null || reportedResults.has(result)) return
   try {
-    expectUnshared('the result', result, `${workflow}/${runId}`)
+    if (!hasChangedSharedObject('the result', result, `${context.workflow}/${context.runId}`)) return
   } catch (error) {
     throw new UnstorableResultError(messageOf(error))
   }
+  reportedResults.add(result)
+  const problem = 'the result contains a shared object, such as a module-level constant, that has been changed'
+  context.log.warn(`${problem}, so it may hold the data of another run; if that is intended, return cloneValue(result)`)
 }

@@ -444,7 +444,7 @@ export class JobExecution implements WorkerJob {
     this.#log(attempt < maxAttempts ? 'info' : 'warn', message, isDefinite ? {} : { error })
     const delayMs =
       error instanceof RetryAfter
-        ? error.delayMs
+        ? Math.max(error.delayMs, Math.ceil((error.notBefore ?? 0) - this.#host.client.nowMs()))
         : retryDelayMs(this.#task.backoff, attempt - deferrals, this.#host.ports.random)
     return {
       type: 'failed',
@@ -454,6 +454,8 @@ export class JobExecution implements WorkerJob {
       delayMs,
       ...(isDeferral && { isDeferral }),
       ...(isDefinite && { isDefinite }),
+      // A transaction is rolled back instead.
+      ...(error instanceof UnstorableResultError && !this.#task.isTransaction && { isResultLost: true }),
     }
   }
 
@@ -472,7 +474,8 @@ export function jobReportOf(host: string, execution: WorkerJob, outcome: JobOutc
  * A result that cannot be stored is not retried: another attempt would repeat the task's effects and fail the same way.
  */
 function unstorable(error: unknown): JobOutcome {
-  return { type: 'failed', error: unstorableMessage(error), maxAttempts: 1 }
+  const advice = 'the step has had its effect, so complete it with a result, or fix it and retry it by name'
+  return { type: 'failed', error: `${unstorableMessage(error)}; ${advice}`, maxAttempts: 1, isResultLost: true }
 }
 
 export function unstorableMessage(error: unknown): string {

@@ -15,7 +15,7 @@ describe('a function', () => {
         message: 'FAILED: division by zero',
         details: { step: 'invert', name: 'RangeError' },
       })
-      expect(await errorOf(app.invoke(invert, 1, { timeout: '1d' }))).toMatch(/^INVALID_ARGUMENT/)
+      expect(await errorOf(app.invoke(invert, 1, { timeout: '25d' }))).toMatch(/^INVALID_ARGUMENT/)
       expect(await app.listRuns({ workflow: invert }).counts()).toMatchObject({ running: 0, completed: 1, failed: 1 })
     }))
 

@@ -1,7 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { StepFailedError, type WorkflowContext } from '../../../../src/app/index.js'
+import type { WorkflowContext } from '../../../../src/app/index.js'
 import { journalTurnOf } from '../../../../src/app/model/workflow/functions/reports.js'
+import { rejectionOf } from '../../../../src/app/model/workflow/functions/step-failed-error.js'
 import type { JournalOutcome, JournalTurn } from '../../../../src/app/model/workflow/types.js'
 import { Execution, type FunctionCall } from '../../../../src/app/runtime/worker/functions/execution.js'
 import { replay } from '../../../../src/app/runtime/worker/functions/replay.js'
@@ -114,7 +115,7 @@ async function runPlainly(root: Program, turns: readonly JournalTurn[]) {
     const { step, value, error } = outcomeOf(outcome?.step ?? '', index)
     if (outcome === undefined) result = interpret(root, ctx)
     else if (error === undefined) open.get(step)!.resolve(value)
-    else open.get(step)!.reject(new StepFailedError(error))
+    else open.get(step)!.reject(rejectionOf(error))
     await new Promise(setImmediate)
   }
   return { asked, result: await result }

@@ -7,6 +7,9 @@ import { Wallet, withHost } from './fixtures.js'
 const echo = task('echo', (_, value: unknown) => value)
 const other = workflow('other', async () => {})
 const nothing = () => {}
+let draws = 0
+/** Unlike `Math.random`, this is not watched, so only a replay can expose it. */
+const unseenRandom = () => draws++
 
 /** `io` stands for `fetch` and any other promise that is not a step. */
 type Mistake = (ctx: WorkflowContext<unknown>, io: () => Promise<void>) => Promise<unknown>
@@ -34,8 +37,8 @@ const mistakes: [string, Mistake, RegExp][] = [
   ],
   ['sets a real timer', () => new Promise((resolve) => setTimeout(resolve, 1)), /setTimeout.*ctx.sleep/],
   ['starts a step inside a step', (ctx) => ctx.step('outer', () => ctx.step('inner', nothing)), /ctx.step\('inner'\)/],
-  ['names a step at random', (ctx) => ctx.step(`${Math.random()}`, nothing), /diverged at its start/],
-  ['passes a random argument', (ctx) => ctx.run(echo, Math.random()), /the task echo with other arguments/],
+  ['names a step at random', (ctx) => ctx.step(`${unseenRandom()}`, nothing), /diverged at its start/],
+  ['passes a random argument', (ctx) => ctx.run(echo, unseenRandom()), /the task echo with other arguments/],
   [
     'assigns a variable inside a step',
     async (ctx) => {
@@ -59,7 +62,7 @@ const mistakes: [string, Mistake, RegExp][] = [
     },
     /a replay returns another value/,
   ],
-  ['returns a random value', async () => Math.random(), /returns another value.*a random value/],
+  ['returns a random value', async () => unseenRandom(), /returns another value.*a random value/],
   ['gives a step an empty name', (ctx) => ctx.step('', nothing), /ctx.step\(''\).*1 to 200 characters/],
   ['gives a step a name with #', (ctx) => ctx.step('a#2', nothing), /ctx.step\('a#2'\).*other than "#"/],
   ['gives a timer a long name', (ctx) => ctx.sleep('a'.repeat(201), 1), /ctx.sleep.*1 to 200 characters/],
@@ -74,7 +77,11 @@ const mistakes: [string, Mistake, RegExp][] = [
     (ctx) => ctx.step('a', { isolated: true } as never, nothing),
     /ctx.step\('a'\).*isolated/,
   ],
-  ['passes a promise as an argument', (ctx) => ctx.run(echo, ctx.run(echo, 1)), /ctx.run\(echo\).*has not been awaited/],
+  [
+    'passes a promise as an argument',
+    (ctx) => ctx.run(echo, ctx.run(echo, 1)),
+    /ctx.run\(echo\).*has not been awaited/,
+  ],
   ['runs a function as a task', (ctx) => ctx.run(other as never), /start it with ctx.child/],
   ['calls an entity without an id', (ctx) => ctx.call(Wallet, '').add(1), /ctx.call.*the id of the wallet/],
   ['maps over something else than an array', (ctx) => ctx.map(other, 5 as never), /ctx.map.*an array/],

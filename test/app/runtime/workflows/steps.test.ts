@@ -250,14 +250,9 @@ describe('a step that fails permanently', () => {
     [
       'an inline step',
       (ctx) => ctx.step('a', { maxAttempts: 2 }, thrower(new TypeError('broken'))),
-      { step: 'a', errorName: 'TypeError', message: 'broken', mayHaveBeenApplied: true },
+      { step: 'a', name: 'TypeError', message: 'broken', mayHaveBeenApplied: true },
     ],
-    ['a step that throws SkipBranch', (ctx) => ctx.step('a', thrower(new SkipBranch())), { errorName: 'SkipBranch' }],
-    [
-      'a step whose result cannot be stored',
-      (ctx) => ctx.step('a', () => ({ run() {} })),
-      { message: expect.stringContaining("can't be stored"), mayHaveBeenApplied: true },
-    ],
+    ['a step that throws SkipBranch', (ctx) => ctx.step('a', thrower(new SkipBranch())), { name: 'SkipBranch' }],
     [
       'a step that times out',
       (ctx) =>
@@ -272,7 +267,9 @@ describe('a step that fails permanently', () => {
     const careful = workflow('careful', async (ctx) => {
       const error = await ask(ctx).catch((thrown) => thrown)
       await ctx.sleep('replay', 1)
-      return error instanceof StepFailedError ? { ...error, message: error.message } : null
+      if (!(error instanceof StepFailedError)) return null
+      const { name, message, step, code, mayHaveBeenApplied } = error
+      return { name, message, step, code, mayHaveBeenApplied }
     })
     return withHost([careful, declined, doomed, Wallet], async ({ app }) => {
       expect(await app.invoke(careful)).toMatchObject(expected)

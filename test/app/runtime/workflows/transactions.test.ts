@@ -100,7 +100,7 @@ describe('ctx.transaction', () => {
       async (ctx) => {
         await ctx.step('migrate', ({ db }) => users.migrate(db).then(() => {}))
         await signUp(ctx, 'ann')
-        return signUp(ctx, 'bob').catch((error) => [error.errorName, error.mayHaveBeenApplied])
+        return signUp(ctx, 'bob').catch((error) => [error.name, error.mayHaveBeenApplied])
       },
       async (run, { cluster }) => {
         expect(await run.result({ timeout: '5m' })).toEqual(['UniqueViolationError', false])

@@ -46,7 +46,7 @@ async function checkOutcome(world: World, { sees, stored }: OutcomeCell, user: s
   const isAboutOthers = (line: string) => !line.includes(user) && USERS.some((other) => line.includes(other))
   const report = () => [result, ...world.log.slice(loggedBefore).filter((line) => !isAboutOthers(line))].join('\n')
   await world.waitFor(() => expect(report()).toMatch(sees))
-  await world.waitFor(async () => expect(await storedFor(world, user)).toBe(stored))
+  if (stored !== 'unchecked') await world.waitFor(async () => expect(await storedFor(world, user)).toBe(stored))
   return result
 }
 
@@ -55,7 +55,8 @@ async function checkSharing(world: World, cell: OutcomeCell, first: string, seco
   const isServed = (await callAs(world, first)).startsWith('ok')
   const expectOwnData = async () => expect(await storedFor(world, first)).toBe('own data')
   if (isServed) await world.waitFor(expectOwnData)
-  expect(await checkOutcome(world, cell, second)).not.toContain(first)
+  const result = await checkOutcome(world, cell, second)
+  if (cell.stored !== 'unchecked') expect(result).not.toContain(first)
   if (isServed) await expectOwnData()
 }
 

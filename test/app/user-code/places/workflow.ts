@@ -23,7 +23,7 @@ export const TASK_CELLS: Place['cells'] = {
     'own data',
   ),
   'mutates its input': outcome('it changes only its own copy', SEES.ok, 'own data'),
-  'mutates a module constant': outcome('the attempt of the next user fails', SEES.sharedObject, 'nothing'),
+  'mutates a module constant': outcome('the host warns, since a cache looks the same', SEES.sharedObject, 'unchecked'),
   'changes a built-in prototype': outcome('the change is undone, and the attempt fails', SEES.pollution, 'nothing'),
   'returns something unstorable': outcome('the step fails', SEES.unstorable, 'nothing'),
   'returns something huge': outcome('the step fails', /TOO_LARGE/, 'nothing'),

@@ -1,3 +1,4 @@
+import { isBuffer } from '../../../../client/data/buffers.js'
 import { bytesEqual } from '../../../../common/base/bytes.js'
 import { type DeltaCost, DeltaTag, type Edits, REMOVAL, replacementBy, spliceCost } from './format.js'
 import { piecesOf, spliceOf } from './sequences.js'
@@ -136,6 +137,7 @@ export class DeltaBuilder {
     if (before === after) return UNCHANGED
     if (before instanceof Date && after instanceof Date) return Object.is(+before, +after) ? UNCHANGED : after
     if (!(before instanceof Uint8Array && after instanceof Uint8Array)) return replacementBy(after)
+    if (isBuffer(before) !== isBuffer(after)) return after
     if (bytesEqual(before, after)) return UNCHANGED
     return after.length >= SPLICE_LENGTH_MIN ? this.#spliced(before, after) : after
   }

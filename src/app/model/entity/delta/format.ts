@@ -1,3 +1,4 @@
+import { allocateLike } from '../../../../client/data/buffers.js'
 /**
  * A delta describes how a reducer has changed a value. Commits store deltas, so that loading an entity runs no reducer
  * (decision 0078). Unlike a JSON Patch, a delta can reach into maps and sets, move the items of an array, and replace a
@@ -113,7 +114,7 @@ function spliceBytes(old: Uint8Array, { start, end }: { start: number; end: numb
     old.set(inserted, start)
     return old
   }
-  const bytes = new Uint8Array(start + inserted.length + old.length - end)
+  const bytes = allocateLike(old, start + inserted.length + old.length - end)
   bytes.set(old.subarray(0, start))
   bytes.set(inserted, start)
   bytes.set(old.subarray(end), start + inserted.length)

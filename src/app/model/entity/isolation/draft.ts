@@ -1,3 +1,4 @@
+import { copyBytes } from '../../../../client/data/buffers.js'
 import { expectStorablePart, formatPath, isDate, isMap, isSet } from '../../../../client/data/encodable.js'
 import { isBytes } from '../../../../common/base/bytes.js'
 import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
@@ -211,7 +212,7 @@ class Draft implements StateAccess, ReducerTrace {
     if (isDate(object)) return cloneValue(object)
     if (isBytes(object)) {
       this.addedBytes += object.length
-      return new Uint8Array(object)
+      return copyBytes(object)
     }
     this.#visited.add(object)
     if (Array.isArray(object)) return Array.from(object, (item, at) => this.#visitChild(at, item))

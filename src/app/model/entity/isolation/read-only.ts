@@ -1,3 +1,4 @@
+import { copyBytes } from '../../../../client/data/buffers.js'
 import { isEqualValue } from '../equality.js'
 import { cloneValue } from '../values.js'
 import { isObject, type StateAccess, StateNode, stateError } from './state-proxy.js'
@@ -8,7 +9,7 @@ export function isLeaf(value: object): value is Date | Uint8Array {
 }
 
 export function copyOfLeaf(leaf: Date | Uint8Array): Date | Uint8Array {
-  return leaf instanceof Date ? cloneValue(leaf) : new Uint8Array(leaf)
+  return leaf instanceof Date ? cloneValue(leaf) : copyBytes(leaf)
 }
 
 /**

@@ -56,10 +56,29 @@ export function recordInitialState(value: unknown): void {
  */
 export function expectUnshared(what: string, value: unknown, owner: Owner = Symbol()): boolean {
   if (!isObject(value)) return false
+  const { hasOwnChange, hasForeignChange } = findChanges(value, owner)
+  if (hasForeignChange) throw changedConstantError(`${what} contains`)
+  return hasOwnChange
+}
+
+/**
+ * Like `expectUnshared`, for code that may keep a cache. Returns whether an object has been changed since somebody else
+ * gave it to us.
+ *
+ * @throws HoldfastError `COMMAND_FAILED` only if that object is part of an initial state, and so has been restored.
+ */
+export function hasChangedSharedObject(what: string, value: object, owner: Owner): boolean {
+  const { hasForeignChange, hasRestored } = findChanges(value, owner)
+  if (hasRestored) throw changedConstantError(`${what} contains`)
+  return hasForeignChange
+}
+
+function findChanges(value: object, owner: Owner) {
   const pending = [value]
   let revisited: Set<object> | undefined
   let hasOwnChange = false
   let hasForeignChange = false
+  let hasRestored = false
   for (const object of pending) {
     // The parts of a state are protected by their proxies.
     if (targetOf(object) !== undefined || !isContainer(object) || revisited?.has(object)) continue
@@ -76,9 +95,9 @@ export function expectUnshared(what: string, value: unknown, owner: Owner = Symb
     // The first owner may still be running, and its value now holds somebody else's data.
     record.owner = null
     if (record.isRestorable) restoreContents(object, record.contents)
+    hasRestored ||= record.isRestorable
   }
-  if (hasForeignChange) throw changedConstantError(`${what} contains`)
-  return hasOwnChange
+  return { hasOwnChange, hasForeignChange, hasRestored }
 }
 
 /** Like `expectUnshared`, but leaves the children of a new object to the caller, which is visiting them anyway. */

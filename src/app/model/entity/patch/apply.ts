@@ -81,7 +81,8 @@ class PatchedValue {
       bytes.set(old.subarray(0, start))
       bytes.set(value as Uint8Array, start)
       bytes.set(old.subarray(start + deleteCount), start + value.length)
-      setOwn(parent, name, bytes)
+      // A Buffer stays one.
+      setOwn(parent, name, Object.setPrototypeOf(bytes, Object.getPrototypeOf(old)))
     } else {
       // Spreading the items into one call would overflow the stack if there are many.
       const items = this.#open(parent, name) as unknown as unknown[]

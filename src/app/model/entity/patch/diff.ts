@@ -1,3 +1,4 @@
+import { isBuffer } from '../../../../client/data/buffers.js'
 import { isEqualValue, isRecord } from '../equality.js'
 import { alignItems, alignUnits } from './align.js'
 import { type Patch, type PatchOperation, pointerTo } from './apply.js'
@@ -62,7 +63,8 @@ class PatchBuilder {
     else if (before instanceof Set && after instanceof Set) this.#compareArrays([...before], [...after], path)
     else if (this.#isStandard) return false
     else if (typeof before === 'string' && typeof after === 'string') this.#compareUnits(before, after, path)
-    else if (before instanceof Uint8Array && after instanceof Uint8Array) this.#compareUnits(before, after, path)
+    else if (before instanceof Uint8Array && after instanceof Uint8Array && isBuffer(before) === isBuffer(after))
+      this.#compareUnits(before, after, path)
     else return false
     return true
   }

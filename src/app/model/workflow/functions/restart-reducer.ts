@@ -1,4 +1,6 @@
 /** Takes the state of a function's run back to the moment before one of its turns. */
+
+import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { advance, NO_VALUE } from '../advance.js'
 import { isAction } from '../graph.js'
 import {
@@ -83,5 +85,5 @@ function resume(node: NodeState, at: number): void {
   delete node.delivery
   if (isAction(spec) || node.outcomeEntry !== undefined) return
   setStatus(node, 'pending', at)
-  if (spec.ms !== undefined) node.dueAt = Math.max(at, startedAt + spec.ms)
+  if (spec.ms !== undefined) node.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
 }

@@ -50,6 +50,8 @@ export function collectOutcome(run: RunState, state: FunctionState, node: NodeSt
   // An operator has repaired the step, or the function has ended without it.
   if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.ending)) delete node.delivery
   if (node.delivery !== undefined || node.isInDoubt) return
+  // The step has succeeded, so it must not land in a `catch`. It waits for a repair instead.
+  if (node.status === 'stuck' && node.isResultLost && state.ending === undefined) return
   if (node.status === 'stuck') setStatus(node, 'failed', at)
   if (node.status === 'skipped' && isAction(node.spec)) failSkipped(run, node, at)
   if (!isSettled(node)) return

@@ -1,9 +1,12 @@
-import { brandClass } from '../../../../common/base/brand.js'
+import { brandClass, brandObject } from '../../../../common/base/brand.js'
+import { fromStepError } from '../failure.js'
+import { defineHidden, rebuildError } from '../rebuild-error.js'
 import type { StepFailure } from '../types.js'
 
 /**
- * The rejection of a step of a workflow function that has failed permanently. It is built from the stored failure, and
- * so is the same during replay.
+ * Matches, with `instanceof`, the rejection of any step that has failed permanently. That rejection is a copy of the
+ * error that the step threw: it has the same name, message, fields and `cause`, and is an instance of the same classes.
+ * Reading a field that could not be stored throws a `TypeError`.
  *
  * @example
  * ```ts
@@ -17,27 +20,23 @@ import type { StepFailure } from '../types.js'
  * })
  * ```
  */
-export class StepFailedError extends Error {
-  /** The name of the error class. */
-  override readonly name = 'StepFailedError'
-  /** The name of the step. */
-  readonly step: string
-  /** The name of the error that the step threw, such as `'TypeError'`. */
-  readonly errorName: string
-  /** That error's `code` property, such as the code of a `NonRetryableError` or `RejectedError`. */
-  readonly code: string | number | undefined
-  /** That error's integer `status` or `statusCode`, which HTTP clients set. */
-  readonly status: number | undefined
+export abstract class StepFailedError extends Error {
+  /** The name of the step, unless the error has a field `step` of its own. */
+  declare readonly step: string
+  /** The error's `code` property, such as the code of a `NonRetryableError` or `RejectedError`. */
+  declare readonly code: string | number | undefined
+  /** The error's integer `status` or `statusCode`, which HTTP clients set. */
+  declare readonly status: number | undefined
   /** False if the step is known to have had no effect. */
-  readonly mayHaveBeenApplied: boolean
-
-  constructor(failure: StepFailure) {
-    super(failure.message)
-    this.step = failure.step
-    this.errorName = failure.name
-    this.code = failure.code
-    this.status = failure.status
-    this.mayHaveBeenApplied = failure.mayHaveBeenApplied
-  }
+  declare readonly mayHaveBeenApplied: boolean
 }
 brandClass(StepFailedError, 'StepFailedError')
+
+/** Builds the error with which a step rejects. It comes from the stored failure, and so is the same during replay. */
+export function rejectionOf(failure: StepFailure): StepFailedError {
+  const error = rebuildError(fromStepError(failure))
+  brandObject(error, 'StepFailedError')
+  if (!('step' in error)) defineHidden(error, 'step', failure.step)
+  defineHidden(error, 'mayHaveBeenApplied', failure.mayHaveBeenApplied)
+  return error as StepFailedError
+}

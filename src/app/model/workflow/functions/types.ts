@@ -53,13 +53,16 @@ export interface Step<T, Item = unknown> extends Promise<T> {
 /** Waits for a signal whose data has the type `T`. */
 interface WaitForAnySignal {
   <T>(name: string): Promise<T>
-  <T>(name: string, options: { readonly timeout?: Duration }): Promise<T | undefined>
+  <T>(name: string, options: { readonly timeout?: Duration | Date }): Promise<T | undefined>
 }
 
 /** Waits for one of the signals that the function has declared. */
 interface WaitForDeclaredSignal<Signals> {
   <Name extends keyof Signals>(name: Name): Promise<Signals[Name]>
-  <Name extends keyof Signals>(name: Name, options: { readonly timeout?: Duration }): Promise<Signals[Name] | undefined>
+  <Name extends keyof Signals>(
+    name: Name,
+    options: { readonly timeout?: Duration | Date },
+  ): Promise<Signals[Name] | undefined>
 }
 
 /**
@@ -75,6 +78,17 @@ export interface WorkflowContext<Input = unknown, Signals = AnySignals> {
   readonly log: LeveledLogger
   /** Becomes true once the round has used half of its 10,000 steps or 64 MiB of results. See `continueAsNew`. */
   readonly shouldContinueAsNew: boolean
+  /** Like `Math.random()`, but a replay gets the same number. It costs no step, and cannot be called inside one. */
+  random(): number
+  /**
+   * Like `crypto.randomUUID()`, but a replay gets the same id. It costs no step, and cannot be called inside one.
+   *
+   * @example
+   * ```ts
+   * const open = workflow('open', (ctx) => ctx.call(Counter, ctx.uuid()).add(1))
+   * ```
+   */
+  uuid(): string
   /**
    * Runs `body` on the function's host, and records its result. Like a task, it may do any I/O, runs at least once, and
    * is retried. It must pass data out only by returning it, and cannot use the function's `ctx` to start steps.
@@ -126,8 +140,8 @@ export interface WorkflowContext<Input = unknown, Signals = AnySignals> {
     items: NoInfer<readonly Item[]>,
     options: MapOptions & { readonly collect: false },
   ): Step<void, Item>
-  /** Waits on a durable timer. The run takes no slot on any host meanwhile. */
-  sleep(name: string, duration: Duration): Promise<void>
+  /** Waits for a duration or until a Date, and takes no slot on any host meanwhile. A time in the past is due at once. */
+  sleep(name: string, duration: Duration | Date): Promise<void>
   /**
    * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. Only one wait for a name
    * can be open at a time, and one that loses a `Promise.race` stays open. So use `timeout`, or await its promise again.

@@ -7,7 +7,8 @@ import {
   invalidArgument,
   ONE_VALUE,
 } from '../../../../common/base/arguments.js'
-import { type Duration, durationMs } from '../../../../common/base/duration.js'
+import { parseDeadline } from '../../../../common/base/deadline.js'
+import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
 import { expectName, type Handler } from '../../../model/entity/definition.js'
@@ -21,6 +22,7 @@ import {
   type TaskDefinition,
   taskDefinitionOf,
 } from '../../../model/workflow/task.js'
+import type { TurnRandom } from './turn-random.js'
 
 const NAME_LENGTH_MAX = 200
 const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
@@ -53,6 +55,7 @@ export interface ContextTarget {
   readonly runId: string
   readonly nowMs: number
   readonly log: LeveledLogger
+  readonly random: TurnRandom
   /**
    * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution has a fault, and
    * the result is undefined.
@@ -83,6 +86,8 @@ export function createContext(target: ContextTarget): WorkflowContext {
     get shouldContinueAsNew() {
       return target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false
     },
+    random: () => target.guard('random', () => target.random.number()) ?? refuseValue('random'),
+    uuid: () => target.guard('uuid', () => target.random.uuid()) ?? refuseValue('uuid'),
     step: (name: string, ...rest: unknown[]) =>
       step(`step(${quoted(name)})`, () => addInlineStep(target, bodyOf(name, rest))),
     transaction: (name: string, ...rest: unknown[]) =>
@@ -106,15 +111,15 @@ export function createContext(target: ContextTarget): WorkflowContext {
         if (Array.isArray(items) && items.length <= CHILDREN_MAX) return builder.map(workflow, items, options)
         throw invalidArgument('the items', items, `an array of at most ${CHILDREN_MAX} items (nest maps for more)`)
       }),
-    sleep: (name: string, duration: Duration) =>
+    sleep: (name: string, duration: Duration | Date) =>
       step(`sleep(${quoted(name)})`, () => {
         expectStepName(name)
-        return add({ type: 'timer', target: name, ms: durationMs('the duration, which follows the name', duration) })
+        return add({ type: 'timer', target: name, ...parseDeadline('the duration, which follows the name', duration) })
       }),
-    waitForSignal: (name: string, options: { timeout?: Duration } = {}) =>
+    waitForSignal: (name: string, options: { timeout?: Duration | Date } = {}) =>
       step(`waitForSignal(${quoted(name)})`, () => {
         expectName('the name of the signal', name)
-        expectOptions(options, { timeout: 'a duration or undefined' })
+        expectOptions(options, { timeout: 'a duration or a Date or undefined' })
         return builder.waitForSignal(name, options)
       }),
     patched: (name: string) =>
@@ -134,6 +139,11 @@ export function createContext(target: ContextTarget): WorkflowContext {
 
 function refuseGraphMethod(name: string): never {
   throw invalid(`a workflow has no ctx.${name}; ${GRAPH_ADVICE}`)
+}
+
+/** Any substitute for the value could reach another system, if the caller is the body of a step. */
+function refuseValue(method: string): never {
+  throw invalid(`ctx.${method} works only between steps; call it before the step that needs the value`)
 }
 
 function refuseQuery(): never {

@@ -1,4 +1,5 @@
 import type { JournalStep, JournalTurn } from '../../../model/workflow/types.js'
+import { differenceInDraws } from './turn-random.js'
 
 const STEPS_SHOWN = 4
 const NOUNS: Partial<Record<JournalStep['type'], string>> = { step: 'inline step', child: 'child run' }
@@ -11,6 +12,8 @@ const ADVICE =
  * the same set of steps. Running unknown steps and ignoring missing ones would make a renamed charge happen twice.
  */
 export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const draws = differenceInDraws(recorded, replayed)
+  if (draws !== null) return divergence(recorded, draws)
   const missing = stepsNotIn(replayed, recorded)
   const added = stepsNotIn(recorded, replayed)
   if (missing.length + added.length === 0 && recorded.ending === replayed.ending) return null

@@ -1,15 +1,15 @@
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
-import type { Logger } from '../../../../common/base/ports.js'
+import type { Logger, Random } from '../../../../common/base/ports.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import { copyIntoRun } from '../../../model/workflow/builder.js'
 import { sizeOf } from '../../../model/workflow/commands.js'
-import { describeFailure, messageWithMembers } from '../../../model/workflow/failure.js'
+import { describeFailure, toStepError } from '../../../model/workflow/failure.js'
 import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/functions/journal.js'
 import type { TurnActions } from '../../../model/workflow/functions/protocol.js'
 import { FUNCTION_NAME } from '../../../model/workflow/functions/reducers.js'
 import { journalTurnOf } from '../../../model/workflow/functions/reports.js'
-import { StepFailedError } from '../../../model/workflow/functions/step-failed-error.js'
+import { rejectionOf } from '../../../model/workflow/functions/step-failed-error.js'
 import { invalid, isAction, type NodeSpec, nodeNames } from '../../../model/workflow/graph.js'
 import {
   COLLECTED_BYTES_MAX,
@@ -18,14 +18,16 @@ import {
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
 import { MESSAGE_BYTES_MAX } from '../../../model/workflow/outbox-room.js'
-import { type Ending, errorKindOf } from '../../../model/workflow/run.js'
+import type { Ending } from '../../../model/workflow/run.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/task.js'
-import type { JournalOutcome, JournalTurn, StepError } from '../../../model/workflow/types.js'
+import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
 import { type AskedStep, type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
 import { divergence, divergenceOf } from './divergence.js'
 import { afterMicrotasks } from './microtasks.js'
+import { NondeterminismWatcher, unwatched } from './nondeterminism.js'
 import { OutgoingValues } from './outgoing-values.js'
 import { StepPromise } from './step-promise.js'
+import { TurnRandom } from './turn-random.js'
 import { hashOf } from './value-hash.js'
 
 /** What a node takes in the run's state, apart from its name and spec. */
@@ -48,6 +50,10 @@ export interface FunctionCall {
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly logger: Logger
+  /** Seeds `ctx.random` and `ctx.uuid`. A mere replay does not need it. */
+  readonly random?: Random
+  /** Whether the function is watched for uses of the clock and of random values. */
+  readonly checksDeterminism?: boolean | undefined
   /** Where the function's large arguments and results are stored. A mere replay does not need it. */
   readonly valueScope?: ValueKey
   /** Replaces a `LargeValue` in an outcome with its content. Without it, a journal must hold the values themselves. */
@@ -104,7 +110,10 @@ export class Execution implements ContextTarget {
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #patches = new Map<string, boolean>()
   /** The errors that steps were rejected with. Only these, and not ones that the function has made, name a step. */
-  readonly #stepErrors = new WeakSet<object>()
+  readonly #stepErrors = new WeakMap<object, string>()
+  readonly #watcher: NondeterminismWatcher | null
+  /** Null until the current turn draws a value. */
+  #random: TurnRandom | null = null
   #stepCount = 0
   #turn: TurnActions | null = null
   /** The journal's version of the current turn, or null if the turn is live. */
@@ -117,13 +126,19 @@ export class Execution implements ContextTarget {
     this.runId = call.runId
     this.outgoing = new OutgoingValues(call.valueScope ?? [])
     this.loadOutcome = call.loadOutcome
+    this.#watcher = call.checksDeterminism ? this.#newWatcher() : null
+  }
+
+  get random(): TurnRandom {
+    this.#random ??= new TurnRandom(this.#turn!.patches, this.#recorded?.patches, this.#call.random)
+    return this.#random
   }
 
   get log(): LeveledLogger {
     const { logger, workflow, runId } = this.#call
     return toLeveledLogger({
       log: (level, message, fields) => {
-        if (this.#recorded === null) logger.log(level, message, { ...fields, workflow, runId })
+        if (this.#recorded === null) unwatched(() => logger.log(level, message, { ...fields, workflow, runId }))
       },
     })
   }
@@ -212,10 +227,13 @@ export class Execution implements ContextTarget {
     this.#turn = turn
     this.#recorded = recorded
     this.nowMs = at
-    if (outcome === undefined) this.#start()
-    else this.#deliver(outcome)
+    this.#random = null
+    const resume = () => (outcome === undefined ? this.#start() : this.#deliver(outcome))
+    if (this.#watcher === null) resume()
+    else this.#watcher.beginTurn(resume)
     return new Promise((resolve) => {
       afterMicrotasks(() => {
+        this.#watcher?.endTurn()
         if (this.#continuation !== null && this.ending !== this.#continuation)
           this.#misuse(
             'the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)',
@@ -226,6 +244,13 @@ export class Execution implements ContextTarget {
         this.#recorded = null
         resolve(turn)
       })
+    })
+  }
+
+  #newWatcher(): NondeterminismWatcher {
+    return new NondeterminismWatcher(this.#call.handler, {
+      onMistake: (message) => this.#misuse(message),
+      onSuspicion: (message) => this.log.warn(message),
     })
   }
 
@@ -254,8 +279,8 @@ export class Execution implements ContextTarget {
     // A wait that has timed out has no bytes.
     if (open?.signal !== undefined && bytes > 0) this.#servedWaits.set(open.signal, open.promise)
     if (error === undefined) return open?.promise.settle('fulfilled', cloneRunValue(value))
-    const rejection = new StepFailedError(error)
-    this.#stepErrors.add(rejection)
+    const rejection = rejectionOf(error)
+    this.#stepErrors.set(rejection, error.step)
     open?.promise.settle('rejected', rejection)
   }
 
@@ -272,13 +297,20 @@ export class Execution implements ContextTarget {
   /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
   #onThrow(error: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
-    // `Promise.any` wraps the failures of its steps.
-    const causes: unknown[] = error instanceof AggregateError ? error.errors : [error]
-    const isOfSteps = causes.length > 0 && causes.every((cause) => this.#stepErrors.has(cause as object))
-    const stepError = isOfSteps ? (causes.at(-1) as StepFailedError) : null
-    if (error instanceof NonRetryableError || (stepError !== null && this.#call.failsOnUncaught))
-      this.#end({ type: 'failed', error: stepErrorOf(stepError, error), value: undefined, bytes: 0 })
-    else this.fault ??= { type: 'threw', error, ...(stepError && { uncaughtStep: stepError.step }) }
+    const stepError = this.#stepErrorIn(error)
+    const step = stepError && this.#stepErrors.get(stepError)
+    const failsRun = step === undefined ? error instanceof NonRetryableError : this.#call.failsOnUncaught
+    if (failsRun) {
+      const failure = toStepError(step ?? FUNCTION_NAME, describeFailure(stepError ?? error))
+      this.#end({ type: 'failed', error: failure, value: undefined, bytes: 0 })
+    } else this.fault ??= { type: 'threw', error, ...(step !== undefined && { uncaughtStep: step }) }
+  }
+
+  /** Returns the error if it is a step's, or the last of the steps' errors that `Promise.any` has wrapped in it. */
+  #stepErrorIn(error: unknown): object | undefined {
+    if (this.#stepErrors.has(error as object)) return error as object
+    const members: object[] = error instanceof AggregateError ? error.errors : []
+    return members.every((member) => this.#stepErrors.has(member)) ? members.at(-1) : undefined
   }
 
   #end(ending: Ending): void {
@@ -388,10 +420,4 @@ function expectCommandFits(args: readonly unknown[]): void {
   if (bytes <= MESSAGE_BYTES_MAX) return
   const problem = `the arguments take ${bytes} bytes, but an entity command takes at most ${MESSAGE_BYTES_MAX}`
   throw invalid(`${problem}; let a step put the data into a bucket (db.bucket) and pass its key, or pass a part of it`)
-}
-
-function stepErrorOf(stepError: StepFailedError | null, error: unknown): StepError {
-  const failure = describeFailure(stepError ?? error)
-  const kind = errorKindOf({ ...failure, name: stepError?.errorName ?? failure.name })
-  return { step: stepError?.step ?? FUNCTION_NAME, ...kind, message: messageWithMembers(failure) }
 }

@@ -9,6 +9,7 @@ import type {
   FunctionWork,
   TurnReport,
 } from '../../../model/workflow/functions/protocol.js'
+import { StepFailedError } from '../../../model/workflow/functions/step-failed-error.js'
 import { retryDelayMs, type TaskDefinition } from '../../../model/workflow/task.js'
 import { logFieldsOf } from '../../base/log-fields.js'
 import type { HostReply, Job, Respond } from '../../base/messages.js'
@@ -180,6 +181,8 @@ export class FunctionJob implements WorkerJob {
       input,
       failsOnUncaught,
       logger: ports.logger,
+      random: ports.random,
+      checksDeterminism: ports.checksReplay,
       valueScope: valueScopeOf(this.job),
     }
     const journal = { run: { shard: [app, type, shard] as const, id }, startedAt: jobId.startedAt, round }
@@ -323,6 +326,7 @@ export class FunctionJob implements WorkerJob {
 
 /** Adds a hint for `RejectedError`, which fails an entity's command but leaves a run stuck. */
 function describeThrown(error: unknown): string {
-  const advice = error instanceof RejectedError ? '; to fail the run, throw NonRetryableError instead' : ''
+  const isOwnRejection = error instanceof RejectedError && !(error instanceof StepFailedError)
+  const advice = isOwnRejection ? '; to fail the run, throw NonRetryableError instead' : ''
   return messageOf(error) + advice
 }

@@ -13,7 +13,7 @@ import type { TaskContext } from '../../../model/workflow/task-types.js'
 import { UnstorableResultError } from '../../base/isolation.js'
 import type { Job } from '../../base/messages.js'
 import { toRunValue, valueScopeOf } from '../../storage/values/run-values.js'
-import { expectOwnResult } from '../call-task.js'
+import { checkForSharing } from '../call-task.js'
 import { CommittedResult, type ExecutionHost, unstorableMessage } from '../execution.js'
 
 /** Returns a task that runs the handler of `step` as the callback of a transaction, unless that has committed before. */
@@ -56,7 +56,7 @@ async function callBody(body: Handler, tx: Transaction): Promise<unknown> {
 
 /** Copies the value, so that the function receives what was committed even if the body's code changes it later. */
 function storableResult(value: unknown, context: TaskContext, job: Job): ReturnType<typeof toRunValue> {
-  expectOwnResult(context, value)
+  checkForSharing(context, value)
   try {
     const result = toRunValue('the result', value, () => valueScopeOf(job))
     return { ...result, value: cloneRunValue(result.value) }

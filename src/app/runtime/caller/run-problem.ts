@@ -1,0 +1,30 @@
+import type { Clock } from '../../../common/base/ports.js'
+import type { RunGraph } from '../../model/workflow/types.js'
+
+/** The caller's own timeout has passed already, and the store may be the reason. */
+const READ_TIMEOUT_MS = 500
+
+/** Says what keeps an open run from finishing. Returns null if nothing is wrong, or if the run cannot be read in time. */
+export function findRunProblem(clock: Clock, graph: Promise<RunGraph>): Promise<string | null> {
+  return new Promise((resolve) => {
+    const cancelTimer = clock.setTimer(READ_TIMEOUT_MS, () => resolve(null))
+    void graph
+      .then(problemOf)
+      .then(resolve, () => resolve(null))
+      .finally(cancelTimer)
+  })
+}
+
+function problemOf({ stuckOn, nodes, waitingFor }: RunGraph): string | null {
+  if (stuckOn !== undefined)
+    return `it is stuck on ${stuckOn.step ?? 'a step'} of ${stuckOn.workflow}/${stuckOn.id}: ${stuckOn.error}`
+  const failing = nodes.find(
+    ({ status, error }) => error !== undefined && (status === 'retrying' || status === 'running'),
+  )
+  if (failing !== undefined) {
+    const subject = failing.type === 'function' ? 'its function' : `the step ${failing.name}`
+    return `the last attempt of ${subject} failed: ${failing.error}`
+  }
+  const limit = waitingFor ?? nodes.find((node) => node.waitingFor !== undefined)?.waitingFor
+  return limit === undefined ? null : `it waits for the limit ${limit}`
+}

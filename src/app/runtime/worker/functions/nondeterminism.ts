@@ -1,0 +1,129 @@
+/**
+ * In development and tests, notices a workflow that reads the clock or draws random values outside its steps (decision
+ * 0125). A replay cannot find that mistake if only the body of a step uses the value.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
+import { processWide } from '../../../../common/base/process-wide.js'
+
+const TIME = 'ctx.nowMs'
+const NUMBER = 'ctx.random()'
+const ID = 'ctx.uuid()'
+/** Each watched function: its object and property, what a message calls the object, and what to use instead. */
+const SOURCES: readonly (readonly [holder: () => object, name: string, label: string, replacement: string])[] = [
+  [() => Date, 'now', 'Date', TIME],
+  [() => performance, 'now', 'performance', TIME],
+  [() => Math, 'random', 'Math', NUMBER],
+  [() => crypto, 'randomInt', 'crypto', NUMBER],
+  [() => crypto, 'randomUUID', 'crypto', ID],
+  [() => crypto, 'randomBytes', 'crypto', ID],
+  [() => crypto, 'randomFillSync', 'crypto', ID],
+  [() => crypto.webcrypto, 'randomUUID', 'crypto', ID],
+  [() => crypto.webcrypto, 'getRandomValues', 'crypto', ID],
+]
+/** A call below one of these frames only stamps a line of a log. */
+const CONSOLE_FRAME = /\bconsole\.[\w<]|node:internal\/console/
+const NATIVE_FRAME = /[( ]node:|\(<anonymous>\)/
+
+type AnyFunction = (...args: never[]) => unknown
+
+export interface NondeterminismListener {
+  /** The program's own code has made the call. */
+  onMistake(message: string): void
+  /** A package has made the call, perhaps only for its metrics or internal ids. Each place is reported once. */
+  onSuspicion(message: string): void
+}
+
+/** All copies of the SDK share this, as they share the functions that are wrapped. */
+const shared = processWide('nondeterminism', {
+  watchers: new AsyncLocalStorage<NondeterminismWatcher | undefined>(),
+  /** The places in packages that have been reported, for each workflow's function. */
+  reportedPlaces: new WeakMap<object, Set<string>>(),
+  areSourcesWrapped: false,
+  openTurns: 0,
+  restoreDate: () => {},
+})
+const { watchers, reportedPlaces } = shared
+
+/** Watches one execution. The wrapped functions behave as always, and other code is told apart by its async context. */
+export class NondeterminismWatcher {
+  readonly #listener: NondeterminismListener
+  readonly #reported: Set<string>
+  #isInTurn = false
+
+  constructor(handler: object, listener: NondeterminismListener) {
+    this.#listener = listener
+    this.#reported = reportedPlaces.get(handler) ?? new Set()
+    reportedPlaces.set(handler, this.#reported)
+    wrapSources()
+  }
+
+  /** Runs the action that begins a turn, and watches all the code that it starts. `endTurn` must follow. */
+  beginTurn(action: () => void): void {
+    this.#isInTurn = true
+    if (shared.openTurns === 0) shared.restoreDate = wrapDate()
+    shared.openTurns++
+    watchers.run(this, action)
+  }
+
+  endTurn(): void {
+    this.#isInTurn = false
+    shared.openTurns--
+    if (shared.openTurns === 0) shared.restoreDate()
+  }
+
+  /** Reports the caller of `wrapper`. */
+  onCall(wrapper: AnyFunction, call: string, replacement: string): void {
+    const place = this.#isInTurn ? unwatched(() => callerOf(wrapper)) : undefined
+    if (place === undefined || this.#reported.has(place)) return
+    const problem = `called ${call} outside a step, which gives another value in each replay`
+    const advice = `use ${replacement}, or return the value from a step (${place})`
+    if (!place.includes('node_modules')) return this.#listener.onMistake(`the function ${problem}; ${advice}`)
+    this.#reported.add(place)
+    this.#listener.onSuspicion(`a package ${problem}; if a step or the result depends on it, ${advice}`)
+  }
+}
+
+/** Runs code that a function calls, but that does not belong to it, such as the host's logger. */
+export function unwatched<T>(action: () => T): T {
+  return watchers.getStore() === undefined ? action() : watchers.run(undefined, action)
+}
+
+/** The wrappers stay, because updating the exports of `node:crypto` takes too long to do it for each turn. */
+function wrapSources(): void {
+  if (shared.areSourcesWrapped) return
+  shared.areSourcesWrapped = true
+  for (const [holder, name, label, replacement] of SOURCES) {
+    const apply = (original: AnyFunction, self: unknown, args: unknown[]): unknown => {
+      watchers.getStore()?.onCall(apply, `${label}.${name}()`, replacement)
+      return Reflect.apply(original, self, args)
+    }
+    Reflect.set(holder(), name, new Proxy(Reflect.get(holder(), name), { apply }))
+  }
+  syncBuiltinESMExports()
+}
+
+/** `Date` is replaced only during turns, because other code may compare it by identity. Returns what undoes that. */
+function wrapDate(): () => void {
+  const original = Date
+  const construct = (target: DateConstructor, args: unknown[], newTarget: AnyFunction): object => {
+    if (args.length === 0) watchers.getStore()?.onCall(construct, 'new Date()', `new Date(${TIME})`)
+    return Reflect.construct(target, args, newTarget)
+  }
+  const install = (type: DateConstructor) => {
+    Reflect.set(globalThis, 'Date', type)
+    Reflect.set(original.prototype, 'constructor', type)
+  }
+  install(new Proxy(original, { construct }))
+  return () => install(original)
+}
+
+/** Returns the nearest stack frame outside Node.js, or undefined if the call is harmless. */
+function callerOf(wrapper: AnyFunction): string | undefined {
+  const trace = { stack: '' }
+  Error.captureStackTrace(trace, wrapper)
+  const frames = String(trace.stack).split('\n').slice(1)
+  if (frames.some((frame) => CONSOLE_FRAME.test(frame))) return undefined
+  return frames.find((frame) => !NATIVE_FRAME.test(frame))?.trim()
+}

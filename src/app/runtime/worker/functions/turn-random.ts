@@ -1,0 +1,70 @@
+import { createHash } from 'node:crypto'
+import type { Random } from '../../../../common/base/ports.js'
+import type { JournalTurn } from '../../../model/workflow/types.js'
+import { unwatched } from './nondeterminism.js'
+
+/** A turn that has drawn values has the mark `#random:SEED:COUNT` among its patches, whose names cannot contain "#". */
+const MARK_PREFIX = '#random:'
+/** The number of 32-bit words in a seed. */
+const SEED_WORDS = 4
+
+type Marks = JournalTurn['patches']
+
+/**
+ * The values of `ctx.random` and `ctx.uuid` in one turn (decision 0125). They are derived from a seed that is stored
+ * with the turn, and not from the run's id, so that nobody can guess them.
+ */
+export class TurnRandom {
+  readonly #marks: string[]
+  readonly #markIndex: number
+  readonly #seed: string
+  #count = 0
+
+  /** `marks` are those of the current turn. The seed comes from its `recorded` marks, or else from `source`. */
+  constructor(marks: string[], recorded: Marks, source: Random | undefined) {
+    this.#marks = marks
+    this.#markIndex = marks.length
+    this.#seed = drawsOf(recorded).seed ?? (source === undefined ? '' : unwatched(() => newSeed(source)))
+    marks.push(this.#mark())
+  }
+
+  /** Returns a number in [0, 1), with 53 random bits. */
+  number(): number {
+    return Number(this.#draw().readBigUInt64BE() >> 11n) / 2 ** 53
+  }
+
+  /** Returns a UUID of version 4, whose fixed bits are set as in RFC 9562. */
+  uuid(): string {
+    const bytes = this.#draw()
+    bytes[6] = (bytes.readUInt8(6) & 0x0f) | 0x40
+    bytes[8] = (bytes.readUInt8(8) & 0x3f) | 0x80
+    return bytes.toString('hex', 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+  }
+
+  #draw(): Buffer {
+    this.#count++
+    this.#marks[this.#markIndex] = this.#mark()
+    return createHash('sha256').update(this.#mark()).digest()
+  }
+
+  #mark(): string {
+    return `${MARK_PREFIX}${this.#seed}:${this.#count}`
+  }
+}
+
+/** Describes a change in the number of values that a turn draws, which would shift the later ones. Null if there is none. */
+export function differenceInDraws(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const before = drawsOf(recorded.patches).count
+  const now = drawsOf(replayed.patches).count
+  return before === now ? null : `the journal has ${before} of ctx.uuid and ctx.random, but the code asks for ${now}`
+}
+
+function drawsOf(marks: Marks): { seed: string | undefined; count: number } {
+  const [, seed, count = 0] = marks?.find((mark) => mark.startsWith(MARK_PREFIX))?.split(':') ?? []
+  return { seed, count: Number(count) }
+}
+
+function newSeed(source: Random): string {
+  const words = Uint32Array.from({ length: SEED_WORDS }, () => source.next() * 2 ** 32)
+  return Buffer.from(words.buffer).toString('base64url')
+}

@@ -1,0 +1,31 @@
+import { invalidArgument } from './arguments.js'
+import { durationMs } from './duration.js'
+
+/** When a durable wait ends: `ms` after its start, but not before the time `notBefore`. */
+export interface Deadline {
+  readonly ms: number
+  readonly notBefore?: number
+}
+
+/**
+ * Validates the argument `name`, which is a `Duration` or a Date. A delay that was computed from a time in the past is
+ * negative, and is due at once, like a Date in the past.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT`
+ */
+export function parseDeadline(name: string, value: unknown): Deadline {
+  if (Object.prototype.toString.call(value) === '[object Date]') {
+    const notBefore = Number(value)
+    if (Number.isNaN(notBefore)) throw invalidArgument(name, String(value), 'a valid Date or a duration')
+    return { ms: 0, notBefore }
+  }
+  if (typeof value === 'string' && value.startsWith('-')) {
+    durationMs(name, value.slice(1))
+    return { ms: 0 }
+  }
+  return { ms: durationMs(name, typeof value === 'number' ? Math.max(0, value) : value) }
+}
+
+export function dueTimeOf({ ms = 0, notBefore = 0 }: Partial<Deadline>, startedAt: number): number {
+  return Math.max(startedAt + ms, notBefore)
+}
