@@ -10,7 +10,7 @@ import { messageOf, type Scope, UsageError } from '../runner/command.js'
 const run = promisify(execFile)
 
 /** The oldest commit from which a rolling upgrade must work. Set it to the latest release after each release. */
-export const BASELINE_COMMIT = '49f6ebcd'
+export const BASELINE_COMMIT = 'dfe3d7bf'
 
 /** A compiled checkout of Holdfast. */
 export class Build {
@@ -29,6 +29,10 @@ export class Build {
 
   sdk(): Promise<typeof import('../../src/client/index.js')> {
     return import(pathToFileURL(join(this.root, 'dist/src/client/index.js')).href)
+  }
+
+  browser(): Promise<typeof import('../../src/browser/index.js')> {
+    return import(pathToFileURL(join(this.root, 'dist/src/browser/index.js')).href)
   }
 
   app(): Promise<typeof import('../../src/app/index.js')> {

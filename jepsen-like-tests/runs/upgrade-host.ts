@@ -21,7 +21,7 @@ const Counter = entity(
     commands: {
       add(ctx) {
         ctx.emit('added')
-        return { count: ctx.state.count, host: name }
+        return ctx.state.count
       },
     },
   },

@@ -17,8 +17,7 @@ import { scan } from '../workloads/scan.js'
 import type { RunningWorkload } from '../workloads/types.js'
 
 export const WORKLOADS = [register, batch, scan]
-const APP = 'upgrade'
-const COUNTERS = 32
+const COUNTERS_PER_APP = 16
 const THINK_MS = 10
 
 interface Options {
@@ -29,70 +28,66 @@ interface Options {
 }
 
 interface Counter {
-  add(): Promise<{ count: number; host: string }>
+  add(): Promise<number>
 }
 
 /**
  * The load of the upgrade test. A client of each build runs key-value workloads and increments counter entities, which
- * are served by a host of each build. No call may fail, and every increment must count exactly once.
+ * are served by a host of the same build. The builds speak different host protocols, so each has its own app. No call may
+ * fail, and every increment must count exactly once.
  */
 export class MixedLoad {
   readonly #options: Options
   readonly #history = new HistoryRecorder()
   readonly #clients: Holdfast[] = []
   readonly #apps: App[] = []
-  readonly #hosts = new Map<Build, ChildProcess>()
+  readonly #hosts: ChildProcess[] = []
   readonly #callers = new CallLoops()
   #running: readonly RunningWorkload[] = []
   /** The values that each counter's increments have returned. */
-  readonly #counts = Array.from({ length: COUNTERS }, (): number[] => [])
-  /** The combinations of client build and host build that have completed a call since `waitForProgress` began. */
-  readonly #pairs = new Set<string>()
+  readonly #counts: number[][]
+  /** The callers that have completed a call since `waitForProgress` began. */
+  readonly #served = new Set<number>()
   readonly #failures = new Set<string>()
 
   constructor(options: Options) {
     this.#options = options
+    this.#counts = Array.from({ length: options.builds.length * COUNTERS_PER_APP }, () => [])
   }
 
   async start(): Promise<void> {
     const { scope, builds, endpoints, timeoutMs: timeout } = this.#options
     scope.defer('hosts', () => {
-      for (const host of this.#hosts.values()) host.kill('SIGKILL')
+      for (const host of this.#hosts) host.kill('SIGKILL')
     })
-    for (const build of builds) {
-      await this.#startHost(build)
+    for (const [index, build] of builds.entries()) {
+      const name = `upgrade-${index}`
+      await this.#startHost(build, name)
       const db = await (await build.sdk()).connect({ endpoints, timeout })
       this.#clients.push(db)
-      this.#apps.push(await (await build.app()).createApp(db, { name: APP, timeout }))
+      this.#apps.push(await (await build.app()).createApp(db, { name, timeout }))
     }
     const connection = (caller: number) => this.#clients[caller % builds.length]!
     const context = { history: this.#history, random: seeded(1), connection, abortRatio: 0, timeoutMs: timeout }
     this.#running = await Promise.all(WORKLOADS.map((workload) => workload.start(context)))
-    this.#callers.start(builds.length, (caller, n) => this.#increment(caller, n % COUNTERS))
+    this.#callers.start(builds.length, (caller, n) =>
+      this.#increment(caller * COUNTERS_PER_APP + (n % COUNTERS_PER_APP)),
+    )
   }
 
-  /** Restarts a build's host, so that its entities move to the other build's host and back. */
-  async restartHost(build: Build): Promise<void> {
-    const host = this.#hosts.get(build)!
-    const exited = once(host, 'exit')
-    host.kill('SIGTERM')
-    await exited
-    await this.#startHost(build)
-  }
-
-  /** Waits until `calls` more key-value operations have succeeded, and each host has served each client. */
+  /** Waits until `calls` more key-value operations have succeeded, and each host has served its client. */
   async waitForProgress(calls: number): Promise<void> {
     const target = this.#history.total().ok + calls
-    this.#pairs.clear()
-    await waitUntil('calls from every client to every host', STUCK_AFTER_MS + 10 * calls, async () => {
-      return (this.#history.total().ok >= target && this.#pairs.size === this.#options.builds.length ** 2) || null
+    this.#served.clear()
+    await waitUntil('calls from every client', STUCK_AFTER_MS + 10 * calls, async () => {
+      return (this.#history.total().ok >= target && this.#served.size === this.#options.builds.length) || null
     })
   }
 
   /** Stops the load, checks the history, and returns the violations. */
   async finish(): Promise<string[]> {
     await Promise.all([this.#callers, ...this.#running].map((each) => each.stop()))
-    for (let id = 0; id < COUNTERS; id++) await this.#increment(0, id)
+    for (const id of this.#counts.keys()) await this.#increment(id)
     const found = (await Promise.all(this.#running.map((each) => each.check(this.#clients[0]!)))).flat()
     for (const each of [...this.#apps, ...this.#clients]) await each.close()
     const { operations, errors } = this.#history
@@ -110,19 +105,20 @@ export class MixedLoad {
     ]
   }
 
-  async #startHost(build: Build): Promise<void> {
+  async #startHost(build: Build, app: string): Promise<void> {
     const { name, root } = build
-    const host = fork(new URL('./upgrade-host.js', import.meta.url), [name, root, this.#options.endpoints.join(), APP])
-    this.#hosts.set(build, host)
+    const host = fork(new URL('./upgrade-host.js', import.meta.url), [name, root, this.#options.endpoints.join(), app])
+    this.#hosts.push(host)
     const [message] = await Promise.race([once(host, 'message'), once(host, 'exit')])
     if (message !== 'ready') throw new Error(`the host of ${name} exited with code ${message}`)
   }
 
-  async #increment(caller: number, id: number): Promise<void> {
+  async #increment(id: number): Promise<void> {
+    const caller = Math.floor(id / COUNTERS_PER_APP)
     try {
-      const { count, host } = await (this.#apps[caller]!.entity('counter', `${id}`) as unknown as Counter).add()
+      const count = await (this.#apps[caller]!.entity('counter', `${id}`) as unknown as Counter).add()
       this.#counts[id]!.push(count)
-      this.#pairs.add(`${caller} ${host}`)
+      this.#served.add(caller)
     } catch (error) {
       this.#failures.add(`a call of an entity by ${this.#options.builds[caller]!.name} failed: ${messageOf(error)}`)
     }

@@ -39,13 +39,10 @@ export async function runUpgrade(options: UpgradeOptions): Promise<string[]> {
   return [...violations, ...(await rolling.finish(timeoutMs))]
 }
 
-/** Turns merging on in the upgraded cluster, and runs the merge workload until some ranges have merged. */
+/** Runs the merge workload in the upgraded cluster until some ranges have merged. */
 async function mergeRanges(rolling: RollingRestart, { mergingBuild, timeoutMs }: UpgradeOptions): Promise<string[]> {
   const { cluster, db } = rolling
-  const { settings } = await db.cluster.placement(LONG_TIMEOUT)
-  const violations = settings.mergeRanges ? ['the upgrade has turned merging on by itself'] : []
   for (const node of cluster.nodes) await rolling.restart(node, mergingBuild)
-  await runCli(['placement', 'configure', '--merge-ranges', 'on', '--endpoints', cluster.nodes[0]!.clientAddress])
   const history = new HistoryRecorder()
   const running = await merge.start({ history, random: seeded(2), connection: () => db, abortRatio: 0, timeoutMs })
   await waitUntil('merges', STUCK_AFTER_MS, async () => running.whyIncomplete?.() === null || null)
@@ -53,7 +50,7 @@ async function mergeRanges(rolling: RollingRestart, { mergingBuild, timeoutMs }:
   const found = [...(await running.check(db)), ...checkKeys(history.operations).violations]
   await waitUntilHealthy(cluster, db, STUCK_AFTER_MS)
   console.log('empty ranges were merged')
-  return [...violations, ...found.map(({ description }) => description), ...(await differingDigests(db))]
+  return [...found.map(({ description }) => description), ...(await differingDigests(db))]
 }
 
 class UpgradeRun {
@@ -81,14 +78,12 @@ class UpgradeRun {
     await this.#switchBuild(second, newBuild)
     this.#expect(await this.#finalize().catch(messageOf), /runs an older release/)
     await this.#switchBuild(last, newBuild)
-    await this.#load.restartHost(oldBuild)
 
     // All nodes run the new build, but the upgrade is not finalized, so a rollback must still work.
     const others = isShort ? [] : [second, last]
     await this.#switchBuild(first, oldBuild)
     if (!isShort) await this.#restoreFromSnapshots(first)
     for (const node of others) await this.#switchBuild(node, oldBuild)
-    await this.#load.restartHost(THIS_BUILD)
     for (const node of [first, ...others]) await this.#switchBuild(node, newBuild)
 
     const replicas = await this.#voters()

@@ -15,8 +15,6 @@ const POLL_MS = 1_500
 
 export interface Deposit {
   readonly balance: number
-  /** The version of Holdfast that the host runs. */
-  readonly version: string
 }
 
 /** A process that uses one of the apps through one build's SDK. */
@@ -25,15 +23,12 @@ export class Caller {
   readonly installation: Installation
   readonly db: Holdfast
   readonly app: App
-  /** Reads graphs and histories. The old build cannot read those of runs that a host of the new one has written. */
-  inspector: App
 
   private constructor(name: AppName, installation: Installation, db: Holdfast, app: App) {
     this.name = name
     this.installation = installation
     this.db = db
     this.app = app
-    this.inspector = app
   }
 
   /** Returns a caller of each app. */
@@ -65,10 +60,6 @@ export class Caller {
 
   run(name: string, id: string): Run {
     return this.app.getRun(this.installation.definitions[name]!, id)
-  }
-
-  inspect({ workflow, id }: Run): Pick<Run, 'graph' | 'history'> {
-    return this.inspector.getRun(workflow, id)
   }
 
   /** Lets the tasks that wait for this gate succeed. */

@@ -1,6 +1,6 @@
 import { messageOf } from '../../runner/command.js'
 import type { Caller } from './caller.js'
-import { OPEN_WORK, type OpenWork } from './open-work.js'
+import type { OpenWork } from './open-work.js'
 
 const MESSAGE_LENGTH_MAX = 600
 
@@ -32,33 +32,18 @@ export class Checks {
     await Promise.all(callers.map((caller) => this.run(describe(caller), () => check(caller))))
   }
 
-  /** Opens one piece of each kind of work in each caller's app. The name of the batch makes their ids unique. */
-  open(callers: readonly Caller[], batch: string): Promise<void> {
-    return this.#forWork(callers, [batch], 'open', () => true)
-  }
-
-  /** Finishes the work that the old release's code can finish. */
-  finish(callers: readonly Caller[], ...batches: string[]): Promise<void> {
-    return this.#forWork(callers, batches, 'finish', (work) => !work.needsNextRelease)
-  }
-
-  finishUnderNextRelease(callers: readonly Caller[], ...batches: string[]): Promise<void> {
-    return this.#forWork(callers, batches, 'finish', (work) => work.needsNextRelease === true)
-  }
-
-  async #forWork(
+  /** Opens or finishes one piece of each kind of work in each caller's app. The batch's name makes their ids unique. */
+  async work(
+    step: keyof OpenWork,
+    kinds: Record<string, OpenWork>,
     callers: readonly Caller[],
-    batches: readonly string[],
-    step: 'open' | 'finish',
-    isIncluded: (work: OpenWork) => boolean,
+    batch: string,
   ): Promise<void> {
-    const kinds = Object.entries(OPEN_WORK).filter(([, work]) => isIncluded(work))
-    const runBatch = (batch: string) =>
-      kinds.map(([kind, work]) =>
-        this.forEach(callers, `${step} ${kind} of batch ${batch}`, (caller) =>
-          work[step](caller, `${kind}-${batch}-${caller.name}`),
-        ),
-      )
-    await Promise.all(batches.flatMap(runBatch))
+    const checks = Object.entries(kinds).map(([kind, work]) =>
+      this.forEach(callers, `${step} ${kind} of batch ${batch}`, (caller) =>
+        work[step](caller, `${kind}-${batch}-${caller.name}`),
+      ),
+    )
+    await Promise.all(checks)
   }
 }

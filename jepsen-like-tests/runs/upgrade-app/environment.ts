@@ -34,7 +34,7 @@ export class Service {
 /** What one machine runs of the two apps: a runner of `shop`, and a self-managed host of `site`. */
 export interface Machine {
   readonly runner: Service
-  host: Service
+  readonly host: Service
   /** The runner's port for `shop`. */
   readonly url: string
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { WebSocket } from 'ws'
-import { connect } from '../../../src/browser/index.js'
+import type { Build } from '../../cluster/builds.js'
 import { becomes, type Deposit } from './caller.js'
 import { TIMEOUT_MS } from './environment.js'
 
@@ -14,15 +14,17 @@ export async function checkHttp(url: string): Promise<void> {
   assert.equal((JSON.parse(body) as Deposit).balance, 4)
 }
 
-export async function checkSocket(url: string): Promise<void> {
+export async function checkSocket(url: string, build: Build): Promise<void> {
+  const { connect } = await build.browser()
   const client = connect(url, { WebSocket, timeout: TIMEOUT_MS })
   try {
     const account = client.entity('account', randomUUID())
+    await account.deposit!(1)
     let watched: unknown
     account.watch('balance', (balance) => {
       watched = balance
     })
-    await account.deposit!(4)
+    await account.deposit!(3)
     await becomes(async () => watched, 4)
   } finally {
     client.close()

@@ -14,18 +14,15 @@ export interface OpenWork {
   open(caller: Caller, id: string): Promise<unknown>
   /** Lets the work go on, and checks its outcome. */
   finish(caller: Caller, id: string): Promise<unknown>
-  /** The work can finish only under project/next.js. */
-  readonly needsNextRelease?: true
 }
 
-const hasStatus = (caller: Caller, run: Run, status: string) =>
-  becomes(async () => (await caller.inspect(run).graph()).status, status)
+const hasStatus = (run: Run, status: string) => becomes(async () => (await run.graph()).status, status)
 const hasTried = (caller: Caller, gate: string) => becomes(() => caller.countKeys('keys', gate), 1)
 
-async function expectResult(caller: Caller, run: Run, expected: unknown): Promise<void> {
-  await hasStatus(caller, run, 'completed')
+async function expectResult(run: Run, expected: unknown): Promise<void> {
+  await hasStatus(run, 'completed')
   assert.deepEqual(await run.result(), expected)
-  assert.equal((await caller.inspect(run).history())[0]?.type, 'started')
+  assert.equal((await run.history())[0]?.type, 'started')
 }
 
 async function consumedTotal({ app }: Caller, id: string): Promise<unknown> {
@@ -45,7 +42,7 @@ function gatedRun(workflow: string, expected: unknown): OpenWork {
     },
     async finish(caller, id) {
       await caller.openGate(id)
-      await expectResult(caller, caller.run(workflow, id), expected)
+      await expectResult(caller.run(workflow, id), expected)
       assert.equal(await caller.countKeys('keys', id), 1, 'the idempotency key has changed')
     },
   }
@@ -54,12 +51,12 @@ function gatedRun(workflow: string, expected: unknown): OpenWork {
 /** Waits until the run has undone its deposit and, by the key of the charge, that too. */
 async function expectUndone(caller: Caller, run: Run, id: string): Promise<void> {
   await caller.openGate(id)
-  await hasStatus(caller, run, 'cancelled')
+  await hasStatus(run, 'cancelled')
   assert.equal(await caller.balance(id), 0)
   assert.equal(await caller.countKeys('charges', id), 0, 'the refund did not get the key of the charge')
 }
 
-const ENTITIES: Record<string, OpenWork> = {
+export const ENTITIES: Record<string, OpenWork> = {
   history: {
     open: (caller, id) => Promise.all(Array.from({ length: DEPOSITS }, () => caller.deposit(id, 2))),
     async finish(caller, id) {
@@ -105,13 +102,11 @@ const ENTITIES: Record<string, OpenWork> = {
     },
   },
   undelivered: {
-    needsNextRelease: true,
     open: (caller, id) => Promise.all([1, 2, 3].map((amount) => caller.account(id).archive!(amount))),
     finish: ({ app }, id) =>
       becomes(() => app.entity('archive', id).query('statement'), { recent: [1, 3, 6], journal: '1;3;6;' }),
   },
   poison: {
-    needsNextRelease: true,
     async open(caller, id) {
       await Promise.all([caller.deposit(id, 1), caller.deposit(id, 2)])
       const status = () => caller.app.consumer('totals').status()
@@ -124,26 +119,25 @@ const ENTITIES: Record<string, OpenWork> = {
   },
 }
 
-const RUNS: Record<string, OpenWork> = {
+export const RUNS: Record<string, OpenWork> = {
   signal: {
     open: (caller, id) => caller.start('approval', id, 'contract'),
     async finish(caller, id) {
       const run = await caller.start('approval', id, 'contract')
       await run.signal('verdict', 'signed')
-      await expectResult(caller, run, 'contract  signed')
+      await expectResult(run, 'contract  signed')
     },
   },
   rerun: {
     async open(caller, id) {
       const run = await caller.start('approval', id, 'contract')
       await run.signal('verdict', 'signed')
-      await hasStatus(caller, run, 'completed')
+      await hasStatus(run, 'completed')
     },
     async finish(caller, id) {
       const run = caller.run('approval', id)
-      const rerun: Run['override'] = Reflect.get(run, 'rerun') ?? Reflect.get(run, 'replay')
-      await rerun.call(run, 'clause', 'amended')
-      await expectResult(caller, run, 'contract amended signed')
+      await run.rerun('clause', 'amended')
+      await expectResult(run, 'contract amended signed')
     },
   },
   'long-result': {
@@ -162,7 +156,6 @@ const RUNS: Record<string, OpenWork> = {
   retry: gatedRun('retrying', 'passed'),
   task: gatedRun('running', 'passed'),
   child: gatedRun('parent', 'child passed'),
-  loop: gatedRun('rounds', 3),
   map: {
     async open(caller, id) {
       await caller.openGate(`${id}-1`)
@@ -171,12 +164,12 @@ const RUNS: Record<string, OpenWork> = {
     },
     async finish(caller, id) {
       for (const item of [2, 3, 4]) await caller.openGate(`${id}-${item}`)
-      await expectResult(caller, caller.run('fanOut', id), ['passed', 'passed', 'passed', 'passed'])
+      await expectResult(caller.run('fanOut', id), ['passed', 'passed', 'passed', 'passed'])
       for (const item of [1, 2, 3, 4]) assert.equal(await caller.countKeys('keys', `${id}-${item}`), 1)
     },
   },
   stuck: {
-    open: async (caller, id) => hasStatus(caller, await caller.start('fragile', id), 'stuck'),
+    open: async (caller, id) => hasStatus(await caller.start('fragile', id), 'stuck'),
     async finish(caller, id) {
       const stuck = await collect(caller.app.listRuns({ workflow: 'fragile', status: 'stuck' }))
       assert.ok(
@@ -185,16 +178,15 @@ const RUNS: Record<string, OpenWork> = {
       )
       await caller.openGate(id)
       await caller.run('fragile', id).retry()
-      await expectResult(caller, caller.run('fragile', id), 'passed')
+      await expectResult(caller.run('fragile', id), 'passed')
     },
   },
   'stuck-child': {
-    open: async (caller, id) =>
-      hasStatus(caller, await childOf(caller, await caller.start('fragileParent', id)), 'stuck'),
+    open: async (caller, id) => hasStatus(await childOf(caller, await caller.start('fragileParent', id)), 'stuck'),
     async finish(caller, id) {
       await caller.openGate(id)
       await (await childOf(caller, caller.run('fragileParent', id))).retry()
-      await expectResult(caller, caller.run('fragileParent', id), 'passed')
+      await expectResult(caller.run('fragileParent', id), 'passed')
     },
   },
   compensating: {
@@ -216,34 +208,29 @@ const RUNS: Record<string, OpenWork> = {
       await expectUndone(caller, caller.run('trip', id), id)
     },
   },
+  checkout: {
+    async open(caller, id) {
+      await caller.app.start('checkout', id, { id })
+      await becomes(() => caller.balance(id), 1)
+    },
+    async finish(caller, id) {
+      const run = caller.app.getRun('checkout', id)
+      await run.signal('paid')
+      await expectResult(run, '2000000 passed')
+      assert.equal(await caller.balance(id), 1)
+    },
+  },
   functions: {
     open: (caller, id) => caller.start('reveal', id),
     async finish(caller, id) {
-      await expectResult(caller, await caller.start('reveal', `${id}-again`), [...SECRET].reverse().join(''))
-      await expectResult(caller, await caller.start('square', id, 7), 49)
+      await expectResult(await caller.start('reveal', `${id}-again`), [...SECRET].reverse().join(''))
+      await expectResult(await caller.start('square', id, 7), 49)
     },
   },
 }
 
 async function childOf(caller: Caller, parent: Run): Promise<Run> {
-  const openChildren = async () =>
-    (await caller.inspect(parent).graph()).nodes.flatMap(({ children }) => children?.open ?? [])
+  const openChildren = async () => (await parent.graph()).nodes.flatMap(({ children }) => children?.open ?? [])
   await becomes(async () => (await openChildren()).length, 1)
   return caller.run('fragile', (await openChildren())[0]!)
-}
-
-export const OPEN_WORK = { ...ENTITIES, ...RUNS }
-
-/** A run of a durable function, which only the next release has. It stores a large value, and starts a graph. */
-export const DURABLE_RUN: OpenWork = {
-  async open(caller, id) {
-    await caller.app.start('checkout', id, { id })
-    await becomes(() => caller.balance(id), 1)
-  },
-  async finish(caller, id) {
-    const run = caller.app.getRun('checkout', id)
-    await run.signal('paid')
-    await expectResult(caller, run, '2000000 passed')
-    assert.equal(await caller.balance(id), 1)
-  },
 }

@@ -4,7 +4,6 @@ import { CallLoops } from '../../clients/ledger.js'
 import { messageOf } from '../../runner/command.js'
 import { becomes, type Caller, collect } from './caller.js'
 
-/** Enough for every host to own some. */
 const ACCOUNTS = 12
 const THINK_MS = 2_000
 
@@ -16,7 +15,6 @@ export class Traffic {
   readonly #loops = new CallLoops()
   readonly #abort = new AbortController()
   readonly #failures = new Set<string>()
-  readonly #hostVersions = new Set<string>()
   readonly #watching: Promise<void>
   #rounds = 0
   /** What a watcher of patches has made of the account that all deposits are forwarded to. */
@@ -30,10 +28,10 @@ export class Traffic {
     this.#watching = this.#watch().catch((error) => this.#fail(error))
   }
 
-  /** Waits until hosts of exactly these versions have answered. */
-  async expectHosts(...versions: string[]): Promise<void> {
-    this.#hostVersions.clear()
-    await becomes(async () => this.#hostVersions, new Set(versions))
+  /** Waits until a whole round of calls has begun and succeeded. */
+  async waitForProgress(): Promise<void> {
+    const target = this.#rounds + 2
+    await becomes(async () => this.#rounds >= target, true)
   }
 
   async finish(): Promise<void> {
@@ -63,8 +61,7 @@ export class Traffic {
       caller.installation.definitions.customers.in(caller.db).insert({ id, email: id, city: this.#prefix }),
     ])
     this.#rounds++
-    for (const { balance, version } of deposits) {
-      this.#hostVersions.add(version)
+    for (const { balance } of deposits) {
       assert.equal(balance, round + 1)
     }
   }

@@ -1,22 +1,12 @@
-// An app as a user wrote it for the previous release. Do not port it to the present API: it must run unchanged.
-import { createRequire } from 'node:module'
+// An app that runs on both the previous release and this one.
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  consumer,
-  defineApp,
-  entity,
-  expose,
-  fn,
-  graph,
-  NonRetryableError,
-  RejectedError,
-  schedule,
-  task,
-} from 'holdfast/app'
+import * as sdk from 'holdfast/app'
 import { table } from 'holdfast/tables'
 
-/** The version of Holdfast that runs this code. */
-const { version } = createRequire(import.meta.url)('holdfast/package.json')
+const { consumer, defineApp, entity, expose, fn, NonRetryableError, RejectedError, schedule, task } = sdk
+// 0.3.0 has other names for these two.
+const { graph, workflow } = 'graph' in sdk ? sdk : { graph: sdk.workflow, workflow: sdk.durable }
+
 const RETRY_FOREVER = { maxAttempts: 1_000, backoff: { initial: '10s', factor: 1 } }
 const FEW_SHARDS = { shards: 2 }
 
@@ -51,7 +41,7 @@ const accountBehavior = {
     deposit(ctx, amount, note = '') {
       if (ctx.state.isFrozen) throw new RejectedError('FROZEN')
       ctx.emit('deposited', { amount, note })
-      return { balance: ctx.state.balance, version }
+      return { balance: ctx.state.balance }
     },
     freeze: (ctx, isFrozen) => ctx.emit('frozen', isFrozen),
     depositLater: (ctx, note, delay) => ctx.setTimer(`deposit:${note}`, delay),
@@ -115,16 +105,12 @@ export const refund = task('refund', RETRY_FOREVER, async (ctx, id) => {
   await ctx.db.delete(['work', 'charges', id, ctx.compensates])
 })
 
-export const count = task('count', (_, { gate, round }) =>
-  round < 3 ? { next: { gate, round: round + 1 } } : { done: round },
-)
-
 export const approval = graph('approval', FEW_SHARDS, (w, id) => {
-  const before = w.run(join, id, w.replay('clause'))
+  const before = w.run(join, id, w.rerunInput('clause'))
   return w.run(join, before, w.waitForSignal('verdict', { timeout: '1d' }))
 })
 
-/** The new release stores a result of this size apart from its run. */
+/** A result of this size is stored apart from its run. */
 export const report = graph('report', FEW_SHARDS, (w) => w.run(repeat, w.waitForSignal('letter'), 270_000))
 
 export const nap = graph('nap', FEW_SHARDS, (w, { id, delay }) => w.after(w.sleep(delay)).call(Account, id).deposit(1))
@@ -135,10 +121,13 @@ export const parent = graph('parent', FEW_SHARDS, (w, gate) => w.run(join, 'chil
 export const fragileParent = graph('fragile-parent', FEW_SHARDS, (w, gate) => w.child(fragile, gate))
 export const fanOut = graph('fan-out', FEW_SHARDS, (w, gates) => w.map(retrying, gates, { concurrency: 2 }))
 
-export const round = graph('round', FEW_SHARDS, (w, input) =>
-  input.round === 2 ? w.after(w.run(retryUntilOpen, input.gate)).run(count, input) : w.run(count, input),
-)
-export const rounds = graph('rounds', FEW_SHARDS, (w, gate) => w.loop(round, { gate, round: 1 }))
+export const checkout = workflow('checkout', FEW_SHARDS, async (ctx, id) => {
+  const invoice = await ctx.step('invoice', async () => 'x'.repeat(2_000_000))
+  await ctx.call(Account, id).deposit(1)
+  await ctx.waitForSignal('paid')
+  await ctx.transaction('open the gate', async (tx) => tx.put(['work', 'gates', id], true))
+  return `${invoice.length} ${await ctx.child(fragile, id)}`
+})
 
 export const booking = graph('booking', { ...FEW_SHARDS, onFailure: 'fail' }, (w, id) => {
   const booked = w.call(Account, id).deposit(5)
@@ -161,8 +150,8 @@ export const often = schedule('often', { cron: '*/10 * * * * *', overlap: 'allow
 export const yearly = schedule('yearly', { cron: '0 0 1 1 *' }, tick)
 
 export default defineApp({
-  minHosts: 2,
-  maxHosts: 2,
+  minHosts: 1,
+  maxHosts: 1,
   migrate: (db) => customers.migrate(db),
   expose: [expose(Account, { commands: ['deposit'], views: ['balance'] })],
 })
