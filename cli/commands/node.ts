@@ -81,11 +81,6 @@ It fails while a node runs an older release, and does nothing if the format has 
     withCluster(context, options, async (db) => {
       await db.cluster.finalizeUpgrade()
       await writeResult(context.terminal, options, { finalized: true }, 'the upgrade is finalized')
-      const { settings } = await db.cluster.placement()
-      if (settings.mergeRanges) return
-      context.terminal.note(
-        'empty ranges are not merged: once no client runs release 0.2.0, run `holdfast placement configure --merge-ranges on`\n',
-      )
     }),
   )
 }

@@ -118,10 +118,7 @@ function configureCommand(context: Context): Command {
       'localities whose nodes lead ranges, best first; or none (initially none)',
     )
     .addOption(
-      new Option(
-        '--merge-ranges <state>',
-        'merge neighbouring empty ranges (initially on, but off after an upgrade from 0.2.0: upgrade all clients first)',
-      ).choices(['on', 'off']),
+      new Option('--merge-ranges <state>', 'merge neighbouring empty ranges (initially on)').choices(['on', 'off']),
     )
     .action(async (options: ClusterOptions & ConfigureFlags) => {
       const { replicas, deadAfter, snapshotRate, mergeRanges, leaderPreference } = options

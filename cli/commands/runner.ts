@@ -73,11 +73,6 @@ SIGTERM the runner hands its apps over to other runners. If it is killed, its ho
       'the key from "holdfast env create-key"',
       (file) => new SecretsKey(readFileSync(file, 'utf8'), file),
     )
-    .option(
-      '--modules <folder>',
-      'the node_modules folder for releases that 0.2 deployed with --external',
-      existingFolder,
-    )
     .option('--metrics <host:port>', 'serve Prometheus metrics at /metrics', (text) => splitAddress(address(text)))
     .addOption(
       new Option('--shutdown-grace-period <duration>', 'how long running tasks may take to finish after SIGTERM')

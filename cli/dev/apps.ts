@@ -59,7 +59,6 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
     nodeEnv: 'development',
     checksReplay: true,
     maxGraceMs: GRACE_MS,
-    modules: 'node_modules',
     secretsKey: new SecretsKey(readFileSync(secretsKeyFile, 'utf8'), secretsKeyFile),
     logger: {
       log(level, message) {

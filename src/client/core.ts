@@ -19,7 +19,6 @@ import type { WriteResults } from '../common/protocol/writes.js'
 import type { CallBody, CallResult, ChangesBody, Completion, CoreCallOptions } from './calls/call.js'
 import { validateGet, validatePage, validateWrite } from './calls/checks.js'
 import { GetCollector } from './calls/get-collector.js'
-import { rethrowWithUpgradeAdvice } from './calls/older-nodes.js'
 import { stampOf } from './calls/read-stamp.js'
 import { pageSpan } from './calls/requests.js'
 import { type PolledPage, pollCompletePage } from './changes/complete-page.js'
@@ -274,9 +273,7 @@ export class ClientCore {
     if (rejection !== null) return Promise.reject(rejection)
     const written = this.#call({ kind: 'write', origin: null, ...write }, call, writeResult, 'written')
     this.#openingWatches.onWrite(write.writes, written)
-    const isLarge = write.writes.length + write.conditions.length > this.limits.batchOperationsMax
-    const isNew = isLarge || write.writes[0]?.kind === 'expire'
-    return isNew ? written.catch(rethrowWithUpgradeAdvice) : written
+    return written
   }
 
   /** Sends a request in the background, and ignores its outcome. */

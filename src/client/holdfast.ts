@@ -122,15 +122,6 @@ class ClusterClient implements ClusterApi {
       { leaderPreference, replicas, deadAfterMs, paused, snapshotBytesPerSecond, mergeRanges },
       options,
     )
-    if (entries?.length) await this.#checkPreferenceIsStored(options)
-  }
-
-  /** A node of release 0.2.0 ignores settings that it does not know. */
-  async #checkPreferenceIsStored(call: CallOptions): Promise<void> {
-    const { report } = await this.#core.placement({ dryRun: false, explain: null }, call)
-    if (report.settings.leaderPreference.length > 0) return
-    const problem = `node ${report.allocator} has not stored the leader preference, because it runs an older release`
-    throw new HoldfastError('FAILED_PRECONDITION', `${problem}: upgrade all nodes, then try again`)
   }
 
   drain(node: number, options: CallOptions = {}): Promise<void> {

@@ -260,9 +260,7 @@ export interface ClusterSettings {
    */
   readonly leaderPreference?: readonly string[] | undefined
   /**
-   * Whether neighbouring ranges are merged once both have been empty for ten minutes. Initially true, except in a
-   * cluster that release 0.2.0 has created. There, turn it on after finalizing the upgrade and upgrading all clients:
-   * the watches of a 0.2.0 client fail with `DATA_LOSS` at a former boundary.
+   * Whether neighbouring ranges are merged once both have been empty for ten minutes. Initially true.
    */
   readonly mergeRanges?: boolean | undefined
 }
@@ -506,7 +504,6 @@ export interface Holdfast {
    *
    * @returns Whether the key existed, and the version of the write.
    * @throws ConditionFailedError if a condition does not hold.
-   * @throws HoldfastError `FAILED_PRECONDITION` until an upgrade from 0.2.0 is finalized.
    * @example
    * ```ts
    * const { updated } = await db.expire(['login', 'f3a9'], '30m')

@@ -1,7 +1,5 @@
 // The format of runs has changed since the baseline. Its runs must be refused, and left as they are.
 import assert from 'node:assert/strict'
-import { keys, type RowKey } from '../../../src/app/model/entity/rows.js'
-import { readRegistry } from '../../../src/app/runtime/routing/registry.js'
 import type { Holdfast } from '../../../src/client/index.js'
 import { APPS, type Caller } from './caller.js'
 
@@ -16,12 +14,15 @@ export async function readRunLogs(db: Holdfast): Promise<Map<string, number>> {
   return versions
 }
 
-async function* workflowShards(db: Holdfast): AsyncGenerator<RowKey> {
+/** Returns the key prefixes of the shards of all workflows. */
+async function* workflowShards(db: Holdfast) {
   for (const app of APPS) {
-    const { entityTypes } = await readRegistry(db, app)
-    const workflows = [...entityTypes].filter(([, { category }]) => category === 'workflow')
-    for (const [type, { shards }] of workflows)
-      for (let shard = 0; shard < shards; shard++) yield keys.shardRecord([app, type, shard])
+    const types = db.scan<{ category: string; shards: number }>({ prefix: [['$app', app], 'hostedTypes'] })
+    for await (const { key, value } of types) {
+      if (value.category !== 'workflow') continue
+      const [, , type] = key as [string[], string, string]
+      for (let shard = 0; shard < value.shards; shard++) yield [['$app', app, type, shard]]
+    }
   }
 }
 

@@ -136,7 +136,7 @@ export const RUNS: Record<string, OpenWork> = {
     },
     async finish(caller, id) {
       const run = caller.run('approval', id)
-      await run.rerun('clause', 'amended')
+      await run.override('clause', 'amended')
       await expectResult(run, 'contract amended signed')
     },
   },

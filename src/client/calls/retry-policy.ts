@@ -2,7 +2,6 @@ import { isHeldByOldLock } from '../../common/protocol/changes.js'
 import type { ReplyError } from '../../common/protocol/requests.js'
 import { isDefinite, isRetried } from '../errors.js'
 import type { Attempt } from './call.js'
-import { isRefusalByOlderNode } from './older-nodes.js'
 
 /** How to proceed after an error reply. */
 export type RetryDecision =
@@ -39,9 +38,7 @@ export function decideRetry(attempt: Attempt, rejection: ReplyError, hasLeaderHi
   // Each attempt at a leadership transfer blocks the range's writes for a while, so leave retrying to the caller.
   if (code === 'OUTCOME_UNKNOWN' && call.body.kind === 'transfer') return { kind: 'fail' }
   if (call.body.kind === 'changes' && call.body.isShared && isHeldByOldLock(rejection)) return { kind: 'fail' }
-  // The outcome may yet become certain: the open attempt may be refused too, or an upgraded node may know its result.
-  const mayLearnOutcome = call.mutation && call.unanswered > 0 && isRefusalByOlderNode(rejection)
-  if (!isRetried(code) && !mayLearnOutcome) return { kind: 'fail' }
+  if (!isRetried(code)) return { kind: 'fail' }
   if (attempt !== call.current) return { kind: 'wait' }
   if (code === 'OUT_OF_ORDER') return { kind: 'reorder' }
   if (code === 'RANGE_MOVED' || (code === 'NOT_LEADER' && hasLeaderHint())) return { kind: 'redirect' }
@@ -59,7 +56,6 @@ function afterConflict(attempt: Attempt): RetryDecision {
 }
 
 /** Whether another node may succeed, so that this one is avoided in the next attempt. */
-export function shouldAvoidNode(rejection: ReplyError): boolean {
-  const { code } = rejection
-  return code === 'NOT_LEADER' || code === 'RANGE_MOVED' || code === 'UNAVAILABLE' || isRefusalByOlderNode(rejection)
+export function shouldAvoidNode({ code }: ReplyError): boolean {
+  return code === 'NOT_LEADER' || code === 'RANGE_MOVED' || code === 'UNAVAILABLE'
 }

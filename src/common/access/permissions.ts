@@ -46,15 +46,6 @@ export class Permissions {
     for (const verb of KEY_VERBS) this.#spans[verb] = [...mergeSpans(this.#spans[verb])]
   }
 
-  static isValid(text: string): boolean {
-    try {
-      new Permissions([text])
-      return true
-    } catch {
-      return false
-    }
-  }
-
   /** Whether the verb is granted with any scope. */
   has(verb: Verb): boolean {
     return this.#verbs.has(verb) || this.#verbs.has('admin')

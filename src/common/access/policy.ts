@@ -42,18 +42,17 @@ export function expectAccessName(what: string, name: unknown): void {
 }
 
 /**
- * Validates a policy. The permissions of the `stored` roles that it keeps are not checked again, so that one which an
- * earlier release has accepted does not block all changes.
+ * Validates a policy.
  *
  * @throws HoldfastError `INVALID_ARGUMENT`, describing the first problem.
  */
-export function checkPolicy({ users, roles }: Policy, stored: readonly Role[] = []): void {
+export function checkPolicy({ users, roles }: Policy): void {
   expectOptions({ users, roles }, { users: 'an array', roles: 'an array' })
   for (const role of roles) {
     expectOptions(role, { name: 'a string', permissions: 'an array of strings' })
     expectAccessName('the name of a role', role.name)
     // The constructor throws if a permission is malformed.
-    if (!stored.includes(role)) new Permissions(role.permissions)
+    new Permissions(role.permissions)
   }
   const known = new Set(roles.map(({ name }) => name))
   for (const user of users) {
@@ -74,10 +73,9 @@ export function checkPolicy({ users, roles }: Policy, stored: readonly Role[] = 
   }
 }
 
-/** A stored permission that is no longer valid, such as one with a number that 0.2.0 rounded, grants nothing. */
 export function permissionsOf({ roles }: Policy, user: User): Permissions {
   const texts = new Set(roles.flatMap(({ name, permissions }) => (user.roles.includes(name) ? permissions : [])))
-  return new Permissions([...texts].filter((text) => Permissions.isValid(text)))
+  return new Permissions([...texts])
 }
 
 /**

@@ -23,9 +23,6 @@ export const MERGE_RANGE_VERSION = 2
 /** The first range version in which the outcome of a prepare can bound the version of its commit. */
 export const PREPARE_BOUND_RANGE_VERSION = 2
 
-/** The first range version at which the allocator of every node obeys a leader preference. */
-export const LEADER_PREFERENCE_RANGE_VERSION = 2
-
 /**
  * Checks that this binary supports a range's version. Otherwise it would apply entries differently from the other
  * replicas.

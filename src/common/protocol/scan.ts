@@ -22,7 +22,7 @@ export interface ScanBody {
   readonly at: Version | null
   /** Return rows without values. */
   readonly keysOnly: boolean
-  /** Return only the number of rows. The page may then be longer than `limit`. Nodes of 0.2.0 return the rows. */
+  /** Return only the number of rows. The page may then be longer than `limit`. */
   readonly countOnly?: boolean | undefined
   /**
    * With `at`, leaves out the rows that had expired by this time, in milliseconds since the epoch. The present time would

@@ -17,8 +17,8 @@ const REPLY = proto.ReplyTags
 const REPLY_BYTES_MAX = limits.messageBytesMax - 64 * 1024
 
 /**
- * For each code that was added after 0.2.0, the one that earlier clients see instead. They take an unknown code for a
- * malformed frame, and drop the stream with all its calls.
+ * For each code outside the protocol's base set, the one that clients see if they do not know it. They take an
+ * unknown code for a malformed frame, and drop the stream with all its calls.
  */
 const FALLBACK_CODES: Partial<Record<ErrorCode, ErrorCode>> = {
   NOT_FOUND: 'INVALID_ARGUMENT',

@@ -130,7 +130,7 @@ export class UserStore {
     for (;;) {
       const stored = await this.#read(remaining())
       const { users, roles } = await edit(stored.policy)
-      checkPolicy({ users, roles }, stored.policy.roles)
+      checkPolicy({ users, roles })
       const differs = JSON.stringify({ users, roles }) !== JSON.stringify(stored.policy)
       if (differs && !(await this.#replace(stored, { users, roles }, remaining()))) continue
       // Wait even if nothing differs, because another call may have just made the same change.

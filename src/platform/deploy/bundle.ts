@@ -48,7 +48,6 @@ export async function bundleApp(file: string, options: BundleOptions = {}): Prom
     native: index.native,
     sha256: createHash('sha256').update(code).digest('hex'),
     bytes: index.files.reduce((sum, { bytes }) => sum + bytes, 0),
-    fileCount: index.files.length,
     libraryVersion: packageVersion(),
     warnings: [...compiled.warnings, ...selection.warnings],
   }

@@ -2,6 +2,7 @@ import type { EntityTypeRow } from '../../app/model/entity/rows.js'
 import { LIMITER } from '../../app/model/limit/protocol.js'
 import { SCHEDULER } from '../../app/model/schedule/scheduler.js'
 import { adviceOnNewMembers, missingMigration, newMembers } from '../../app/runtime/host/register.js'
+import { outdatedReleaseProblem } from './library-version.js'
 import type { Manifest, ManifestType } from './manifest.js'
 import type { AppSpec, RunnerRow } from './rows.js'
 import type { DeployOptions } from './types.js'
@@ -17,6 +18,8 @@ export interface Baseline {
 
 /** Lists the reasons why a release must not be activated. Each says what to do. */
 export function incompatibilities(manifest: Manifest, baseline: Baseline, options: DeployOptions): string[] {
+  const outdated = outdatedReleaseProblem(manifest.libraryVersion)
+  if (outdated !== null) return [outdated]
   if (manifest.types.length + manifest.tasks.length === 0)
     return ['it exports no function, workflow, task, entity or consumer; export them from the deployed file']
   const { registered, active } = baseline

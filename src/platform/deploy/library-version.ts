@@ -1,5 +1,18 @@
+/** A release runs on its runner's copy of the SDK, which has the API of this version and all later ones. */
+const OLDEST_SUPPORTED = '0.4'
+
 /** Compares two versions of Holdfast by major and minor. A patch release adds nothing that an app could depend on. */
 export function isNewerLibrary(version: string, other: string): boolean {
   const minor = (text: string) => text.split('.', 2).join('.')
   return minor(version).localeCompare(minor(other), 'en', { numeric: true }) > 0
+}
+
+/**
+ * Says why a release that was built for this version of Holdfast can no longer run, or returns null if it can. Only
+ * manifests of 0.3 have no version.
+ */
+export function outdatedReleaseProblem(version = '0.3'): string | null {
+  if (!isNewerLibrary(OLDEST_SUPPORTED, version)) return null
+  const problem = `it was built for Holdfast ${version}, and runners need ${OLDEST_SUPPORTED} or later`
+  return `${problem}; upgrade its project as the changelog describes, and deploy it again`
 }

@@ -10,6 +10,7 @@ import { concurrencyOf, tasksIn } from '../../app/model/workflow/task.js'
 import type { ScalingSettings } from '../../app/process/define-app.js'
 import { withLimiter } from '../../app/runtime/drivers/limits/hosted.js'
 import { entityTypeRow } from '../../app/runtime/host/register.js'
+import { COPY_VERSION } from '../../common/base/brand.js'
 
 /** An entity type, workflow or consumer of a release. */
 export interface ManifestType extends EntityTypeRow {
@@ -22,10 +23,12 @@ export interface ManifestType extends EntityTypeRow {
 
 /** What a release defines. Runners and deployers read this, because they never load user code themselves. */
 export interface Manifest {
+  /** The major and minor version of Holdfast that has loaded the release. Holdfast 0.3 did not record it. */
+  readonly libraryVersion?: string
   readonly types: readonly ManifestType[]
   readonly tasks: readonly { readonly id: string; readonly concurrency: number; readonly timeoutMs: number }[]
-  /** Each version of each workflow, as `name@version`. Manifests of Holdfast 0.2.0 lack it. */
-  readonly workflows?: readonly string[]
+  /** Each version of each workflow, as `name@version`. */
+  readonly workflows: readonly string[]
   readonly settings: ScalingSettings
   /** Problems that do not prevent a deploy, such as a task that is defined but not exported. */
   readonly warnings: readonly string[]
@@ -44,6 +47,7 @@ export function manifestOf(
     .filter(({ source }) => !definitions.has(source.type))
     .map(({ type, source }) => `the consumer ${type} reads ${source.type}, which is not exported`)
   return {
+    libraryVersion: COPY_VERSION,
     types: [...definitions.values(), ...(schedulesIn(modules).length > 0 ? [scheduler] : [])].map(describeType),
     tasks: [...tasksIn(modules).values()].map((task) => ({
       id: task.id,

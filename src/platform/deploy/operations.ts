@@ -137,8 +137,8 @@ export async function setStopped(context: DeployContext, isStopped: boolean): Pr
 /** Takes the next release number, which also supersedes any deploy in progress. */
 async function reserve(context: DeployContext, bundle: Bundle): Promise<number> {
   const { app } = context
-  const { sha256, bytes, fileCount, libraryVersion, author, native = [] } = bundle
-  const row: ReleaseRow = { sha256, bytes, libraryVersion, author, ...(fileCount !== undefined && { fileCount }) }
+  const { sha256, bytes, libraryVersion, author, native = [] } = bundle
+  const row: ReleaseRow = { sha256, bytes, libraryVersion, author }
   expectName('the app', app)
   await Promise.all([rejectIfRestored(context, app), expectRunner(context)])
   const runners = await readAppRunners(context)

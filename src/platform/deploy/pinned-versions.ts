@@ -31,8 +31,8 @@ export async function strandedRunsProblem(
   { drop = [] }: ActivateOptions,
 ): Promise<string | null> {
   if (drop === 'any') return null
-  const isGone = (id: string) => !next.workflows?.includes(id) && !drop.includes(id) && !drop.includes(nameOf(id))
-  const gone = next.workflows === undefined ? [] : (active?.workflows ?? []).filter(isGone)
+  const isGone = (id: string) => !next.workflows.includes(id) && !drop.includes(id) && !drop.includes(nameOf(id))
+  const gone = (active?.workflows ?? []).filter(isGone)
   if (gone.length === 0) return null
   const describe = (ids: readonly string[], who: string) =>
     `it does not export ${ids.join(', ')}, which ${who} may still start as a child or below one; export both versions, or pass --drop ${ids.join()} and let such runs continue with \`holdfast workflow retry\``
@@ -52,7 +52,7 @@ export async function strandedRunsProblem(
 
 function mayStart(run: RunState, childId: string, { workflow, next }: { workflow: string; next: Manifest }): boolean {
   // A workflow function that stays on an earlier release can ask for any of that release's workflows.
-  const keepsOldCode = run.function !== undefined && !next.workflows?.includes(`${workflow}@${run.version}`)
+  const keepsOldCode = run.function !== undefined && !next.workflows.includes(`${workflow}@${run.version}`)
   if (keepsOldCode && nameOf(childId) !== workflow) return true
   const future = nodesOf(run)
     .filter(mayStartChildren)

@@ -64,8 +64,6 @@ export interface ReleaseRow {
   readonly sha256: string
   /** The size of its files. */
   readonly bytes: number
-  /** Absent in a release of Holdfast 0.2, whose code is a single ES module. */
-  readonly fileCount?: number
   /** The version of Holdfast that made the bundle. */
   readonly libraryVersion: string
   readonly author: string
@@ -192,9 +190,9 @@ export interface RunnerRow {
   readonly memoryMb: number
   /** The key to which secrets are encrypted, or null if the runner has none. */
   readonly publicKey: string | null
-  /** Its major and minor version of Holdfast. Runners of 0.2 do not report it. */
-  readonly libraryVersion?: string
-  /** What native addons must be built for. Runners of Holdfast 0.2 do not report it. */
+  /** Its major and minor version of Holdfast. */
+  readonly libraryVersion: string
+  /** What native addons must be built for. */
   readonly platform?: Platform | undefined
 }
 
@@ -225,7 +223,7 @@ export interface RunnerHeartbeat {
 
 export const MIN_HEALTHY_MS = 5_000
 
-/** The spec of a new app. Like `EMPTY_PLAN`, it also supplies the fields that rows of Holdfast 0.2.0 lack. */
+/** The spec of a new app. */
 export const EMPTY_SPEC: AppSpec = {
   generation: 0,
   release: null,

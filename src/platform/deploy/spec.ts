@@ -50,8 +50,8 @@ async function readVersionedRows({ db, app }: AppStore) {
   expectName('the app', app)
   const planEntry = await db.getEntry<Plan>(deployKeys.plan(app))
   const specEntry = await db.getEntry<AppSpec>(deployKeys.spec(app))
-  const plan = { ...EMPTY_PLAN, ...planEntry?.value }
-  const spec = applyRollback({ ...EMPTY_SPEC, ...specEntry?.value }, plan)
+  const plan = planEntry?.value ?? EMPTY_PLAN
+  const spec = applyRollback(specEntry?.value ?? EMPTY_SPEC, plan)
   return { spec, plan, specVersion: specEntry?.version ?? 0, planVersion: planEntry?.version ?? 0 }
 }
 

@@ -8,7 +8,7 @@ import { COPY_VERSION } from '../../common/base/brand.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
-import { isNewerLibrary } from './library-version.js'
+import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
 import { readAppRows } from './spec.js'
 import type { AppStatus } from './types.js'
@@ -127,6 +127,8 @@ async function plannedState(
 }
 
 function adviceOnCrash(app: string, plan: Plan, release: ReleaseRow | undefined): string {
+  // The runner's error has the advice, and neither the logs nor a rollback would help.
+  if (release !== undefined && outdatedReleaseProblem(release.libraryVersion) !== null) return 'its data is kept'
   const orRollBack = plan.failure?.obstacle ? '' : ` or run \`holdfast rollback ${app}\``
   const advice = `see \`holdfast logs ${app}\`, then deploy a fix${orRollBack}`
   if (release === undefined || !isNewerLibrary(COPY_VERSION, release.libraryVersion)) return advice

@@ -7,9 +7,7 @@ import type { RunnerInfo } from './status.js'
 
 /** Throws `FAILED_PRECONDITION` if a runner is older than this process, and so could not start the hosts of its release. */
 export function expectUpgradedRunners(app: string, runners: readonly RunnerInfo[]): void {
-  const older = runners.filter(
-    (runner) => !runner.isDraining && isNewerLibrary(COPY_VERSION, runner.libraryVersion ?? '0.2'),
-  )
+  const older = runners.filter((runner) => !runner.isDraining && isNewerLibrary(COPY_VERSION, runner.libraryVersion))
   if (older.length === 0) return
   const names = older.map(({ name }) => name).join(', ')
   const problem = `nothing was deployed, because some runners of ${app} are older than Holdfast ${COPY_VERSION}: ${names}`

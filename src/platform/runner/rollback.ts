@@ -1,4 +1,5 @@
 import { readShardRecords } from '../../app/runtime/storage/inspect/lists.js'
+import { outdatedReleaseProblem } from '../deploy/library-version.js'
 import type { Manifest } from '../deploy/manifest.js'
 import type { Manifests } from '../deploy/releases.js'
 import type { AppSpec, Plan, RolloutFailure } from '../deploy/rows.js'
@@ -35,6 +36,8 @@ async function findObstacle({ db, app }: AppStore, failed: FailedRollout, fallba
   const { spec, plan, failure, manifests } = failed
   const manifest = manifests.get(fallback)
   if (manifest === undefined) return `release ${fallback} has been deleted`
+  if (outdatedReleaseProblem(manifest.libraryVersion) !== null)
+    return `release ${fallback} was built for a version of Holdfast that is no longer supported`
   const hasLostHost = plan.lostAt !== null && failure.at - plan.lostAt < LOST_HOST_MS
   const running = plan.hosts.filter(({ tasks }) => tasks === null).map(({ release }) => manifests.get(release))
   const activated = new Map(spec.schemaVersions)

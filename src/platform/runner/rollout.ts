@@ -87,8 +87,7 @@ function bakeAfterCanary({ healthyRelease: previous, bake }: Plan, release: numb
 
 function observeBake(observation: Observation, release: number): Plan {
   const { plan, runners, nowMs } = observation
-  // Plans of Holdfast 0.2.0 do not name the healthy release.
-  if (plan.bake === null) return { ...plan, healthyRelease: release }
+  if (plan.bake === null) return plan
   const uptimeMs = plan.bake.uptimeMs + uptimeOfStoppedHosts(observation, release)
   const runningMs = Math.max(0, ...readyHosts(plan).map((host) => reportOn(host, runners)?.load?.uptimeMs ?? 0))
   if (uptimeMs + runningMs >= BAKE.uptimeMs || nowMs >= plan.bake.untilMs) return { ...plan, bake: null }
@@ -137,7 +136,7 @@ function readyHosts({ hosts, generation }: Plan): PlannedHost[] {
   return hosts.filter((host) => host.phase === 'ready' && host.generation === generation && host.tasks === null)
 }
 
-/** The host measures its own uptime, so a blocked one makes no progress. Hosts of Holdfast 0.2.0 do not report it. */
+/** The host measures its own uptime, so a blocked one makes no progress. */
 function hasBeenUp(load: HostLoad | null | undefined, ms: number): boolean {
-  return ms === 0 || (Boolean(load) && (load?.uptimeMs ?? ms) >= ms)
+  return (load?.uptimeMs ?? 0) >= ms
 }

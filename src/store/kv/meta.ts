@@ -20,7 +20,7 @@ export const SETTINGS_SPAN: Span = { start: SETTINGS_KEY, end: metaKey('t') }
 
 export interface ClusterSettings
   extends Omit<PlacementSettings, 'leaderPreference' | 'snapshotBytesPerSecond' | 'mergeRanges'> {
-  /** Absent, and so false, in a cluster that release 0.2.0 has created. */
+  /** Absent means false. */
   readonly mergeRanges?: boolean | undefined
   /** Absent until an operator overrides the default. */
   readonly snapshotBytesPerSecond?: number | undefined

@@ -31,7 +31,7 @@ export interface WriteCommand {
   readonly transaction?: TransactionPart | undefined
   /**
    * Milliseconds since the Unix epoch. TTLs count from it, and records are overdue by it. It is left out if neither
-   * matters. It is the time of the version, except that a leader of release 0.2.0 may give an earlier one.
+   * matters. It is the time of the version.
    */
   readonly logTimeMs?: number | undefined
 }

@@ -5,7 +5,7 @@ import { keys } from '../../../src/app/model/entity/rows.js'
 import { encodeKey } from '../../../src/client/data/keys.js'
 import { storedSpan } from '../../../src/client/scans/spans.js'
 import { Permissions } from '../../../src/common/access/permissions.js'
-import { checkPolicy, permissionsOf, withoutRole } from '../../../src/common/access/policy.js'
+import { checkPolicy, withoutRole } from '../../../src/common/access/policy.js'
 import { POLICY_KEY } from '../../../src/common/base/keyspace.js'
 import { parsePermissions } from '../../../src/common/grpc/declared-permissions.js'
 
@@ -64,14 +64,6 @@ describe('a key permission', () => {
       expect(() => new Permissions([`read:${text}`])).toThrow('a permission')
     },
   )
-
-  it('that was stored with a rounded number grants nothing, and blocks no other change', () => {
-    const roles = [{ name: 'old', permissions: ['read:[0.10000000000000000001]', 'read:a'] }]
-    const user = { name: 'ann', roles: ['old'], hash: null, stamp: '' }
-    checkPolicy({ users: [user], roles }, roles)
-    const permissions = permissionsOf({ users: [user], roles }, user)
-    expect([[0.1], 'a'].map((key) => permissions.allowsKey('read', encodeKey(key)))).toEqual([false, true])
-  })
 
   it('covers neither a span without an end, nor the gap between two permissions', () => {
     const permissions = new Permissions(['read:a*', 'read:b*', 'read:d*'])

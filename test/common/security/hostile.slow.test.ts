@@ -59,6 +59,18 @@ const callRequest = (call: object) => ({
 it.each<[string, () => Buffer]>([
   ['a cyclic request id', () => requestFrame(QUERY, cycle, linking.frames)],
   ['a request id that is not a number', () => requestFrame(QUERY, [[1]])],
+  ['a million items', () => frameFor(host.host, ['ping', Array(1_000_000).fill([])])],
+  ['trailing bytes', () => Buffer.concat([requestFrame(QUERY), Buffer.of(0)])],
+])('a host disconnects on a frame with %s, logs one line, and keeps serving', async (_, frame) => {
+  const before = fixture.hostLines.all.length
+  expect(await retryUnavailable(() => sendToHost(eve, address, frame()))).toBe(DISCONNECTED)
+  expect(fixture.hostLines.all.slice(before).filter((line) => /access denied$|invalid frame/.test(line))).toEqual([
+    'warn: access denied',
+  ])
+  expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(QUERY)))).toBe('OK')
+})
+
+it.each<[string, () => Buffer]>([
   ['arguments with references', () => requestFrame(callRequest({ args: linking.values.pack([tree]) }))],
   ['arguments that are not an array', () => requestFrame({ ...QUERY, args: encode('ab') })],
   ['more arguments than fit into a row', () => requestFrame({ ...QUERY, args: encode([new Uint8Array(1_000_000)]) })],
@@ -75,15 +87,8 @@ it.each<[string, () => Buffer]>([
     'an id that is too long for the messages of its entity',
     () => requestFrame({ ...callRequest({}), id: 'x'.repeat(1_024) }),
   ],
-  ['a million items', () => frameFor(host.host, ['ping', Array(1_000_000).fill([])])],
-  ['trailing bytes', () => Buffer.concat([requestFrame(QUERY), Buffer.of(0)])],
-])('a host disconnects on a frame with %s, logs one line, and keeps serving', async (_, frame) => {
-  const before = fixture.hostLines.all.length
-  expect(await retryUnavailable(() => sendToHost(eve, address, frame()))).toBe(DISCONNECTED)
-  expect(fixture.hostLines.all.slice(before).filter((line) => /access denied$|invalid frame/.test(line))).toEqual([
-    'warn: access denied',
-  ])
-  expect(await retryUnavailable(() => sendToHost(eve, address, requestFrame(QUERY)))).toBe('OK')
+])('a host refuses a request with %s', async (_, frame) => {
+  expect(await retryUnavailable(() => sendToHost(eve, address, frame()))).toBe('INVALID_ARGUMENT')
 })
 
 it("a run uses the host's workflow graph, not one supplied by the caller", async () => {

@@ -1,31 +1,45 @@
-// What deploys do during and after an upgrade from 0.2.0. `npm run jepsen -- upgrade-app` runs the real release.
+// What deploys do during and after an upgrade from 0.3.0. `npm run jepsen -- upgrade-app` runs the real release.
 import { expect, it } from 'vitest'
 import * as appSdk from '../../../src/app/index.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
-import { deploy } from '../../../src/platform/deploy/operations.js'
-import type { RunnerRow } from '../../../src/platform/deploy/rows.js'
+import { rollback } from '../../../src/platform/deploy/operations.js'
+import { EMPTY_PLAN, EMPTY_SPEC, type RunnerRow } from '../../../src/platform/deploy/rows.js'
+import { planRollback } from '../../../src/platform/runner/rollback.js'
 import { SETTINGS } from '../../sim/serverless/model.js'
-import { withRunner } from '../../sim/serverless/platform.js'
+import { APP, withRunner } from '../../sim/serverless/platform.js'
 
-function program(version: number, settings = SETTINGS) {
-  const model = { shards: 1, version, initialState: () => ({}), events: { touched() {} } }
+function program() {
+  const model = { shards: 1, initialState: () => ({}), events: { touched() {} } }
   const cart = appSdk.entity('cart', model, { commands: { touch: (ctx) => ctx.emit('touched') } })
-  return { settings, load: () => [cart] }
+  return { settings: SETTINGS, load: () => [cart] }
 }
 
-it('refuses a deploy while a runner of 0.2.0 could be given its hosts', () =>
+it('refuses a deploy while a runner of 0.3.0 could be given its hosts', () =>
   withRunner(async (platform) => {
     await platform.addMachine({ name: 'old' })
-    const { libraryVersion: _, ...row } = (await platform.db.get<RunnerRow>(deployKeys.runner('old')))!
-    await platform.db.put(deployKeys.runner('old'), row)
-    await expect(platform.deploy(program(1))).rejects.toThrow(/older than Holdfast [\d.]+: old; upgrade the runners/)
+    const row = (await platform.db.get<RunnerRow>(deployKeys.runner('old')))!
+    await platform.db.put(deployKeys.runner('old'), { ...row, libraryVersion: '0.3' })
+    await expect(platform.deploy(program())).rejects.toThrow(/older than Holdfast [\d.]+: old; upgrade the runners/)
   }))
 
-it('says that a release of 0.2.0 must be deployed again if its hosts crash', () =>
+it('refuses a rollback to a release of 0.3.0', () =>
   withRunner(async (platform) => {
-    const bundle = platform.bundle(program(1, { ...SETTINGS, minHosts: 1 }))
-    await deploy(platform.context(), { ...bundle, libraryVersion: '0.2.0' })
-    for (const child of platform.children()) child.kill('boom')
-    await platform.until('it crashes', async () => (await platform.status()).state === 'crashing')
-    expect((await platform.status()).reason).toMatch(/deployed with Holdfast 0\.2\.0\. .*deploy it again/)
+    await platform.deploy(program())
+    const key = deployKeys.manifest(APP, 1)
+    const { manifest } = (await platform.db.get<{ manifest: object }>(key))!
+    await platform.db.put(key, { manifest: { ...manifest, libraryVersion: undefined } })
+    await platform.deploy(program())
+    await expect(rollback(platform.context())).rejects.toThrow(/built for Holdfast 0\.3, .*deploy it again/)
+  }))
+
+it('does not roll a crashing release back to one of 0.3.0', () =>
+  withRunner(async (platform) => {
+    const { libraryVersion: _, ...manifest } = (await platform.deploy(program())).manifest
+    const failure = { generation: 2, release: 2, error: 'boom', at: 0, rolledBackTo: null, obstacle: null }
+    const plan = { ...EMPTY_PLAN, generation: 2, served: 1, healthyRelease: 1 }
+    const failed = { spec: EMPTY_SPEC, plan, failure, manifests: new Map([[1, manifest]]) }
+    expect((await planRollback(platform.context(), failed)).failure).toMatchObject({
+      rolledBackTo: null,
+      obstacle: expect.stringContaining('no longer supported'),
+    })
   }))

@@ -16,7 +16,14 @@ function scale(
   for (let second = 0, count = 1; second < 300; second++) {
     const { queued = 0, cores = 0, sockets = 0 } = loadAt(second)
     const hosts = Array.from({ length: count }, (_, id) => ({ id, phase: 'ready', tasks: null }) as PlannedHost)
-    const load = { name: '', idleMs: 0, isDraining: false, running: {}, utilization: Math.min(1, cores / count) }
+    const load = {
+      name: '',
+      uptimeMs: 0,
+      idleMs: 0,
+      isDraining: false,
+      running: {},
+      utilization: Math.min(1, cores / count),
+    }
     const loads = new Map(
       hosts.map(({ id }) => [id, { ...load, sockets: sockets / count, queued: { 'work@1': id === 0 ? queued : 0 } }]),
     )
@@ -41,7 +48,7 @@ it.each([
   [1_500, null],
 ])('an idle host that replaces one which was used %i ms ago is needed because: %s', (agoMs, reason) => {
   const plan = { ...EMPTY_PLAN, hosts: [{ id: 2, phase: 'ready', tasks: null } as PlannedHost] }
-  const load = { name: '', idleMs: 6_000, isDraining: false, running: {}, queued: {}, utilization: 0 }
+  const load = { name: '', uptimeMs: 0, idleMs: 6_000, isDraining: false, running: {}, queued: {}, utilization: 0 }
   const app = { plan, release: 2, manifest, providers: new Map(), loads: new Map([[2, load]]) }
   expect(reasonInUse({ ...app, nowMs: 60_000, wokenAt: 0, predecessorUsedAt: 60_000 - agoMs })).toBe(reason)
 })

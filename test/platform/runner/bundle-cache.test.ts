@@ -36,7 +36,7 @@ function setUp(limits = { bytes: 2 ** 30, releases: 100 }) {
       return parts.map((part) => deflateRawSync(part))
     }
     const sha256 = createHash('sha256').update(code).digest('hex')
-    const row = { sha256, bytes: 0, fileCount: files.length, libraryVersion: '0.0.0', author: '' }
+    const row = { sha256, bytes: 0, libraryVersion: '0.4.0', author: '' }
     return { ...row, app: 'shop', release: 1, env: {}, readCode: async () => code, openChunks: async () => readChunks }
   }
 

@@ -1,5 +1,3 @@
-import { createHash } from 'node:crypto'
-import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { createApp } from '../../../src/app/index.js'
 import { readHosts } from '../../../src/app/runtime/storage/inspect/lists.js'
@@ -30,7 +28,7 @@ afterAll(() => project.remove())
 function setUp(timeouts = {}, memoryMb = 192, extras = {}) {
   const lines: LogLine[] = []
   const logs = { append: async (_: string, batch: readonly LogLine[]) => void lines.push(...batch) }
-  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb, modules: join(project.path, 'lib') }
+  const options = { listen: '127.0.0.1', insecure: false, spares: 0, memoryMb }
   const processes = new NodeProcesses(
     { ...options, db, clock: realClock, logger: silentLogger, logs, ...extras },
     { loadMs: 60_000, heartbeatMs: 60_000, ...timeouts },
@@ -125,6 +123,7 @@ it("does not pass on the runner's environment", async () => {
 
 it.each([
   ['half a bundle', { readCode: async () => Buffer.from('import') }, 'does not match its checksum', 'DATA_LOSS'],
+  ['a bundle for 0.3.0', { libraryVersion: '0.3.0' }, 'deploy it again', 'FAILED_PRECONDITION'],
   ['a bundle for a newer library', { libraryVersion: '100.0.0' }, 'upgrade the runners', 'FAILED_PRECONDITION'],
   [
     'a secret without a key',
@@ -135,15 +134,6 @@ it.each([
 ])('refuses %s', async (_, change, message, code) => {
   const result = await setUp().processes.inspect({ ...(await sourceOf(APP)), ...change })
   expect(result).toEqual({ error: expect.stringContaining(message), code })
-})
-
-it('runs a release of 0.2, which is a single module, with the packages that it left external', async () => {
-  project.write('lib/external/index.js', "module.exports = 'from-modules'")
-  const code = Buffer.from(`${APP}import name from 'external'\nexport const c = fn(name, () => 3)`)
-  const { fileCount: _, ...source } = await sourceOf(APP)
-  const sha256 = createHash('sha256').update(code).digest('hex')
-  const result = await setUp().processes.inspect({ ...source, sha256, readCode: async () => code })
-  expect(result).toMatchObject({ manifest: { tasks: [{ id: 'a@1' }, { id: 'b@1' }, { id: 'from-modules@1' }] } })
 })
 
 it('runs only the named tasks of an old release; after a crash, keeps its last lines and ends its subprocesses', async () => {

@@ -4,8 +4,8 @@ import { NO_VERSION } from '../../../src/common/base/ids.js'
 import { loadDefinitions } from '../../../src/common/grpc/proto-files.js'
 import { decodeServerFrame, encodeReplies } from '../../../src/common/protocol/server-frames.js'
 
-/** A client of 0.2.0 drops its stream if it receives any other code. Never add to this list. */
-const KNOWN_TO_0_2_0 = `NOT_LEADER RANGE_MOVED OUT_OF_ORDER CONDITION_FAILED CONFLICT TOO_LARGE INVALID_ARGUMENT
+/** A client may drop its stream if it receives any other code. Never add to this list. */
+const BASE_CODES = `NOT_LEADER RANGE_MOVED OUT_OF_ORDER CONDITION_FAILED CONFLICT TOO_LARGE INVALID_ARGUMENT
   OVERLOADED DISK_FULL DATA_LOSS UNAVAILABLE DEADLINE_EXCEEDED OUTCOME_UNKNOWN SESSION_EXPIRED COMPACTED WRONG_CLUSTER
   CLOCK_SKEW PERMISSION_DENIED UNAUTHENTICATED CANCELLED COMMAND_FAILED SUSPENDED INTERNAL`.split(/\s+/)
 
@@ -22,10 +22,10 @@ function frameWith(code: ErrorCode): Frame {
   return Connect.responseDeserialize(encodeReplies([{ id: 1, version: NO_VERSION, kind: 'error', error }])[0]!)
 }
 
-it.each(errorCodes)('sends %s as a code that a client of 0.2.0 knows, and treats alike', (code) => {
+it.each(errorCodes)('sends %s as a code that every client knows, and treats alike', (code) => {
   const sent = frameWith(code).replies[0]!.error.code
   const { retry, mayHaveBeenApplied } = errorCatalogue[code]
-  expect(KNOWN_TO_0_2_0).toContain(sent)
+  expect(BASE_CODES).toContain(sent)
   expect(errorCatalogue[sent]).toMatchObject({ retry, mayHaveBeenApplied })
 })
 

@@ -1,7 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
-import { rethrowWithUpgradeAdvice } from '../../../src/client/calls/older-nodes.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
-import { ConditionFailedError, type Holdfast, HoldfastError } from '../../../src/client/index.js'
+import { ConditionFailedError, type Holdfast } from '../../../src/client/index.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 import { sweep } from '../../support/sweep.js'
@@ -110,13 +109,6 @@ describe('db.expire', () => {
     await cluster.run(() => db.cluster.finalizeUpgrade())
     await cluster.runFor(3_000)
     expect(await cluster.run(() => db.expire('a', '1m'))).toMatchObject({ updated: true })
-  })
-
-  it('advises an upgrade if a node of 0.2.0 refuses it', async () => {
-    const refusal = new HoldfastError('INVALID_ARGUMENT', 'malformed: the kind of a write is missing or not known')
-    await expect(Promise.reject(refusal).catch(rethrowWithUpgradeAdvice)).rejects.toMatchObject(
-      failure('FAILED_PRECONDITION', 'upgrade all nodes'),
-    )
   })
 })
 

@@ -130,7 +130,7 @@ describe('the waiters of a lock', () => {
   )
 
   it(
-    'keep their order when a client of 0.2.0, which ignores the queue, takes the lock first',
+    'keep their order when a client that ignores the queue takes the lock first',
     onThreeRanges(async (fixture) => {
       const { db, sleep } = fixture
       const overtake = async () => {

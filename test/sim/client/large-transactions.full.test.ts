@@ -1,11 +1,10 @@
 import { describe, expect, it, vi } from 'vitest'
-import { rethrowWithUpgradeAdvice } from '../../../src/client/calls/older-nodes.js'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
-import { type Holdfast, HoldfastError, type Transaction } from '../../../src/client/index.js'
+import type { Holdfast, Transaction } from '../../../src/client/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { BackupWorkload } from '../store/backups.js'
 import { checkBackups } from '../store/check-backups.js'
-import { failure, onThreeRanges } from './three-ranges.js'
+import { onThreeRanges } from './three-ranges.js'
 
 const VALUE = 'v'.repeat(30)
 const times = <T>(length: number, make: (index: number) => T): T[] => Array.from({ length }, (_, index) => make(index))
@@ -135,11 +134,4 @@ describe('the error of a call that is too large', () => {
       { nodes: 1 },
     ),
   )
-
-  it('advises an upgrade if it comes from a node of 0.2.0', async () => {
-    const refusal = new HoldfastError('TOO_LARGE', 'a batch has 10000 operations, expected at most 1000')
-    await expect(Promise.reject(refusal).catch(rethrowWithUpgradeAdvice)).rejects.toMatchObject(
-      failure('FAILED_PRECONDITION', 'upgrade all nodes'),
-    )
-  })
 })

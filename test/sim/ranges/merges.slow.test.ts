@@ -65,16 +65,15 @@ describe('which ranges merge', () => {
     expect(fixture.ranges).toBe(3)
   })
 
-  it('an upgraded cluster merges only after it is finalized and the setting is turned on', async () => {
+  it('an upgraded cluster merges only after it is finalized', async () => {
     const fixture = await MergeFixture.start({ rangeVersion: 1 })
     const { cluster, db } = fixture
     const turnOn = () => cluster.run(() => db.cluster.configure({ mergeRanges: true }))
     await fixture.drain(['a', 'b', 'c'])
     await expect(turnOn()).rejects.toThrow('run `holdfast node finalize-upgrade` first')
-    await cluster.run(() => db.cluster.finalizeUpgrade())
     await cluster.runFor(LONG_MS)
     expect(fixture.ranges).toBe(4)
-    await turnOn()
+    await cluster.run(() => db.cluster.finalizeUpgrade())
     await fixture.expectSettled(2)
   })
 

@@ -1,6 +1,5 @@
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { placementText } from '../../../cli/output/placement-tables.js'
-import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { healthyLink } from '../../../src/testing/simulator/world/network.js'
 import { sweep } from '../../support/sweep.js'
 import { type PlacementFixture, rangeKeys, withPlacementFixture } from './placement-fixture.js'
@@ -188,22 +187,5 @@ describe('a leader preference', () => {
       await fixture.db.cluster.decommission(3)
       const report = await fixture.untilDecommissioned(3)
       expect(placementText(report)).toContain('leaders prefer region=us (matches no node) and then region=eu')
-    }))
-
-  it('is rejected until the upgrade from release 0.2.0 is finalized', () =>
-    withPlacementFixture({ ...options, ranges: 1, rangeVersion: 1 }, async (fixture) => {
-      await expect(prefer(fixture, NEAR)).rejects.toThrow('holdfast node finalize-upgrade')
-      await fixture.db.cluster.finalizeUpgrade()
-      await prefer(fixture, NEAR)
-      expect(ledBy(fixture, 3)).toBe(0)
-    }))
-
-  it('fails if the allocator ignores it, as that of release 0.2.0 does', () =>
-    withPlacementFixture({ ...options, ranges: 1 }, async ({ cluster }) => {
-      const { core } = cluster.clientCore()
-      const configure = core.configure.bind(core)
-      vi.spyOn(core, 'configure').mockImplementation((changes) => configure({ ...changes, leaderPreference: null }))
-      const db = new HoldfastClient(core, 'msgpack')
-      await expect(db.cluster.configure({ leaderPreference: NEAR })).rejects.toThrow('runs an older release')
     }))
 })

@@ -161,7 +161,7 @@ export class Child implements HostProcess {
   readonly launch: HostLaunch
   host: SimHost | null = null
   isStopping = false
-  /** Like a host of release 0.2.0, it then leaves the plan to its runner. */
+  /** A fault: the host keeps serving although the plan has dropped it. */
   ignoresPlan = false
   /** A program sets this to act once its host has opened. */
   onReady = () => {}

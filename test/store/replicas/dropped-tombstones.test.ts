@@ -187,11 +187,3 @@ it('the tombstone of an absorbed range stays while a range that it split off aft
   await harness.runFor(CLEANUP_MS)
   expect([...harness.wal.tombstones.keys()]).toEqual([])
 })
-
-it('a node writes no record that release 0.2.0 does not know until ranges have merged', async () => {
-  const harness = await StoreHarness.open({ nodes: 3, splitAt: ['m'] })
-  harness.receive(2, { type: 'removed', range: RIGHT, replica: ONE, committed: [] })
-  await publish(harness, harness.replica(DATA).descriptor, rangeOf(RIGHT, { start: k('m'), end: null }, 1))
-  expect([...harness.wal.tombstones.keys()]).toEqual([RIGHT])
-  expect(harness.batches.flatMap(({ items }) => items).filter(({ kind }) => kind === 'merges')).toEqual([])
-})

@@ -252,6 +252,8 @@ export interface DeadLetterMessage {
 /** A host's registration. It is rewritten only when the host expires or comes back. */
 export interface HostRow {
   readonly address: string
+  /** The versions of the host protocol that it serves. Hosts of Holdfast 0.3 do not list them. */
+  readonly protocols?: readonly number[]
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]

@@ -2,8 +2,8 @@
 export interface HostLoad {
   /** The host's name in the app's registry. */
   readonly name: string
-  /** How long the host has been open. Hosts of release 0.2.0 do not report it. */
-  readonly uptimeMs?: number
+  /** How long the host has been open. */
+  readonly uptimeMs: number
   /** How long the host has had no request, socket, watcher, result waiter or task, at most since it opened. */
   readonly idleMs: number
   /** The fraction of the last second in which the event loop was busy. */
@@ -11,7 +11,7 @@ export interface HostLoad {
   /** By task id, the attempts that run on this host, and those in its shards that wait for a slot. Zeros are omitted. */
   readonly running: Readonly<Record<string, number>>
   readonly queued: Readonly<Record<string, number>>
-  /** Its open WebSockets. Hosts of release 0.2.0 have none. */
+  /** Its open WebSockets, if it has a gateway. */
   readonly sockets?: number
   /** The measured memory of the subprocesses of its isolated tasks, in MiB. */
   readonly subprocessMb?: number

@@ -12,6 +12,7 @@ import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
 import type { Position } from '../../model/workflow/output-rows.js'
 import type { RunStatus } from '../../model/workflow/types.js'
 
+/** In every version, `hello`, pings, request ids and failure replies keep their form, so that a refusal is understood. */
 export const HOST_PROTOCOL_VERSION = 5
 
 /** The prefix of the ids of calls that have an idempotency key. No other call or message id starts with it. */

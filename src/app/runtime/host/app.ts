@@ -33,6 +33,7 @@ import type { InvokeOptions, RunFilter, RunList, StartOptions } from '../../mode
 import { type TaskDefinition, tasksIn } from '../../model/workflow/task.js'
 import type { HostLoad } from '../base/load.js'
 import type { EntityAddress } from '../base/messages.js'
+import { HOST_PROTOCOL_VERSION } from '../base/messages.js'
 import type { AppPorts, HostListener } from '../base/ports.js'
 import { coalesced, every } from '../base/timing.js'
 import type { AppContext } from '../caller/built-in.js'
@@ -52,6 +53,7 @@ import { withMemoryOptions } from '../owner/memory.js'
 import { HEARTBEAT_MS } from '../routing/failure-detector.js'
 import { InboundConnections } from '../routing/inbound.js'
 import { TICK_MS } from '../routing/link.js'
+import { rejectIncompatibleHosts } from '../routing/protocol-version.js'
 import { Router } from '../routing/router.js'
 import { readSchedules } from '../storage/inspect/schedules.js'
 import { Worker } from '../worker/worker.js'
@@ -212,7 +214,10 @@ class AppImpl implements App {
     const ports = this.#ports
     const router = this.#router
     if (definitions.size + tasks.size > 0) {
-      await rejectIfRestored(ports, router.directory.app)
+      await Promise.all([
+        rejectIfRestored(ports, router.directory.app),
+        rejectIncompatibleHosts(ports, router.directory.app),
+      ])
       const registering = [...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each))
       const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, each]))
       await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
@@ -412,6 +417,7 @@ class AppImpl implements App {
       owner.name,
       {
         address: listener.address,
+        protocols: [HOST_PROTOCOL_VERSION],
         entityTypes,
         taskIds,
         hashesKeys: true,

@@ -10,7 +10,6 @@ import { hash } from '../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../model/entity/values.js'
 import { OPERATOR_COMMANDS } from '../../model/schedule/scheduler.js'
 import {
-  type Envelope,
   failureOf,
   type HostReply,
   type HostRequest,
@@ -20,7 +19,7 @@ import {
 } from '../base/messages.js'
 import { withTraceparent } from '../base/tracing.js'
 import type { Directory } from './directory.js'
-import { TEXT_LENGTH_MAX } from './frame-validation.js'
+import { type ReceivedEnvelope, TEXT_LENGTH_MAX } from './frame-validation.js'
 
 export type Serve = (request: HostRequest, minVersion: number | 'owned', respond: Respond) => void
 
@@ -43,7 +42,7 @@ export class CallerGuard {
   }
 
   /** Throws if the envelope must close the connection: the credentials are invalid, or a non-host acts as a host. */
-  check(envelope: Envelope): void {
+  check(envelope: ReceivedEnvelope): void {
     const [name] = envelope
     if (!this.#principal.isValid()) throw new Error("the caller's credentials are no longer valid")
     const isHostOnly = ['worker', 'release', 'seen'].includes(name) || (name === 'hello' && envelope[3] !== null)

@@ -3,14 +3,14 @@ import { isSafeMsgpack } from '../../../common/base/msgpack.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import type { Envelope } from '../base/messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
-import { isEnvelopeForHost } from './frame-validation.js'
+import { type ReceivedEnvelope, toReceivedEnvelope } from './frame-validation.js'
 
 /** With msgpackr's record extension, field names are encoded only once per frame. */
 const packr = new Packr({ useRecords: true })
 
 interface ChannelEvents {
   /** Handles a received envelope. Throwing closes the connection. */
-  onEnvelope(envelope: Envelope): void
+  onEnvelope(envelope: ReceivedEnvelope): void
   onClose(reason: string): void
   /** Called when a received frame causes the connection to be closed. By default a warning is logged. */
   readonly onProtocolError?: ((error: unknown) => void) | undefined
@@ -100,10 +100,10 @@ export class Channel implements HostConnectionEvents {
   }
 }
 
-function decodeUntrustedFrame(frame: Uint8Array): Envelope[] {
+function decodeUntrustedFrame(frame: Uint8Array): ReceivedEnvelope[] {
   // Avoid `unpack`: on trailing bytes it serializes everything decoded into its error message, repeating every field
   // name, so a small frame could produce a huge string.
   const [envelopes, ...more]: unknown[] = isSafeMsgpack(frame, 'frame') ? packr.unpackMultiple(frame) : []
-  if (more.length === 0 && Array.isArray(envelopes) && envelopes.every(isEnvelopeForHost)) return envelopes
+  if (more.length === 0 && Array.isArray(envelopes)) return envelopes.map(toReceivedEnvelope)
   throw new Error('its frame is malformed')
 }

@@ -144,3 +144,14 @@ const envelopes = {
 export const isEnvelopeForHost = anyOf(
   ...Object.entries(envelopes).map(([name, rest]) => tupleOf(exactly(name), ...rest)),
 )
+
+/** `invalid` stands for a request that has failed validation. It is never sent. */
+export type ReceivedEnvelope = Envelope | readonly ['invalid', requestId: number]
+
+/** Validates an envelope. An invalid request fails alone, so this throws only if there is no request id to reply to. */
+export function toReceivedEnvelope(value: unknown): ReceivedEnvelope {
+  if (isEnvelopeForHost(value)) return value as Envelope
+  const [name, requestId] = Array.isArray(value) ? value : []
+  if (['request', 'worker', 'release'].includes(name) && isCount(requestId)) return ['invalid', requestId]
+  throw new Error('its frame is malformed')
+}

@@ -1,13 +1,27 @@
 import type { Principal } from '../../../common/access/principal.js'
-import { formatArgument } from '../../../common/base/arguments.js'
-import { DONE, type Envelope, HOST_PROTOCOL_VERSION, type Respond, replyBytes } from '../base/messages.js'
+import {
+  DONE,
+  type Envelope,
+  type Failure,
+  failure,
+  HOST_PROTOCOL_VERSION,
+  type Respond,
+  replyBytes,
+} from '../base/messages.js'
 import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/ports.js'
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
+import type { ReceivedEnvelope } from './frame-validation.js'
+import { refusalOf } from './protocol-version.js'
 import type { LocalHost, Router } from './router.js'
 
 /** Callers ping on every tick, so a connection that is silent for this many ticks is closed. */
 const SILENT_TICKS_MAX = 150
+
+const INVALID_REQUEST = failure({
+  code: 'INVALID_ARGUMENT',
+  message: "the request is malformed, too large or unknown to the host; call it with the host's release of Holdfast",
+})
 
 /** Accepts connections from callers and other hosts, and dispatches their envelopes to the local host. */
 export class InboundConnections {
@@ -16,6 +30,8 @@ export class InboundConnections {
   readonly #router: Router
   /** Maps each channel to whether it has completed the `hello` handshake. */
   readonly #channels = new Map<Channel, boolean>()
+  /** For the channels of peers with another protocol version, the reply to all their requests. */
+  readonly #refusals = new WeakMap<Channel, Failure>()
   #isDraining = false
   #isLeaving = false
 
@@ -61,20 +77,25 @@ export class InboundConnections {
     else this.#router.receive(request, minVersion, respond)
   }
 
-  #onEnvelope(channel: Channel, envelope: Envelope, guard?: CallerGuard): void {
+  #greet(channel: Channel, [, protocol, to, from]: Extract<Envelope, { 0: 'hello' }>): void {
+    if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
+    this.#channels.set(channel, true)
+    // Closing the connection would leave the peer's user without the reason.
+    if (protocol !== HOST_PROTOCOL_VERSION) this.#refusals.set(channel, refusalOf(protocol, { isHost: from !== null }))
+    else if (from !== null) this.#router.onHostSeen(from)
+    if (this.#isDraining) channel.send(['draining'])
+    channel.send(['pong'])
+  }
+
+  #onEnvelope(channel: Channel, envelope: ReceivedEnvelope, guard?: CallerGuard): void {
     guard?.check(envelope)
-    if (envelope[0] === 'hello') {
-      const [, protocol, to, from] = envelope
-      if (protocol !== HOST_PROTOCOL_VERSION)
-        throw new Error(`the peer's protocol version is ${formatArgument(protocol)}; expected ${HOST_PROTOCOL_VERSION}`)
-      if (to !== this.#host.name || this.#isLeaving) return channel.close('the host is gone')
-      this.#channels.set(channel, true)
-      if (from !== null) this.#router.onHostSeen(from)
-      if (this.#isDraining) channel.send(['draining'])
-      channel.send(['pong'])
-    } else if (this.#channels.get(channel) !== true) throw new Error('the connection did not begin with hello')
+    const refusal = this.#refusals.get(channel) ?? (envelope[0] === 'invalid' ? INVALID_REQUEST : undefined)
+    if (envelope[0] === 'hello') this.#greet(channel, envelope)
+    else if (this.#channels.get(channel) !== true) throw new Error('the connection did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
+    else if (refusal !== undefined && envelope.length !== 1)
+      channel.send(['reply', envelope[1], refusal], replyBytes(refusal))
     else if (envelope[0] === 'request') {
       const [, requestId, request, minVersion] = envelope
       const respond: Respond = (reply) => channel.sendCausally(['reply', requestId, reply], replyBytes(reply))

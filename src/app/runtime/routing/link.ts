@@ -11,6 +11,7 @@ import {
 } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import { Channel } from './channel.js'
+import type { ReceivedEnvelope } from './frame-validation.js'
 
 /** The interval between pings. */
 export const TICK_MS = 200
@@ -133,7 +134,7 @@ export class HostLink {
     this.#channel.send(['hello', HOST_PROTOCOL_VERSION, to, from])
   }
 
-  #onEnvelope(envelope: Envelope): void {
+  #onEnvelope(envelope: ReceivedEnvelope): void {
     if (envelope[0] === 'pong') this.#unansweredTicks = 0
     if (envelope[0] === 'reply') {
       const respond = this.#inFlight.get(envelope[1])

@@ -13,6 +13,7 @@ import {
 import type { AppPorts } from '../base/ports.js'
 import { Directory } from './directory.js'
 import { HostLink } from './link.js'
+import { describeMismatch, speaksOurProtocol } from './protocol-version.js'
 import { HostWaiters, Waker } from './waker.js'
 
 const NOT_FORWARDED = 'callers connect to hosts directly, so a tunnel or load balancer to the nodes is not enough'
@@ -212,7 +213,7 @@ export class Router {
       onRegistryChanged: () => void this.directory.refresh().catch(() => {}),
     }
     for (const [to, host] of hosts) {
-      if (this.#links.has(to) || to === self || this.#isClosed) continue
+      if (this.#links.has(to) || to === self || this.#isClosed || !speaksOurProtocol(host)) continue
       const link = new HostLink(this.#ports, { address: host.address, to, from: self }, events)
       this.#links.set(to, link)
     }
@@ -268,6 +269,9 @@ export class Router {
   }
 
   #noHostReached(type: string, shard: number, advice: string): Failure {
+    // This is retried too, so a call can outlast the replacement of the hosts.
+    const incompatible = [...this.directory.hosts].find(([, host]) => !speaksOurProtocol(host))
+    if (incompatible !== undefined) return unavailable(describeMismatch(...incompatible))
     const schemaVersion = this.minVersionOf(type, shard)
     const problems = this.ranking(type, shard).flatMap((host) =>
       host instanceof HostLink && host.state === 'down' ? ` (${host.downReason})` : [],

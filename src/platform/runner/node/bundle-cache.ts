@@ -2,12 +2,12 @@ import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
 import { packageRoot, packageVersion } from '../../../common/process/package.js'
 import { corruptRelease, decodeIndex } from '../../deploy/file-index.js'
-import { isNewerLibrary } from '../../deploy/library-version.js'
+import { isNewerLibrary, outdatedReleaseProblem } from '../../deploy/library-version.js'
 import { expectPlatform } from '../../deploy/platform.js'
 import type { ReleaseSource } from '../ports.js'
 import { currentPlatform } from './platform.js'
@@ -33,8 +33,6 @@ interface CacheEntry {
 
 interface BundleCacheDeps {
   readonly clock: Clock
-  /** The packages that releases of Holdfast 0.2 left out with `--external`. */
-  readonly modules?: string | undefined
 }
 
 /**
@@ -62,7 +60,7 @@ export class BundleCache {
   /**
    * Returns where a release's files are. They are kept at least until `unused` resolves.
    *
-   * @throws HoldfastError `DATA_LOSS` if the release is corrupt. `FAILED_PRECONDITION` if it needs a newer library or
+   * @throws HoldfastError `DATA_LOSS` if the release is corrupt. `FAILED_PRECONDITION` if it needs another library or
    * another platform.
    */
   async fetch(source: ReleaseSource, unused: Promise<unknown>): Promise<Location> {
@@ -108,21 +106,11 @@ export class BundleCache {
     const code = await source.readCode()
     const sha256 = createHash('sha256').update(code).digest('hex')
     if (sha256 !== source.sha256) throw corruptRelease('it does not match its checksum')
-    if (source.fileCount === undefined) return this.#unpackSingleModule(code, folder)
     const index = decodeIndex(code)
     expectPlatform(index.native, currentPlatform())
     const others = [...this.#entries].reverse().map((entry) => entry.folder)
     await folder.unpack(index, source.openChunks, others)
     return { file: join(folder.path, index.entry), cwd: join(folder.path, index.cwd) }
-  }
-
-  /** A release of Holdfast 0.2 is one module. It finds the library before the other packages, and keeps its `cwd`. */
-  async #unpackSingleModule(code: Uint8Array, folder: ReleaseFolder): Promise<Location> {
-    const { modules } = this.#deps
-    await folder.addFile('app/bundle.mjs', code)
-    await folder.addLink('app/node_modules/holdfast', packageRoot())
-    if (modules !== undefined) await folder.addLink('node_modules', resolve(modules))
-    return { file: join(folder.path, 'app/bundle.mjs'), cwd: null }
   }
 
   async #isIntact(entry: CacheEntry, { file }: Location): Promise<boolean> {
@@ -160,6 +148,8 @@ export class BundleCache {
 }
 
 function checkLibraryVersion({ libraryVersion }: ReleaseSource): void {
+  const outdated = outdatedReleaseProblem(libraryVersion)
+  if (outdated !== null) throw new HoldfastError('FAILED_PRECONDITION', outdated)
   if (!isNewerLibrary(libraryVersion, packageVersion())) return
   const problem = `it was bundled by Holdfast ${libraryVersion}, but the runner has ${packageVersion()}`
   throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade the runners, or deploy with their version`)

@@ -26,8 +26,6 @@ export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
   readonly spares: number
   /** The memory of all hosts together. It also limits a release that is being checked, whose own limit is unknown. */
   readonly memoryMb: number
-  /** A node_modules folder with the packages that releases of Holdfast 0.2 left out with `--external`. */
-  readonly modules?: string | undefined
 }
 
 interface ProcessesDeps extends ProcessOptions, EnvironmentDeps {

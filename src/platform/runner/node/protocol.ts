@@ -9,8 +9,8 @@ import type { InspectOptions } from '../ports.js'
 export interface LoadRequest {
   /** The path of the release's entry module. */
   readonly file: string
-  /** The working directory, or null to keep the runner's. */
-  readonly cwd: string | null
+  /** The working directory. */
+  readonly cwd: string
   readonly env: Readonly<Record<string, string>>
   /** The secrets to hide in errors, in all their spellings. */
   readonly maskedTexts: readonly string[]

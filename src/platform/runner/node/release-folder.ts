@@ -1,5 +1,5 @@
 import { constants, type Stats } from 'node:fs'
-import { appendFile, copyFile, link, lstat, mkdir, symlink, writeFile } from 'node:fs/promises'
+import { appendFile, copyFile, link, lstat, mkdir, symlink } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { inflateRawSync } from 'node:zlib'
 import { CHUNK_BYTES, corruptRelease, type FileIndex, hashChunk, type IndexedFile } from '../../deploy/file-index.js'
@@ -50,21 +50,13 @@ export class ReleaseFolder {
     })
     if (missing.length > 0) await this.#download(missing, await openChunks())
     // Links come last, so nothing is written through one. Their parents are real folders, so their targets stay inside.
-    for (const { path, target } of index.links) await this.addLink(path, target)
+    for (const { path, target } of index.links) await this.#addLink(path, target)
   }
 
-  /** Adds a file whose content the caller has verified. */
-  async addFile(path: string, content: Uint8Array): Promise<void> {
-    await mkdir(dirname(join(this.path, path)), { recursive: true })
-    await writeFile(join(this.path, path), content, { flag: 'wx' })
-    await this.#record(path)
-  }
-
-  /** `target` is absolute, or relative to this folder. */
-  async addLink(path: string, target: string): Promise<void> {
+  /** `target` is relative to this folder. */
+  async #addLink(path: string, target: string): Promise<void> {
     const from = join(this.path, path)
-    await mkdir(dirname(from), { recursive: true })
-    await symlink(target.startsWith('/') ? target : relative(dirname(from), join(this.path, target)) || '.', from)
+    await symlink(relative(dirname(from), join(this.path, target)) || '.', from)
     this.#links.push(from)
   }
 

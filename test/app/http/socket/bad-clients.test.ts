@@ -150,10 +150,11 @@ describe('a bad client harms only itself', () => {
       expect([await board.add(1), eve.socket.closeReason]).toEqual([1, 'destroyed'])
     }))
 
-  it('an unknown protocol version is refused', () =>
+  it.each(['holdfast.v1', 'holdfast.v9'])('the protocol %s is refused', (protocol) =>
     withSockets({}, async (world) => {
-      const eve = new RawClient(world, 'holdfast.v9')
+      const eve = new RawClient(world, protocol)
       await world.sleep(50)
       expect([eve.codes, eve.socket.isOpenAtServer]).toEqual([['FAILED_PRECONDITION'], false])
-    }))
+    }),
+  )
 })

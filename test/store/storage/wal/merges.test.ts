@@ -34,7 +34,3 @@ it('a corrupt record of merged spans drops no tombstone, and keeps the highest r
   contents.apply(mergesRecord(7, { spans, forgotten: [rangeId(7)] }), null, location)
   expect(summaryOf(contents)).toEqual({ spans: [], highestForgotten: 7, tombstones: [7], vacated: [] })
 })
-
-it('a segment has no record of merged spans before the first merge, so that release 0.2.0 can read it', () => {
-  expect(new WalContents().preamble([]).map(({ type }) => type)).toEqual(['node'])
-})

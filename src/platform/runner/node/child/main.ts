@@ -34,7 +34,7 @@ process.on('uncaughtExceptionMonitor', (error) => {
 
 async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
   Object.assign(process.env, request.env)
-  if (request.cwd !== null) process.chdir(request.cwd)
+  process.chdir(request.cwd)
   setMaskedTexts(request.maskedTexts)
   markReleaseProcess()
   // Enabled this late, Node.js parses the source maps of the app but not those of the library.

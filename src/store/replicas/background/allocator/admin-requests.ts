@@ -120,11 +120,6 @@ function applyChange(
 /** Returns why the leader preference cannot be set, or null if it can. */
 function validatePreference(allocator: Allocator, { leaderPreference }: ConfigureRequest): ReplyError | null {
   if (leaderPreference === null || leaderPreference.entries.length === 0) return null
-  // An allocator of release 0.2.0 would balance the leaderships back.
-  if (!allocator.supportsLeaderPreference) {
-    const advice = 'upgrade all nodes, and run `holdfast node finalize-upgrade`'
-    return failure('FAILED_PRECONDITION', `a leader preference needs a finalized upgrade: ${advice}`)
-  }
   const { nodes } = allocator.view()
   const [unmatched] = unmatchedEntries(leaderPreference.entries, nodes)
   if (unmatched === undefined) return null

@@ -4,7 +4,7 @@ import type { Limits } from '../../../../common/base/limits.js'
 import { leaderRankOf } from '../../../../common/base/locality.js'
 import { DEAD_AFTER_MS, DEFAULT_REPLICAS, type PlacementProgress } from '../../../../common/base/placement.js'
 import type { Logger } from '../../../../common/base/ports.js'
-import { LEADER_PREFERENCE_RANGE_VERSION, MERGE_RANGE_VERSION } from '../../../../common/base/range-version.js'
+import { MERGE_RANGE_VERSION } from '../../../../common/base/range-version.js'
 import { type ClusterSettings, encodeSettings, SETTINGS_KEY } from '../../../kv/meta.js'
 import {
   type AllocatorOperation,
@@ -110,18 +110,12 @@ export class Allocator {
       minimum,
       bootstrap.replicationFactor ?? voterNodes(bootstrap.ranges[0] ?? descriptor).length,
     )
-    // A cluster from an earlier release may still have clients whose watches would fail at a former boundary.
-    const mergeRanges = (bootstrap.rangeVersion ?? 1) >= MERGE_RANGE_VERSION
-    return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, mergeRanges, memberships: {} }
+    return { replicas, deadAfterMs: DEAD_AFTER_MS.default, paused: false, mergeRanges: true, memberships: {} }
   }
 
   /** Whether the cluster's upgrade to a release with merges is finalized. */
   get supportsMerges(): boolean {
     return this.#meta.machine.bookkeeping.rangeVersion >= MERGE_RANGE_VERSION
-  }
-
-  get supportsLeaderPreference(): boolean {
-    return this.#meta.machine.bookkeeping.rangeVersion >= LEADER_PREFERENCE_RANGE_VERSION
   }
 
   get snapshotBytesPerSecond(): number {

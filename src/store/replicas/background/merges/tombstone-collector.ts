@@ -46,7 +46,7 @@ export class TombstoneCollector {
     return range.range <= this.#deps.wal.merges.highestForgotten && this.isAbsorbed(range)
   }
 
-  /** It writes nothing before the cluster's first merge, so that an earlier release can still read the WAL. */
+  /** It writes nothing before the cluster's first merge. */
   poll(): void {
     const { index, wal, writer, lifecycle } = this.#deps
     if (!index.hasMerges || this.#isWriting) return

@@ -1,0 +1,52 @@
+/** Keeps processes apart that have no version of the host protocol in common (decision 0117). */
+import { HoldfastError } from '../../../common/base/errors.js'
+import { type HostRow, keys } from '../../model/entity/rows.js'
+import { type Failure, failure, HOST_PROTOCOL_VERSION } from '../base/messages.js'
+import type { AppPorts } from '../base/ports.js'
+import { HOST_EXPIRY_MS } from './failure-detector.js'
+import { readRegistry } from './registry.js'
+
+/** What a host speaks whose registration does not say so. */
+const PROTOCOLS_OF_0_3 = [4]
+
+export function speaksOurProtocol({ protocols = PROTOCOLS_OF_0_3 }: HostRow): boolean {
+  return protocols.includes(HOST_PROTOCOL_VERSION)
+}
+
+/** Says why this process cannot use a host, and which of the two must be upgraded. */
+export function describeMismatch(name: string, { protocols = PROTOCOLS_OF_0_3 }: HostRow): string {
+  const problem = `host ${name} speaks version ${protocols.join(' or ')} of the host protocol, and this process version ${HOST_PROTOCOL_VERSION}`
+  return `${problem}; ${adviceFor({ isHostOlder: Math.max(...protocols) < HOST_PROTOCOL_VERSION })}`
+}
+
+/** Returns the reply to all requests of a peer whose `hello` has named another version. */
+export function refusalOf(protocol: number, { isHost }: { isHost: boolean }): Failure {
+  const problem = `the host speaks version ${HOST_PROTOCOL_VERSION} of the host protocol, and this process version ${protocol}`
+  const message = `${problem}; ${adviceFor({ isHostOlder: HOST_PROTOCOL_VERSION < protocol })}`
+  // A host must keep its messages and tasks for later, so it gets an error that is retried.
+  return failure({ code: isHost ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', message })
+}
+
+function adviceFor({ isHostOlder }: { isHostOlder: boolean }): string {
+  return isHostOlder
+    ? "stop all of the app's older hosts and runners, and then start them with this release of Holdfast"
+    : "upgrade this process to the hosts' release of Holdfast"
+}
+
+/**
+ * Throws `FAILED_PRECONDITION` if the app has a running host that this one could not talk to. The two would keep taking
+ * shards from each other.
+ */
+export async function rejectIncompatibleHosts({ db, clock }: Pick<AppPorts, 'db' | 'clock'>, app: string) {
+  const { hosts } = await readRegistry(db, app)
+  const incompatible = [...hosts].filter(([, row]) => row.silentSinceMs === null && !speaksOurProtocol(row))
+  // Nobody has expired the app's last hosts if they were killed, so only a new heartbeat shows that one is running.
+  const rejectIfRunning = async (name: string, row: HostRow) => {
+    const before = await db.getEntry(keys.heartbeat(app, name))
+    await new Promise<void>((resolve) => clock.setTimer(HOST_EXPIRY_MS, resolve))
+    const after = await db.getEntry(keys.heartbeat(app, name))
+    if (after === undefined || after.version === before?.version) return
+    throw new HoldfastError('FAILED_PRECONDITION', `cannot host the app ${app}: ${describeMismatch(name, row)}`)
+  }
+  await Promise.all(incompatible.map(([name, row]) => rejectIfRunning(name, row)))
+}
