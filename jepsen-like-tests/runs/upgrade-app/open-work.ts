@@ -128,7 +128,7 @@ export const RUNS: Record<string, OpenWork> = {
       await expectResult(run, 'contract  signed')
     },
   },
-  rerun: {
+  restart: {
     async open(caller, id) {
       const run = await caller.start('approval', id, 'contract')
       await run.signal('verdict', 'signed')
@@ -136,7 +136,7 @@ export const RUNS: Record<string, OpenWork> = {
     },
     async finish(caller, id) {
       const run = caller.run('approval', id)
-      await run.override('clause', 'amended')
+      await run.restart('clause', { value: 'amended' })
       await expectResult(run, 'contract amended signed')
     },
   },

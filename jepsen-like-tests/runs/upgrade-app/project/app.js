@@ -106,7 +106,7 @@ export const refund = task('refund', RETRY_FOREVER, async (ctx, id) => {
 })
 
 export const approval = graph('approval', FEW_SHARDS, (w, id) => {
-  const before = w.run(join, id, w.rerunInput('clause'))
+  const before = w.run(join, id, (w.restartInput ?? w.rerunInput)('clause'))
   return w.run(join, before, w.waitForSignal('verdict', { timeout: '1d' }))
 })
 

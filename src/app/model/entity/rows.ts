@@ -257,7 +257,6 @@ export interface HostRow {
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]
-  /** Missing for a host of release 0.2.0, which would give the attempts of a newer run other idempotency keys. */
   readonly hashesKeys?: true
   /** For a host that a runner has started, its id in the plan and its generation. */
   readonly planned?: { readonly id: number; readonly generation: number }
