@@ -44,15 +44,15 @@ export function entityCommand(context: Context): Command {
     examples: ['holdfast entity call table/t-17 bet 50 --as ann'],
   })
   const query = clusterCommand('query', {
-    summary: 'query a view of an entity; if it takes a caller, pass that first',
-    examples: [`holdfast entity query table/t-17 seat '"ann"'`],
+    summary: 'query a view of an entity',
+    examples: ['holdfast entity query table/t-17 seat --as ann'],
   })
   return commandGroup('entity', { summary: 'list, inspect, call and delete entities' }, [
     listCommand(context),
     getCommand(context),
     historyCommand(context),
     withInvocation(context, 'command', call.option('--as <caller>', 'the caller that the command sees')),
-    withInvocation(context, 'view', query),
+    withInvocation(context, 'view', query.option('--as <caller>', 'the caller that a perCaller view sees')),
     resumeCommand(context),
     rebuildCommand(context),
     deleteCommand(context),

@@ -12,14 +12,14 @@ describe('the lobby', () => {
     lobby.as('bob').play()
     lobby.advance('4s')
     expect(lobby.messages).toEqual([{ type: 'match', to: '1', name: 'open', args: [['ann', 'bob']] }])
-    expect(lobby.query('hall', 'ann').match).toBe('1')
+    expect(lobby.as('ann').query('hall').match).toBe('1')
   })
 
   it('starts a full match at once, and queues the next player', () => {
     const lobby = testEntity(Lobby, 'main')
     for (const name of 'abcdefg') lobby.as(name).play()
     expect(lobby.messages).toMatchObject([{ args: [[...'abcdef']] }])
-    expect(lobby.query('hall', 'g').queue).toMatchObject({ players: 1 })
+    expect(lobby.as('g').query('hall').queue).toMatchObject({ players: 1 })
   })
 
   it('starts no match for a player who has closed the page', () => {
@@ -59,10 +59,10 @@ describe('a match', () => {
   it('shows a player only what is near, and a stranger nothing', () => {
     const match = openMatch()
     match.live.tick()
-    const { gems, runners } = match.live.query('sight', 'ann')!
+    const { gems, runners } = match.live.as('ann').query('sight')!
     expect(runners.map(({ seat }) => seat)).toEqual([0, 1, 5])
     expect(gems.filter((gem) => distance(gem, runners[0]!) > FIELD.sight)).toEqual([])
-    expect(match.live.query('sight', 'eve')).toBeNull()
+    expect(match.live.as('eve').query('sight')).toBeNull()
   })
 
   it('has bots that score, but records only the points of people', () => {

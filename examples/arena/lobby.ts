@@ -58,12 +58,14 @@ export const Lobby = entity(
       },
     },
     views: {
-      hall: ({ online, queue, startsAtMs, playing }, viewer: string | null) => ({
-        online: [...online].slice(-50).map((name) => ({ name, isPlaying: playing.has(name) })),
-        onlineCount: online.size,
-        queue: queue.has(viewer!) ? { players: queue.size, seats: SEATS, startsAtMs } : null,
-        match: playing.get(viewer!) ?? null,
-      }),
+      hall: {
+        perCaller: ({ state: { online, queue, startsAtMs, playing }, caller }) => ({
+          online: [...online].slice(-50).map((name) => ({ name, isPlaying: playing.has(name) })),
+          onlineCount: online.size,
+          queue: queue.has(caller!) ? { players: queue.size, seats: SEATS, startsAtMs } : null,
+          match: playing.get(caller!) ?? null,
+        }),
+      },
     },
   },
 )

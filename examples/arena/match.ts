@@ -66,7 +66,7 @@ export const Match = entity(
         // Only a tick in which somebody scores is a commit. It also stores the world, so no gem counts twice.
         for (const pickup of advance(world, inputs)) ctx.emit('scored', pickup)
       },
-      views: { sight: seenBy },
+      views: { sight: { perCaller: ({ state, caller }) => seenBy(state, caller) } },
     },
   },
 )

@@ -113,11 +113,15 @@ export const Table = entity(
       },
     },
     views: {
-      /** The cards of others lie face down until a show. A spectator is a viewer without a seat. */
-      seat(s, viewer: string | null) {
-        const isOpen = (player: string) => player === viewer || Boolean(s.result?.shown)
-        const seats = s.seats.map((seat) => (isOpen(seat.player) ? seat : { ...seat, hand: seat.hand && ['', '', ''] }))
-        return { ...s, seats }
+      /** The cards of others lie face down until a show. A spectator is a caller without a seat. */
+      seat: {
+        perCaller({ state: s, caller }) {
+          const isOpen = (player: string) => player === caller || Boolean(s.result?.shown)
+          const seats = s.seats.map((seat) =>
+            isOpen(seat.player) ? seat : { ...seat, hand: seat.hand && ['', '', ''] },
+          )
+          return { ...s, seats }
+        },
       },
     },
   },

@@ -38,9 +38,11 @@ export const Wallet = entity(
       ctx.emit('received', chips as number)
     },
     views: {
-      chips(s, viewer: string | null) {
-        if (viewer !== s.owner) throw new RejectedError('NOT_YOUR_WALLET')
-        return s.chips
+      chips: {
+        perCaller({ state, caller }) {
+          if (caller !== state.owner) throw new RejectedError('NOT_YOUR_WALLET')
+          return state.chips
+        },
       },
     },
   },

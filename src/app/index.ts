@@ -66,6 +66,8 @@ export type {
   Message,
   PresenceOptions,
   TickContext,
+  View,
+  ViewContext,
 } from './model/entity/types.js'
 export { cloneValue } from './model/entity/values.js'
 export { limit } from './model/limit/limit.js'

@@ -45,9 +45,9 @@ export interface UntypedConfig {
           /** Any command. */
           commands: Record<string, (ctx: never, ...args: unknown[]) => unknown>
           /** Any view. */
-          views: Record<string, (state: never, caller: never, ...args: unknown[]) => unknown>
+          views: Record<string, (state: never, ...args: unknown[]) => unknown>
           /** Any live view. */
-          liveViews: Record<string, (state: never) => unknown>
+          liveViews: Record<string, (state: never, ...args: unknown[]) => unknown>
           liveInput: { value: unknown }
         }
       | {
@@ -81,16 +81,12 @@ export type PartOf<Api, Kind extends string, Name, Part extends string> = (
   ? Merged
   : never
 
-/** The arguments that a client passes to a view: those after the state and the caller. */
-export type ViewArguments<View> =
-  Arguments<View> extends [] ? [] : Arguments<View> extends [unknown?, ...infer Rest] ? Rest : []
-
 /** The name of a view, or an array of its name and its arguments. */
 export type ViewSelector<Views, Name extends keyof Views> =
-  | readonly [Name, ...ViewArguments<Views[Name]>]
-  | (Name & ([] extends ViewArguments<Views[Name]> ? unknown : never))
+  | readonly [Name, ...Arguments<Views[Name]>]
+  | (Name & ([] extends Arguments<Views[Name]> ? unknown : never))
 
-/** The value of a view. It is read-only, because later values share its unchanged parts. */
+/** The value of a view. It is frozen, because later values share its unchanged parts. Sort it with `toSorted`. */
 export type ViewValue<Views, Name extends keyof Views> = Immutable<Result<Views[Name]>>
 
 /** What is known about a watched view. */
@@ -150,10 +146,7 @@ export interface RemoteEntityMethods<Views, Live = unknown> extends Watchable<Vi
   /** The exposed parts of the entity's live state. */
   readonly live: Live
   /** Evaluates a view. The result reflects every command that completed before the query. */
-  query<Name extends keyof Views & string>(
-    view: Name,
-    ...args: ViewArguments<Views[Name]>
-  ): Promise<Result<Views[Name]>>
+  query<Name extends keyof Views & string>(view: Name, ...args: Arguments<Views[Name]>): Promise<Result<Views[Name]>>
 }
 
 /**

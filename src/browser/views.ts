@@ -1,4 +1,5 @@
-import { applyPatch, type Patch } from '../app/model/entity/patch/apply.js'
+import { type Patch, patchValue } from '../app/model/entity/patch/apply.js'
+import { readOnly } from '../app/model/entity/patch/read-only.js'
 import { type ClientError, notify } from './errors.js'
 import type { Inputs } from './inputs.js'
 import type { RequestFields } from './protocol.js'
@@ -101,12 +102,14 @@ export class Views {
       if ((error as ClientError).code === 'CANCELLED') publish({ ...watch.state, isStale: true })
       else publish({ ...LOADING, error: error as ClientError })
     }
+    /** The value that the next patch applies to. The page never gets a part of it that could be changed. */
+    let base: unknown
     try {
       watch.stop = this.#requests.add({
         fields: () => (watch.state.value === undefined ? watch.fields : { ...watch.fields, hasValue: true }),
         onUpdate({ body, isReset }, isFirst) {
-          const value = applyPatch(watch.state.value, body as Patch)
-          publish({ value, error: undefined, isStale: false }, isFirst || isReset)
+          base = patchValue(base, body as Patch)
+          publish({ value: readOnly(base), error: undefined, isStale: false }, isFirst || isReset)
         },
         onViewError: (error) => publish({ ...LOADING, error }),
         onInterrupted: (error) => {

@@ -17,9 +17,9 @@ export type TestCommands<C> = { readonly [Name in keyof C]: (...args: Arguments<
 export interface TestEntity<S, E, C, V, L = unknown> {
   /** The entity's commands, called anonymously. They throw the errors that a real caller would get. */
   readonly call: TestCommands<C>
-  /** Returns the commands as called by `caller`. Pass `type/id` to simulate a message from that entity. */
-  as(caller: string): TestCommands<C>
-  /** Evaluates one of the entity's views on the current state. */
+  /** Returns the commands and `query` as called by `caller`. Pass `type/id` to simulate a message from that entity. */
+  as(caller: string): TestCommands<C> & Pick<TestEntity<S, E, C, V, L>, 'query'>
+  /** Evaluates one of the entity's views on the current state, for an anonymous caller. */
   query<Name extends keyof V & string>(view: Name, ...args: Arguments<V[Name]>): Result<V[Name]>
   /** Whether a command has created the entity, and it has not been deleted or expired since. */
   readonly exists: boolean
@@ -117,10 +117,15 @@ class InMemoryEntity {
   }
 
   get call(): object {
-    return this.as(null)
+    return this.#commandsOf(null)
   }
 
-  as(caller: string | null): object {
+  as(caller: string): object {
+    const query = (view: string, ...args: unknown[]) => this.#query(caller, view, args)
+    return { ...this.#commandsOf(caller), query }
+  }
+
+  #commandsOf(caller: string | null): object {
     const call = (name: string, ...values: unknown[]) => {
       const args = encodeChecked('the arguments', values, appLimits)
       const { step, outcome, failure } = this.#machine.call({ id: '', issuedAt: 0, name, caller, args }, this.#nowMs)
@@ -133,7 +138,11 @@ class InMemoryEntity {
   }
 
   query(view: string, ...args: unknown[]): unknown {
-    const outcome = this.#machine.view(view, encodeChecked('the arguments', args, appLimits))
+    return this.#query(null, view, args)
+  }
+
+  #query(caller: string | null, view: string, args: unknown[]): unknown {
+    const outcome = this.#machine.view({ view, caller, args: encodeChecked('the arguments', args, appLimits) })
     this.#applyAndReload(() => null)
     return unwrapOutcome(decode<Outcome>(outcome))
   }

@@ -1,11 +1,12 @@
 import type { EntityDefinition } from '../app/model/entity/definition.js'
+import { appLimits } from '../app/model/entity/limits.js'
 import { encodeInput, Inputs, parseInput } from '../app/model/entity/live/inputs.js'
 import { LiveState } from '../app/model/entity/live/state.js'
 import { evaluateLiveView } from '../app/model/entity/live/view.js'
 import type { EntityMachine, Step } from '../app/model/entity/machine.js'
 import type { EntityKey } from '../app/model/entity/rows.js'
-import type { LiveTypes, Result } from '../app/model/entity/types.js'
-import { cloneValue } from '../app/model/entity/values.js'
+import type { Arguments, LiveTypes, Result } from '../app/model/entity/types.js'
+import { cloneValue, encodeChecked } from '../app/model/entity/values.js'
 import { expectArgument, expectNoExtraArguments, ONE_VALUE } from '../common/base/arguments.js'
 
 /**
@@ -35,10 +36,15 @@ export interface TestLive<L extends LiveTypes> {
    */
   tick(count?: number): void
   /**
-   * Evaluates a live view for a caller, by default for an anonymous viewer.
+   * Evaluates a live view for an anonymous caller.
    * @throws Error if the view fails, or before the first tick.
    */
-  query<Name extends keyof L['views'] & string>(view: Name, viewer?: string | null): Result<L['views'][Name]>
+  query<Name extends keyof L['views'] & string>(
+    view: Name,
+    ...args: Arguments<L['views'][Name]>
+  ): Result<L['views'][Name]>
+  /** Returns `query` as called by `caller`. */
+  as(caller: string): Pick<TestLive<L>, 'query'>
 }
 
 interface InMemoryLiveDeps {
@@ -79,8 +85,18 @@ export class InMemoryLive {
     this.#entity.advance(count * this.#definition.live!.intervalMs)
   }
 
-  query(view: string, viewer: string | null = null): unknown {
-    return cloneValue(evaluateLiveView({ definition: this.#definition, key: this.#key, view, viewer }, this.#value()))
+  query(view: string, ...values: unknown[]): unknown {
+    return this.#query(null, view, values)
+  }
+
+  as(caller: string): object {
+    return { query: (view: string, ...values: unknown[]) => this.#query(caller, view, values) }
+  }
+
+  #query(caller: string | null, view: string, values: unknown[]): unknown {
+    const args = encodeChecked('the arguments', values, appLimits)
+    const target = { definition: this.#definition, key: this.#key, view, caller, args }
+    return cloneValue(evaluateLiveView(target, this.#value()))
   }
 
   runTick(machine: EntityMachine, nowMs: number): Step | null {

@@ -16,7 +16,11 @@ import type config from './app.js'
 Object.assign(window, { client: connect<typeof config>('/'), useView })`
 
 /** The modules outside src/browser that the client shares with the server. */
-const SHARED = ['dist/src/app/model/entity/patch/apply.js', 'dist/src/common/base/parse-duration.js']
+const SHARED = [
+  'dist/src/app/model/entity/patch/apply.js',
+  'dist/src/app/model/entity/patch/read-only.js',
+  'dist/src/common/base/parse-duration.js',
+]
 
 const project = new ProjectFolder()
 let chunks: Rolldown.OutputChunk[]

@@ -17,7 +17,11 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app': { imports: ['src/common', 'src/client', 'src/browser/protocol.ts'] },
   'src/platform': { imports: ['src/common', 'src/client', 'src/app'] },
   'src/browser': {
-    imports: ['src/app/model/entity/patch/apply.ts', 'src/common/base/backoff.ts'],
+    imports: [
+      'src/app/model/entity/patch/apply.ts',
+      'src/app/model/entity/patch/read-only.ts',
+      'src/common/base/backoff.ts',
+    ],
     types: ['src/app/model/entity/types.ts'],
   },
   'src/testing': { imports: ['src'] },

@@ -28,7 +28,7 @@ describe('the rules of the card game', () => {
     expect(table.as('ann').bet(10)).toEqual({ round: 1, pot: 20 })
     table.as('bob').fold()
     expect(table.state.seats.map(({ chips }) => chips)).toEqual([105, 95])
-    expect(table.query('seat', 'bob').seats[0]!.hand).toEqual(['', '', ''])
+    expect(table.as('bob').query('seat').seats[0]!.hand).toEqual(['', '', ''])
     table.advance(BREAK_MS)
     expect(table.state).toMatchObject({ round: 2, turn: { player: 'bob' } })
   })
@@ -36,7 +36,8 @@ describe('the rules of the card game', () => {
   it('hides the cards of others until a show, which the stronger hand wins', () => {
     const table = dealtTo('ann', 'bob', 'cy')
     const [, bob, cy] = table.state.seats.map(({ hand }) => hand!)
-    const seenBy = (viewer: string | null) => table.query('seat', viewer).seats.map(({ hand }) => hand)
+    const seenBy = (viewer: string | null) =>
+      (viewer === null ? table : table.as(viewer)).query('seat').seats.map(({ hand }) => hand)
     expect(() => table.as('ann').show()).toThrow('MORE_THAN_TWO')
     table.as('ann').fold()
     expect(seenBy('bob')).toEqual([null, bob, ['', '', '']])
@@ -59,9 +60,9 @@ describe('the rules of the card game', () => {
     for (const table of [full, dealtTo('ann')]) expect(() => table.as('wallet/ann').sit('ann', 1)).toThrow('NO_SEAT')
     const wallet = testEntity(Wallet, 'ann')
     wallet.as('ann').buyIn('t-1', 100)
-    expect(wallet.query('chips', 'ann')).toBe(FIRST_CHIPS - 100)
+    expect(wallet.as('ann').query('chips')).toBe(FIRST_CHIPS - 100)
     wallet.rejectLastMessage('NO_SEAT')
-    expect(wallet.query('chips', 'ann')).toBe(FIRST_CHIPS)
+    expect(wallet.as('ann').query('chips')).toBe(FIRST_CHIPS)
   })
 
   it('lets nobody make chips, or spend those of others', () => {

@@ -12,6 +12,6 @@ edits:
       const { view, args } = feed
     replacement: |-
       const { view, args } = feed
-            const value = machine.definition.views.get(view ?? '')?.(machine.state, ...decode<unknown[]>(args))
+            const value = machine.definition.views.get(view ?? '')?.handler(machine.state, ...decode<unknown[]>(args))
             if (view !== null && JSON.stringify(value) === JSON.stringify(this.#lastValues.get(feed))) continue
             this.#lastValues.set(feed, value)

@@ -1,9 +1,9 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { invalidArgument } from '../../common/base/arguments.js'
-import type { EntityDefinition } from '../model/entity/definition.js'
+import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
 import { STREAM_MODES, sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
-import { prepareCommand, viewCall } from './operations.js'
+import { callerHandle, prepareCommand, prepareView } from './operations.js'
 import { idempotencyKeyOf, lastEventId, parseArguments, wantsStream } from './request.js'
 import type { Route, RouteContext } from './route.js'
 
@@ -31,11 +31,12 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
     description: {
       operationId: `${type}.query.${name}`,
       summary: `Query or watch the view ${name}`,
-      parameters: ['args', 'mode'],
+      parameters: ['mode'],
+      viewArguments: handlerOf(definition, 'views', name).schemas,
       statuses: [200],
       stream: 'view',
     },
-    serve: (context) => serveView(context, type, name),
+    serve: (context) => serveView(context, definition, name),
   })
   return [...commands.map(commandRoute), ...views.map(viewRoute)]
 }
@@ -48,14 +49,16 @@ async function serveCommand(context: RouteContext, definition: EntityDefinition,
   await exchange.sendJson(200, valueToJson((await call()) ?? null))
 }
 
-async function serveView({ app, exchange, access, id, query }: RouteContext, type: string, name: string) {
-  const action = { operation: 'view', id, name } as const
+async function serveView(context: RouteContext, definition: EntityDefinition, name: string) {
+  const { exchange, access, id, query } = context
   await access.admit()
+  const args = parseArguments('args', query.get('args') ?? '')
+  const action = await prepareView(context, handlerOf(definition, 'views', name), { id, args })
   await access.authorize(action)
   const mode = STREAM_MODES.find((it) => it === (query.get('mode') ?? 'values'))
   if (mode === undefined) throw invalidArgument('mode', query.get('mode'), 'values, patches or splices')
-  const view = viewCall(access, name, parseArguments('args', query.get('args') ?? ''))
-  const handle = app.entity(type, id)
+  const view = [name, ...args] as const
+  const handle = callerHandle(context, definition.type, id)
   if (!wantsStream(exchange.request)) {
     const value = await handle.query(...view)
     exchange.admit()

@@ -6,7 +6,8 @@ import {
 } from '../../common/base/arguments.js'
 import { definitionOf, type EntityDefinition, expectName, handlerOf } from '../model/entity/definition.js'
 import { liveViewOf } from '../model/entity/live/definition.js'
-import type { Arguments, Entity, LiveTypes } from '../model/entity/types.js'
+import type { Entity, LiveTypes } from '../model/entity/types.js'
+import { expectExposable } from '../model/entity/view.js'
 import { expectPriority } from '../model/limit/priority.js'
 import type { Priority } from '../model/limit/types.js'
 import type { Workflow } from '../model/workflow/types.js'
@@ -60,7 +61,7 @@ export interface HttpAccess {
   readonly operation: 'command' | 'view' | 'input' | 'signal' | RunOperation
   /** The name of the command, view or signal. */
   readonly name?: string | undefined
-  /** The validated body: a command's array of arguments, a run's input, or a signal's data. */
+  /** The validated input: the array of arguments of a command or view, a run's input, or a signal's data. */
   readonly input?: unknown
 }
 
@@ -119,28 +120,11 @@ export interface Exposure<Api = unknown> extends ExposeEntityOptions, ExposeWork
   readonly api?: Api
 }
 
-/** The names of the views whose first parameter after the state cannot take the caller. */
-type ViewsWithoutCaller<V> = {
-  [Name in keyof V & string]: Arguments<V[Name]> extends []
-    ? never
-    : string | null extends Arguments<V[Name]>[0]
-      ? never
-      : Name
-}[keyof V & string]
-
-/** Makes it a type error, with advice, to expose the named views. They would take the caller for their first argument. */
-type RefuseViews<Name extends string> = [Name] extends [never]
-  ? unknown
-  : {
-      /** The message of the type error. */
-      readonly views: `the view ${Name} must have the parameter caller: string | null after the state`
-    }
-
 /**
- * Selects commands and views to serve over HTTP. Whatever is not selected cannot be reached. A view gets the caller, a
- * string or null, as its first argument after the state.
+ * Selects commands and views to serve over HTTP. Whatever is not selected cannot be reached. A view takes only the
+ * arguments that the entity's `schemas` declare.
  *
- * @throws HoldfastError `INVALID_ARGUMENT` if there is no such command or view.
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is no such command or view, or a view has a parameter without a schema.
  * @example
  * ```ts
  * expose(Counter, { commands: ['add'], views: ['count'], authorize: ({ caller, id }) => caller === id })
@@ -159,7 +143,7 @@ export function expose<
   HasInput extends boolean = false,
 >(
   entity: Entity<S, E, C, V, L> & { readonly type: Type },
-  options: ExposeEntityOptions<Command, View, LiveView, HasInput> & RefuseViews<ViewsWithoutCaller<Pick<V, View>>>,
+  options: ExposeEntityOptions<Command, View, LiveView, HasInput>,
 ): Exposure<{
   entity: Type
   commands: Pick<C, Command>
@@ -201,7 +185,7 @@ export function expose(
     throw invalidArgument(`the exposure of ${definition.type}`, options, 'a list of commands or views to serve')
   expectPriority(options.priority)
   for (const name of commands) handlerOf(definition, 'commands', name)
-  for (const name of views) handlerOf(definition, 'views', name)
+  for (const name of views) expectExposable(definition.type, handlerOf(definition, 'views', name), 'schemas')
   for (const name of [...commands, ...views, ...signals]) expectName('an exposed name', name)
   const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, name))
   if (unknown !== undefined) throw invalidArgument('an operation', unknown, Object.keys(RUN_PERMISSIONS).join(', '))
@@ -211,7 +195,7 @@ export function expose(
 function expectLiveExposure(definition: EntityDefinition, live: Exposure['live'] = {}): void {
   expectOptions(live, { views: 'an array of strings or undefined', input: 'true or false or undefined' })
   for (const name of live.views ?? []) {
-    liveViewOf(definition, name)
+    expectExposable(definition.type, liveViewOf(definition, name), 'live.schemas')
     expectName('an exposed name', name)
   }
   if (live.input && definition.live?.input === undefined)

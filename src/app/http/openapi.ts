@@ -7,7 +7,6 @@ const STRING = { type: 'string' }
 const PARAMETERS = {
   id: { in: 'path', required: true, description: 'The id of the entity or run.' },
   'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
-  args: { in: 'query', description: "A JSON array of the view's arguments after the caller." },
   mode: { in: 'query', description: 'What a stream carries.', schema: { enum: ['values', 'patches', 'splices'] } },
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
   status: { in: 'query', description: 'Lists only the runs with this status.' },
@@ -37,7 +36,10 @@ export function describeRoutes(routes: readonly Route[], { title, basePath }: { 
       operationId,
       summary,
       tags: [type],
-      parameters: names.map((name) => ({ name, schema: STRING, ...PARAMETERS[name] })),
+      parameters: [
+        ...names.map((name) => ({ name, schema: STRING, ...PARAMETERS[name] })),
+        ...describeViewParameters(schemas, description),
+      ],
       requestBody: describeBody(schemas, description),
       responses: describeResponses(schemas, description),
     }
@@ -53,9 +55,18 @@ function describeBody(schemas: Components, { body, operationId }: RouteDescripti
   if ('value' in body)
     return { required: isRequired(body.value), content: json(addSchema(schemas, operationId, body.value, 'input')) }
   if (body.arguments === undefined) return { content: json({ type: 'array' }) }
-  if (body.arguments.length === 0) return undefined
-  const prefixItems = body.arguments.map((each, at) => addSchema(schemas, `${operationId}.${at + 1}`, each, 'input'))
-  const minItems = body.arguments.findLastIndex(isRequired) + 1
+  return body.arguments.length === 0 ? undefined : describeArguments(schemas, operationId, body.arguments)
+}
+
+function describeViewParameters(schemas: Components, { viewArguments = [], operationId }: RouteDescription): object[] {
+  if (viewArguments.length === 0) return []
+  const description = "A JSON array of the view's arguments."
+  return [{ name: 'args', in: 'query', description, ...describeArguments(schemas, operationId, viewArguments) }]
+}
+
+function describeArguments(schemas: Components, operationId: string, list: readonly Schema[]): object {
+  const prefixItems = list.map((each, at) => addSchema(schemas, `${operationId}.${at + 1}`, each, 'input'))
+  const minItems = list.findLastIndex(isRequired) + 1
   return {
     required: minItems > 0,
     content: json({ type: 'array', prefixItems, minItems, maxItems: prefixItems.length }),

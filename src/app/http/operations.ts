@@ -4,12 +4,13 @@ import type { App } from '../model/app-types.js'
 import type { EntityDefinition } from '../model/entity/definition.js'
 import { RejectedError } from '../model/entity/outcome.js'
 import { validate, validateArguments } from '../model/entity/schema.js'
+import type { ViewDefinition } from '../model/entity/view.js'
 import type { Priority } from '../model/limit/types.js'
 import type { WorkflowDefinition } from '../model/workflow/definition.js'
 import type { OutputEvent, OutputOptions, Run } from '../model/workflow/run-types.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import type { RunHandle } from '../runtime/caller/run.js'
-import type { Access } from './access.js'
+import type { Access, Action } from './access.js'
 import { validateCopy } from './hooks.js'
 import { generatedRunId } from './run-ids.js'
 
@@ -31,15 +32,25 @@ export async function prepareCommand(
   // The host gets the original arguments and validates them itself. Doing it here too spares it a commit for bad input.
   const schemas = definition.commandSchemas.get(name)
   const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
-  const { caller } = access
-  const handle = app.entity(definition.type, id).withOptions({ idempotencyKey })
-  const call = () => (caller === null ? handle : handle.as(caller))[name]!(...args)
+  const handle = callerHandle({ app, access }, definition.type, id).withOptions({ idempotencyKey })
+  const call = () => handle[name]!(...args)
   return () => access.change({ operation: 'command', id, name, input }, call)
 }
 
-/** A view gets the caller as its first argument, which a client thus cannot forge. */
-export function viewCall({ caller }: Access, name: string, args: readonly unknown[]): [string, ...unknown[]] {
-  return [name, caller, ...args]
+/** Validates the arguments of a durable or live view, and returns what to authorize. A view without schemas takes none. */
+export async function prepareView(
+  { access }: OperationContext,
+  { name, schemas = [] }: ViewDefinition,
+  { id, args }: { id: string; args: unknown[] },
+): Promise<Action> {
+  const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
+  return { operation: 'view', id, name, input }
+}
+
+/** Returns a handle that acts in the name of the request's caller. */
+export function callerHandle({ app, access: { caller } }: OperationContext, type: string, id: string) {
+  const handle = app.entity(type, id)
+  return caller === null ? handle : handle.as(caller)
 }
 
 /**

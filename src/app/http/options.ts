@@ -53,7 +53,7 @@ export interface HttpHandlerOptions {
   readonly basePath?: string | undefined
   /**
    * Identifies the caller from a request's headers or URL. Throw `RejectedError` to respond with 403, or with 401 if
-   * its code is `UNAUTHENTICATED`. Commands see the name as `ctx.caller`, and views as their first argument. For an
+   * its code is `UNAUTHENTICATED`. Commands and `perCaller` views see the name as `ctx.caller`. For an
    * open stream it is called again every five seconds, and the stream ends unless it returns the same name.
    *
    * `native` is the request object of Node, Express or Fastify, or the context of Hono. Declare its type to use it.

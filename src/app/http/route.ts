@@ -33,7 +33,6 @@ export interface RouteDescription {
   readonly summary: string
   readonly parameters?: readonly (
     | 'Idempotency-Key'
-    | 'args'
     | 'mode'
     | 'wait'
     | 'status'
@@ -42,6 +41,8 @@ export interface RouteDescription {
     | 'Last-Event-ID'
     | 'child'
   )[]
+  /** The schemas of the array in the parameter `args`. */
+  readonly viewArguments?: readonly Schema[] | undefined
   readonly body?:
     | { readonly arguments: readonly Schema[] | undefined }
     | { readonly value: Schema | undefined }

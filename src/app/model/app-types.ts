@@ -217,7 +217,7 @@ export type ViewCall<V, Name extends keyof V> = readonly [Name, ...Arguments<V[N
  * The methods that every entity handle has. A revision is the number of a commit in the entity's log.
  */
 export interface HandleMethods<S, E, C, V> {
-  /** Returns a handle whose commands see this name as `ctx.caller`. The name cannot contain `/`. */
+  /** Returns a handle whose commands and `perCaller` views see this name as `ctx.caller`. The name cannot contain `/`. */
   as(caller: string): Handle<S, E, C, V>
   /** Returns a handle with these options changed. The original handle is not affected. */
   withOptions(options: HandleOptions): Handle<S, E, C, V>

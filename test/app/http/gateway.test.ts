@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
 import { HttpGateway } from '../../../src/app/http/gateway.js'
 import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.js'
 import { fromNodeHandler, type NodeHandler } from '../../../src/app/http/node-handler.js'
@@ -48,8 +49,9 @@ const Box = entity(
         if (s.value === 'secret') throw new RejectedError('HIDDEN')
         return s.value
       },
-      echo: (_, ...args: unknown[]) => args,
+      echo: { perCaller: ({ caller }, text: string) => [caller, text] },
     },
+    schemas: { echo: [z.string()] },
   },
 )
 

@@ -275,35 +275,6 @@ describe('access', () => {
     expect((await request('/-/runs/double?wait=1s', post({ n: 1 }))).status).toBe(403)
   })
 
-  it('does not compile with a view that would take the caller for another argument', () => {
-    const Show = entity(
-      'show',
-      { initialState: () => ({}), events: {} },
-      {
-        commands: {},
-        views: {
-          noParameter: () => 0,
-          stateOnly: (_state) => 0,
-          caller: (_state, caller: string | null) => caller,
-          ignoredCaller: (_state, _caller: unknown, seat: number) => seat,
-          number: (_state, seat: number) => seat,
-          string: (_state, sku: string) => sku,
-          optional: (_state, limit?: number) => limit,
-          rest: (_state, ...seats: number[]) => seats,
-        },
-      },
-    )
-    expect(expose(Show, { views: ['noParameter', 'stateOnly', 'caller', 'ignoredCaller'] }).views).toHaveLength(4)
-    // @ts-expect-error The seat would be the caller.
-    expose(Show, { views: ['caller', 'number'] })
-    // @ts-expect-error A string is not enough, because an anonymous caller is null.
-    expose(Show, { views: ['string'] })
-    // @ts-expect-error The limit would be the caller.
-    expose(Show, { views: ['optional'] })
-    // @ts-expect-error The first seat would be the caller.
-    expose(Show, { views: ['rest'] })
-  })
-
   it('refuses mistakes in its options', () => {
     // @ts-expect-error The compiler finds this one too.
     expect(() => expose(Cart, { commands: ['ad'] })).toThrow('cart has no command "ad"')
@@ -356,8 +327,10 @@ describe('schemas', () => {
     const commands = { add: (_: unknown, n: number) => n }
     // @ts-expect-error The command takes a number.
     entity('a', model, { commands, schemas: { add: [z.string()] } })
-    // @ts-expect-error There is no such command.
-    expect(() => entity('a', model, { commands, schemas: { ad: [] } })).toThrow('the name of a command')
+    // @ts-expect-error There is no such command or view.
+    expect(() => entity('a', model, { commands, views: { one: () => 1 }, schemas: { ad: [] } })).toThrow(
+      'the name of a command',
+    )
   })
 
   it('appear in OpenAPI', async () => {

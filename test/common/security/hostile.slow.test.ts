@@ -45,7 +45,7 @@ const cycle: unknown[] = []
 cycle.push(cycle)
 const tree = Array.from({ length: 12 }).reduce((part) => [part, part], 0)
 
-const QUERY = { op: 'query', type: 'box', id: 'x', view: 'n', args: encode([]), isStale: false }
+const QUERY = { op: 'query', type: 'box', id: 'x', view: 'n', caller: null, args: encode([]), isStale: false }
 const requestFrame = (request: object, number: unknown = 1, packer?: Packr) =>
   frameFor(host.host, ['request', number, request, 1], packer)
 const callRequest = (call: object) => ({

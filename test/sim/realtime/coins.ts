@@ -155,7 +155,14 @@ export class CoinWorkload implements Workload {
             if (random.chance(0.05)) throw new Error(ON_PURPOSE)
           },
           views: {
-            mine: ({ ticks, coins, inputs }, viewer): Seen => ({ ticks, coins, viewer, input: inputs.get(viewer!) }),
+            mine: {
+              perCaller: ({ state: { ticks, coins, inputs }, caller }): Seen => ({
+                ticks,
+                coins,
+                viewer: caller,
+                input: inputs.get(caller!),
+              }),
+            },
           },
         },
       },

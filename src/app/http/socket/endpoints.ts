@@ -5,19 +5,20 @@ import type { AppVerb } from '../../../common/access/permissions.js'
 import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { definitionOf, type EntityDefinition, expectId } from '../../model/entity/definition.js'
+import { definitionOf, type EntityDefinition, expectId, handlerOf } from '../../model/entity/definition.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
 import { sizeOf } from '../../model/entity/patch/diff.js'
 import { type WorkflowDefinition, workflowOf } from '../../model/workflow/definition.js'
 import { DEFAULT_OPERATIONS, type ExposeOptions, type Exposure, RUN_PERMISSIONS } from '../expose.js'
 import {
+  callerHandle,
   openOutput,
   prepareCommand,
   prepareStart,
+  prepareView,
   publicFieldsOf,
   publicRunError,
   sendSignal,
-  viewCall,
 } from '../operations.js'
 import { expectArguments, scopedKey } from '../request.js'
 import { serveInput, serveLiveWatch } from './live.js'
@@ -63,11 +64,13 @@ type OwnEndpoint = Omit<Endpoint, 'type'>
 
 function entityEndpoints(definition: EntityDefinition, { commands = [], views = [] }: Exposure): OwnEndpoint[] {
   const serve = (request: SocketRequest) => serveCommand(request, definition)
+  const query = (request: SocketRequest) => serveQuery(request, definition)
+  const watch = (request: SocketRequest) => serveWatch(request, definition)
   const makesPresent = definition.presence !== undefined
   return [
     ...commands.map((name) => ({ op: 'call', name, permission: 'call', isChange: true, serve }) as const),
-    ...views.map((name) => ({ op: 'query', name, permission: 'view', serve: serveQuery }) as const),
-    ...views.map((name) => ({ op: 'watch', name, permission: 'view', makesPresent, serve: serveWatch }) as const),
+    ...views.map((name) => ({ op: 'query', name, permission: 'view', serve: query }) as const),
+    ...views.map((name) => ({ op: 'watch', name, permission: 'view', makesPresent, serve: watch }) as const),
   ]
 }
 
@@ -111,20 +114,23 @@ async function serveCommand(request: SocketRequest, definition: EntityDefinition
   }
 }
 
-async function serveQuery(request: SocketRequest): Promise<unknown> {
-  const { app, access } = request
+async function serveQuery(request: SocketRequest, definition: EntityDefinition): Promise<unknown> {
   const { type, id, name } = targetOf(request)
-  await access.authorize({ operation: 'view', id, name })
-  return app.entity(type, id).query(...viewCall(access, name, argumentsOf(request)))
+  const args = argumentsOf(request)
+  const action = await prepareView(request, handlerOf(definition, 'views', name), { id, args })
+  await request.access.authorize(action)
+  return callerHandle(request, type, id).query(name, ...args)
 }
 
-async function serveWatch(request: SocketRequest): Promise<never> {
-  const { app, access, signal } = request
+async function serveWatch(request: SocketRequest, definition: EntityDefinition): Promise<never> {
+  const { signal } = request
   const { type, id, name } = targetOf(request)
-  await request.authorizeStream({ operation: 'view', id, name })
-  const view = viewCall(access, name, argumentsOf(request))
+  const args = argumentsOf(request)
+  const action = await prepareView(request, handlerOf(definition, 'views', name), { id, args })
+  await request.authorizeStream(action)
+  const view = [name, ...args] as const
   request.session.presence.hold(request)
-  const follow = () => sendPatches(request, app.entity(type, id).watch({ view, mode: 'patches', signal }))
+  const follow = () => sendPatches(request, callerHandle(request, type, id).watch({ view, mode: 'patches', signal }))
   return followWithRetries(request, follow)
 }
 

@@ -8,23 +8,15 @@ import {
 import { COPY_VERSION, hasBrand } from '../../../common/base/brand.js'
 import { durationMs, parseDuration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { expectSchema, type Schema } from '../../../common/base/schema.js'
+import type { Schema } from '../../../common/base/schema.js'
 import type { Backfill } from './fields.js'
 import { liveDefinitionOf } from './live/definition.js'
 import type { LiveDefinition } from './live/types.js'
 import { type Outcome, RejectedError } from './outcome.js'
 import { type PresenceDefinition, presenceDefinition } from './presence.js'
-import type {
-  Commands,
-  Context,
-  Entity,
-  EntityBehavior,
-  EntityModel,
-  LiveTypes,
-  LiveViews,
-  Reducers,
-  Views,
-} from './types.js'
+import { schemaMap } from './schema.js'
+import type { Commands, Context, Entity, EntityBehavior, EntityModel, LiveTypes, Reducers, Views } from './types.js'
+import { type ViewDefinition, viewMap } from './view.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
@@ -63,7 +55,7 @@ export interface EntityDefinition {
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
   readonly timers: ReadonlyMap<string, Handler>
-  readonly views: ReadonlyMap<string, Handler>
+  readonly views: ReadonlyMap<string, ViewDefinition>
   readonly onRejected: Handler | undefined
   /** Undefined if the type does not track who watches its entities. */
   readonly presence: PresenceDefinition | undefined
@@ -134,7 +126,7 @@ export function entity<
   V extends Views<S> = Views<S>,
   W = never,
   I = unknown,
-  LV extends LiveViews<W> = LiveViews<W>,
+  LV extends Views<W> = Views<W>,
   Type extends string = string,
 >(
   type: Type,
@@ -150,7 +142,7 @@ export function entity<
   V extends Views<S>,
   W,
   I,
-  LV extends LiveViews<W>,
+  LV extends Views<W>,
 >(
   type: string,
   model: EntityModel<S, E>,
@@ -189,6 +181,8 @@ export function entity<
   const badTimer = Object.keys(behavior.timers ?? {}).find((name) => name === '' || name.includes(':'))
   if (badTimer !== undefined)
     throw invalidArgument(`a timer of ${type}`, badTimer, 'a name without ":", which separates the name from a key')
+  const { commands, views = {} } = behavior
+  const schemas = schemaMap('schemas', behavior.schemas, [...Object.keys(commands), ...Object.keys(views)])
   const definition: EntityDefinition = {
     category: 'entity',
     type,
@@ -202,10 +196,10 @@ export function entity<
     initialState: model.initialState as Handler,
     migrations: handlerMap('migrations', migrations),
     events: handlerMap('events', model.events),
-    commands: handlerMap('commands', behavior.commands),
-    commandSchemas: schemaMap(behavior.commands, behavior.schemas),
+    commands: handlerMap('commands', commands),
+    commandSchemas: new Map([...schemas].filter(([name]) => Object.hasOwn(commands, name))),
     timers: handlerMap('timers', behavior.timers),
-    views: handlerMap('views', behavior.views),
+    views: viewMap('views', views, schemas),
     onRejected: behavior.onRejected as Handler | undefined,
     presence: (behavior.presence ?? behavior.live) && presenceDefinition((behavior.presence ?? {}) as never),
     live: behavior.live && liveDefinitionOf(behavior.live),
@@ -344,7 +338,17 @@ type HandlerSection = 'events' | 'commands' | 'timers' | 'views'
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if there is none. The message lists the names that exist.
  */
-export function handlerOf(definition: EntityDefinition, section: HandlerSection, name: string): Handler {
+export function handlerOf(definition: EntityDefinition, section: 'views', name: string): ViewDefinition
+export function handlerOf(
+  definition: EntityDefinition,
+  section: Exclude<HandlerSection, 'views'>,
+  name: string,
+): Handler
+export function handlerOf(
+  definition: EntityDefinition,
+  section: HandlerSection,
+  name: string,
+): Handler | ViewDefinition {
   const handler = definition[section].get(name)
   if (handler !== undefined) return handler
   throw new HoldfastError(
@@ -404,16 +408,6 @@ function handlerMap(section: string, functions: object = {}): ReadonlyMap<string
   const entries = Object.entries(functions)
   for (const [name, handler] of entries) expectArgument(`${section}.${name}`, handler, 'a function')
   return new Map(entries.map(([name, handler]) => [name, (handler as Handler).bind(functions)]))
-}
-
-function schemaMap(commands: object, schemas: object = {}): ReadonlyMap<string, readonly Schema[]> {
-  const entries = Object.entries(schemas) as [string, Schema[]][]
-  for (const [name, list] of entries) {
-    if (!Object.hasOwn(commands, name)) throw invalidArgument('a key of schemas', name, 'the name of a command')
-    if (!Array.isArray(list)) throw invalidArgument(`schemas.${name}`, list, 'an array with one schema per argument')
-    for (const [at, schema] of list.entries()) expectSchema(`schemas.${name}[${at}]`, schema ?? null)
-  }
-  return new Map(entries)
 }
 
 /** Validates the retention option `name` and returns it in milliseconds. `'forever'` becomes Infinity. */

@@ -37,6 +37,7 @@ import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
+import { callView, type ViewInvocation } from './view.js'
 
 const HANDLER_ADVICE = 'commands and views reject a call by throwing RejectedError'
 const TICK_ADVICE = "a live state outlasts a deploy, so raise the entity's version if you have changed its fields"
@@ -483,10 +484,11 @@ export class EntityMachine {
   }
 
   /** Evaluates a view and returns its encoded `Outcome`, which shares nothing with the state. */
-  view(name: string, args: Uint8Array): Uint8Array {
+  view(invocation: ViewInvocation): Uint8Array {
+    const name = invocation.view
     try {
       const view = handlerOf(this.definition, 'views', name)
-      const evaluate = (state: unknown) => expectSynchronous('it', view(state, ...decodeArguments(args)))
+      const evaluate = (state: unknown) => callView(view, state, invocation)
       const access = this.definition.category === 'entity' ? new ReadOnlyAccess() : null
       const reply = access === null ? evaluate(this.state) : protectBuiltIns(() => evaluate(access.wrap(this.state)))
       access?.finish()

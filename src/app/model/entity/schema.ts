@@ -1,4 +1,11 @@
-import { parsedValue, type Schema, type StandardResult, ValidationError } from '../../../common/base/schema.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import {
+  expectSchema,
+  parsedValue,
+  type Schema,
+  type StandardResult,
+  ValidationError,
+} from '../../../common/base/schema.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { expectSynchronous } from './values.js'
 
@@ -13,12 +20,30 @@ export function validate(what: string, schema: Schema | undefined, value: unknow
   return parsedValue(what, expectSynchronous(`the schema of ${what}`, result) as StandardResult)
 }
 
-/** Validates each argument of a command. Arguments beyond the schemas are refused, because nothing has checked them. */
-export function validateArguments(command: string, schemas: readonly Schema[] | undefined, args: unknown[]): unknown[] {
+/** Validates each argument of a command or view. Arguments beyond the schemas are refused, because nothing has checked them. */
+export function validateArguments(name: string, schemas: readonly Schema[] | undefined, args: unknown[]): unknown[] {
   if (schemas === undefined) return args
   if (args.length > schemas.length) {
     const message = `it has ${args.length} arguments; expected at most ${schemas.length}`
-    throw new ValidationError(`the call of ${command}`, [{ path: [], message }])
+    throw new ValidationError(`the call of ${name}`, [{ path: [], message }])
   }
-  return schemas.map((schema, at) => validate(`argument ${at + 1} of ${command}`, schema, args[at]))
+  return schemas.map((schema, at) => validate(`argument ${at + 1} of ${name}`, schema, args[at]))
+}
+
+/** Validates the option `schemas` or `live.schemas`. `names` are those of the commands and views that it may describe. */
+export function schemaMap(
+  option: string,
+  schemas: object | undefined,
+  names: readonly string[],
+): ReadonlyMap<string, readonly Schema[]> {
+  const entries = Object.entries(schemas ?? {}) as [string, Schema[]][]
+  for (const [name, list] of entries) {
+    if (!names.includes(name)) throw invalidArgument(`a key of ${option}`, name, 'the name of a command or view')
+    // The schemas of a command must not open the parameters of a view to clients.
+    if (names.indexOf(name) !== names.lastIndexOf(name))
+      throw invalidArgument(`a key of ${option}`, name, 'a name that is not both a command and a view: rename one')
+    if (!Array.isArray(list)) throw invalidArgument(`${option}.${name}`, list, 'an array with one schema per argument')
+    for (const [at, schema] of list.entries()) expectSchema(`${option}.${name}[${at}]`, schema ?? null)
+  }
+  return new Map(entries)
 }

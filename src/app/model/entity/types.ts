@@ -13,10 +13,12 @@ export type Immutable<T> = T extends Date | Uint8Array
         ? { readonly [Name in keyof T]: Immutable<T[Name]> }
         : T
 
-/** The parameters of a function after its first. */
-export type Arguments<F> = F extends (first: never, ...rest: infer Rest) => unknown ? Rest : never
-/** The return type of a function. */
-export type Result<F> = F extends (...args: never) => infer R ? R : never
+/** A function `F`, or a view that has it as `perCaller`. */
+export type Declared<F> = F | { readonly perCaller: F }
+/** The parameters of a command, reducer or view after its first. */
+export type Arguments<F> = F extends Declared<(first: never, ...rest: infer Rest) => unknown> ? Rest : never
+/** The return type of a command or view. */
+export type Result<F> = F extends Declared<(...args: never) => infer R> ? R : never
 
 /** One schema for each of the arguments `Args`, which are `never[]` until the compiler has inferred the commands. */
 export type Schemas<Args> = never[] extends Args ? readonly Schema[] : { readonly [At in keyof Args]: Schema<Args[At]> }
@@ -26,7 +28,40 @@ export type Reducers<S> = Record<string, (state: S, event: never) => void>
 /** Command handlers by name, for the state `S` and the reducers `E`. */
 export type Commands<S, E> = Record<string, (ctx: Context<S, E>, ...args: never[]) => unknown>
 /** Views by name. Each computes a value from the state `S`. */
-export type Views<S> = Record<string, (state: Immutable<S>, ...args: never[]) => unknown>
+export type Views<S> = Record<string, View<S>>
+
+/**
+ * A read-only function of the state `S` and its own arguments. A plain function cannot see who calls it, so it runs once
+ * per change for all watchers. A view that depends on the caller says so with `perCaller`, and runs once for each.
+ *
+ * @example
+ * ```ts
+ * entity('show', { initialState: () => ({ owners: new Map<number, string>() }), events: {} }, {
+ *   commands: {},
+ *   views: {
+ *     isFree: (state, seat: number) => !state.owners.has(seat),
+ *     isMine: { perCaller: ({ state, caller }, seat: number) => state.owners.get(seat) === caller },
+ *   },
+ * })
+ * ```
+ */
+export type View<S> =
+  | ((state: Immutable<S>, ...args: never[]) => unknown)
+  | {
+      /** Computes the value for one caller. */
+      readonly perCaller: (ctx: ViewContext<S>, ...args: never[]) => unknown
+    }
+
+/** The first argument of a `perCaller` view. */
+export interface ViewContext<S> {
+  /** The durable state, or the live state for a live view. */
+  readonly state: Immutable<S>
+  /** The name that `authenticate` has returned, or that was passed to `as()`. Null for an anonymous caller. */
+  readonly caller: string | null
+}
+
+/** The schemas of the arguments of the commands or views `Handlers`, by name. */
+export type SchemasByName<Handlers> = { readonly [Name in keyof Handlers]?: Schemas<Arguments<Handlers[Name]>> }
 
 /** An event that the reducers `E` accept, as a tuple of its name and its data. */
 export type EventOf<E> = { [Name in keyof E & string]: [name: Name, ...data: Arguments<E[Name]>] }[keyof E & string]
@@ -195,9 +230,6 @@ export interface TickContext<S, E, I> extends Context<S, E> {
   readonly inputs: ReadonlyMap<string, Immutable<I>>
 }
 
-/** Live views by name. Each computes a value from the live state `W`, for a caller or an anonymous viewer. */
-export type LiveViews<W> = Record<string, (state: Immutable<W>, viewer: string | null) => unknown>
-
 /**
  * A second state `W` beside the durable one, which a tick changes at a fixed rate while someone is present. It is stored
  * only in checkpoints. A crash rewinds it by at most `checkpoint` plus two seconds, and never past a tick's commit.
@@ -217,8 +249,10 @@ export interface LiveOptions<S, E, W, I, LV> {
    * places.
    */
   readonly tick: (ctx: TickContext<S, E, I>, state: NoInfer<W>) => void
-  /** Read-only functions of the live state, for pages to watch. One without a `viewer` is computed once for all. */
+  /** Read-only functions of the live state, for pages to watch. See {@link View}. */
   readonly views: LV
+  /** Schemas by the name of a live view, one for each argument. Clients can pass no other arguments. */
+  readonly schemas?: NoInfer<SchemasByName<LV>>
   /**
    * The time between ticks, from 10 ms to one minute.
    *
@@ -234,24 +268,23 @@ export interface LiveOptions<S, E, W, I, LV> {
 }
 
 /** The handlers of an entity type. All of them must be synchronous. */
-export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = LiveViews<W>> {
+export interface EntityBehavior<S, E, C, V, W = unknown, I = unknown, LV = Views<W>> {
   /**
    * The commands, by name. A command returns its reply or throws {@link RejectedError}. Commands are not replayed when
    * the entity is loaded, so they may use randomness.
    */
   readonly commands: C
   /**
-   * Schemas by command name, one for each argument. The host validates every call and message, and passes the parsed
-   * values to the command. An invalid call fails with `INVALID_ARGUMENT`, which names the field.
+   * Schemas by the name of a command or view, one for each argument. The host validates every call, message, query and
+   * watch, and passes on the parsed values. An invalid one fails with `INVALID_ARGUMENT`, which names the field. An
+   * exposed view takes only the arguments that have a schema.
    *
    * For `add(ctx, sku: string, count: number)`, write `{ add: [z.string(), z.int().positive()] }`.
    */
-  readonly schemas?: NoInfer<{ readonly [Name in keyof C]?: Schemas<Arguments<C[Name]>> }>
+  readonly schemas?: NoInfer<SchemasByName<C> & SchemasByName<V>>
   /** The handlers for {@link Context.setTimer}. `key` is the part of the timer's name after the first colon, or `''`. */
   readonly timers?: Readonly<Record<string, (ctx: Context<S, E>, key: string) => void>>
-  /**
-   * Read-only functions of the state, for `query` and `watch`. Over HTTP, the argument after the state is the caller.
-   */
+  /** Read-only functions of the state, for `query` and `watch`. See {@link View}. */
   readonly views?: V
   /**
    * Called when the receiver of a message rejects it or fails. Without this handler, or if it throws five times, the

@@ -32,6 +32,8 @@ export function cloneValue<T>(value: T): T {
   return value === undefined ? value : decode(encodeStrictly(value))
 }
 
+export const NO_ARGUMENTS = new Uint8Array(encode([]))
+
 /** Decodes an argument list. The common empty list, which takes one byte, bypasses the decoder. */
 export function decodeArguments(bytes: Uint8Array): unknown[] {
   return bytes.length === 1 ? [] : decode(bytes)

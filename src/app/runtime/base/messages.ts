@@ -6,6 +6,7 @@ import type { Version } from '../../../common/base/ids.js'
 import type { Call } from '../../model/entity/machine.js'
 import type { MessagePosition } from '../../model/entity/message.js'
 import { messageOf } from '../../model/entity/outcome.js'
+import type { ViewInvocation } from '../../model/entity/view.js'
 import type { KeyOrigin } from '../../model/workflow/child-protocol.js'
 import type { JobId } from '../../model/workflow/jobs.js'
 import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
@@ -66,10 +67,8 @@ export interface RebuildRequest extends EntityAddress {
   readonly dryRun: boolean
 }
 
-export interface QueryRequest extends EntityAddress {
+export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly op: 'query'
-  readonly view: string
-  readonly args: Uint8Array
   readonly isStale: boolean
 }
 
@@ -78,6 +77,7 @@ export interface PollRequest extends EntityAddress {
   readonly op: 'poll'
   /** The name of the view, or null to watch events. */
   readonly view: string | null
+  readonly caller: string | null
   readonly args: Uint8Array
   /** The last revision that the watcher has seen, or null to start from the current one. */
   readonly after: number | null

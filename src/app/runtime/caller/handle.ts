@@ -9,7 +9,7 @@ import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import type { HandleOptions } from '../../model/app-types.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
-import { encode, encodeChecked } from '../../model/entity/values.js'
+import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -31,8 +31,6 @@ interface IdempotencyKey {
   /** Undefined unless the key ends with the time of the first attempt. */
   readonly issuedAt?: number
 }
-
-const NO_ARGUMENTS = new Uint8Array(encode([]))
 
 /**
  * Implements `Handle`. A proxy in the prototype chain treats every unknown property as a command, so callers do not
@@ -92,8 +90,8 @@ export class EntityHandle {
     try {
       expectId('the name of the view', view)
       const { type, id } = this.#target
-      const { timeoutMs, isStale } = this.#settings
-      const request = { op: 'query', type, id, view, args: this.#encode(values), isStale } as const
+      const { caller, timeoutMs, isStale } = this.#settings
+      const request = { op: 'query', type, id, view, caller, args: this.#encode(values), isStale } as const
       return this.#context.requests.query(request, timeoutMs).promise
     } catch (error) {
       return Promise.reject(error)
@@ -108,7 +106,7 @@ export class EntityHandle {
 
   watch(options: AnyWatchOptions, ...extra: unknown[]): AsyncIterable<object> {
     expectNoExtraArguments('watch', extra, 'read the updates with for await')
-    return watch(this.#context, this.#target, options, this.#settings.timeoutMs)
+    return watch(this.#context, this.#target, options, this.#settings)
   }
 
   #call(name: string, values: readonly unknown[]): Promise<unknown> {

@@ -32,14 +32,14 @@ export async function* watch(
   context: WatchContext,
   { type, id }: EntityAddress,
   options: AnyWatchOptions,
-  timeoutMs: number,
+  { caller, timeoutMs }: { caller: string | null; timeoutMs: number },
 ): AsyncGenerator<object> {
   expectWatchOptions(options)
   const { mode = 'values', from = null, signal } = options
   const [view, ...viewArgs] = options.view ?? [null]
   const args = encodeChecked('the arguments', viewArgs, context.limits)
   const isStopped = () => context.isClosed || signal?.aborted === true
-  let request: PollRequest = { op: 'poll', type, id, view, args, after: from, baseFeed: null, isFirst: true }
+  let request: PollRequest = { op: 'poll', type, id, view, caller, args, after: from, baseFeed: null, isFirst: true }
   // No feed has an empty name, so a resumed watch learns the present value too.
   if (view !== null) request = { ...request, lastFeed: '' }
   /** The last value, which is not kept for patches. */

@@ -27,6 +27,7 @@ import {
   suspensionRows,
 } from '../../model/entity/rows.js'
 import { decodeArguments, encode, encodeChecked } from '../../model/entity/values.js'
+import { normalizeInvocation, type ViewInvocation } from '../../model/entity/view.js'
 import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../base/log.js'
 import {
   type DiscardMessagesRequest,
@@ -428,11 +429,12 @@ export class Activation implements ActiveEntity {
     return this.shard.host.ports.userCode.runEntity(this.key, action, invocation)
   }
 
-  evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array {
-    const invocation = { handler: `the view ${view}`, input: args }
+  evaluateView(machine: EntityMachine, request: ViewInvocation): Uint8Array {
+    const { view, caller, args } = normalizeInvocation(machine.definition.views.get(request.view), request)
+    const invocation = { handler: `the view ${view}`, input: caller === null ? args : encode([caller, args]) }
     const refusal = this.#refusalOf(invocation)
     if (refusal !== null) return encode({ failed: refusal.code, message: refusal.message } satisfies Outcome)
-    return this.runUserCode(() => machine.view(view, args), invocation)
+    return this.runUserCode(() => machine.view(request), invocation)
   }
 
   #refusalOf(invocation: Invocation): HoldfastError | null {
@@ -793,11 +795,12 @@ export class Activation implements ActiveEntity {
     })
   }
 
-  #query(machine: EntityMachine, { type, view, args, isStale }: QueryRequest, respond: Respond): void {
+  #query(machine: EntityMachine, request: QueryRequest, respond: Respond): void {
+    const { type, isStale } = request
     const { revision, limits } = machine
     const { load, slice } = this.shard.host
     if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(type))
-    const outcome = this.evaluateView(machine, view, args)
+    const outcome = this.evaluateView(machine, request)
     this.shard.trackViewBytes(outcome.length)
     const send = () => {
       this.shard.trackViewBytes(-outcome.length)

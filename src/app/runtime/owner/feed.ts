@@ -33,6 +33,7 @@ interface Poll {
 export class WatchFeed {
   /** The name of the view, or null for the feed of events. */
   readonly view: string | null
+  readonly caller: string | null
   readonly args: Uint8Array
   /**
    * The feed has every update after this revision. Its first item has this revision and is the base of the first patch.
@@ -48,9 +49,10 @@ export class WatchFeed {
   #usedMs = 0
 
   /** `name` distinguishes this feed from all other feeds of the same view, on any host. */
-  constructor(name: string, { view, args }: PollRequest, first: Item, limits: AppLimits) {
+  constructor(name: string, { view, caller, args }: PollRequest, first: Item, limits: AppLimits) {
     this.#name = name
     this.view = view
+    this.caller = caller
     this.args = new Uint8Array(args)
     this.from = first.revision
     this.#limits = limits

@@ -18,6 +18,7 @@ import type { EntityDefinition } from '../../model/entity/definition.js'
 import type { EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import type { EntityKey, PendingMessage, RowWrite, ShardKey } from '../../model/entity/rows.js'
+import type { ViewInvocation } from '../../model/entity/view.js'
 import type { Failure } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import type { TimeSlice } from '../base/time-slice.js'
@@ -121,5 +122,5 @@ export interface ActiveEntity {
   /** Puts a dead letter back into the outbox, atomically with the `deletion` of its row. Returns null on success. */
   resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
   /** Returns the encoded `Outcome` of a view, which runs in a clean async context and under the watchdog. */
-  evaluateView(machine: EntityMachine, view: string, args: Uint8Array): Uint8Array
+  evaluateView(machine: EntityMachine, view: ViewInvocation): Uint8Array
 }

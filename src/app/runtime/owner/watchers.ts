@@ -52,7 +52,12 @@ export class EntityWatchers {
     for (const feed of this.#feeds.values()) {
       const { view, args } = feed
       if (view === null && commit.rebuilt) continue
-      feed.record(revision, view === null ? encodeEvents(commit) : this.#activation.evaluateView(machine, view, args))
+      feed.record(
+        revision,
+        view === null
+          ? encodeEvents(commit)
+          : this.#activation.evaluateView(machine, { view, caller: feed.caller, args }),
+      )
     }
   }
 
@@ -74,18 +79,19 @@ export class EntityWatchers {
 
   #feedOf(machine: EntityMachine, request: PollRequest): WatchFeed | null {
     const { view, args } = request
-    const key = view === null ? '' : `${args.join()} ${view}`
+    const caller = machine.definition.views.get(view ?? '')?.isPerCaller ? request.caller : null
+    const key = view === null ? '' : `${args.join()} ${caller ?? ''}/${view}`
     let feed = this.#feeds.get(key)
     if (feed === undefined) {
       if (machine.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
-      const isAnonymous = isChosenAnonymously(request)
+      const isAnonymous = request.caller === null && args.length > 1
       // Anonymous clients get half of the feeds, so that they cannot lock out named callers, through however many servers.
       if (isAnonymous && machine.limits.exceeds('entityFeedsMax', 2 * (this.#anonymousKeys.size + 1))) return null
       const { shard } = this.#activation
       // A feed outlives its polls, so the limit on waiting requests does not cover its arguments.
       if (machine.limits.exceeds('hostBytesMax', shard.host.memory.feedBytes)) return null
       shard.host.memory.feedBytes += key.length
-      const bytes = view === null ? encode([]) : this.#activation.evaluateView(machine, view, args)
+      const bytes = view === null ? encode([]) : this.#activation.evaluateView(machine, { view, caller, args })
       feed = new WatchFeed(
         `${shard.fence.claimId}.${machine.revision}`,
         request,
@@ -124,16 +130,4 @@ export class EntityWatchers {
 
 function encodeEvents({ events, deleted }: Commit): Uint8Array {
   return encode(deleted ? { events, deleted } : { events })
-}
-
-/** Whether an anonymous client has chosen a view's arguments. A view that is served over HTTP gets its caller first. */
-function isChosenAnonymously({ view, args }: PollRequest): boolean {
-  if (view === null) return false
-  try {
-    const [caller, ...chosen] = decode<unknown[]>(args)
-    return caller === null && chosen.length > 0
-  } catch {
-    // The evaluation of the view reports malformed arguments.
-    return false
-  }
 }

@@ -70,9 +70,10 @@ const isLease = objectOf({
 const hasFieldsOfRequest = byOp(
   {
     calls: { calls: listOf(isCall), senderOutboxBytes: anyOf(exactly(undefined), isCount) },
-    query: { view: isText, args: isArguments, isStale: isFlag },
+    query: { view: isText, caller: orNull(isCallerName), args: isArguments, isStale: isFlag },
     poll: {
       view: orNull(isText),
+      caller: orNull(isCallerName),
       args: isArguments,
       after: orNull(isCount),
       baseFeed: orNull(isText),

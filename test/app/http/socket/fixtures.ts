@@ -33,7 +33,7 @@ export const Board = entity(
     },
   },
   {
-    schemas: { double: [z.int()] },
+    schemas: { double: [z.int()], item: [z.int()] },
     commands: {
       add(ctx, item: unknown) {
         ctx.emit('added', item)
@@ -54,7 +54,7 @@ export const Board = entity(
     views: {
       items: (state) => state.items,
       value: (state) => state.value,
-      item: (state, viewer: string | null, at: number) => ({ viewer, item: state.items[at] }),
+      item: { perCaller: ({ state, caller }, at: number) => ({ viewer: caller, item: state.items[at] }) },
       secret: () => 'secret',
     },
   },

@@ -16,7 +16,7 @@ function observe(client: Client<Config>, view: 'items' | 'value' = 'items') {
 }
 
 describe('a view over a socket', () => {
-  it('gets the caller before the arguments of the client', () =>
+  it('gets the caller apart from the arguments of the client', () =>
     withSockets({}, async (world) => {
       const { board } = await world.join({ token: () => 'ann' })
       await board.add('x')

@@ -2,7 +2,6 @@ import fc from 'fast-check'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { entity, type Immutable, type TickContext } from '../../../../src/app/index.js'
-import { definitionOf } from '../../../../src/app/model/entity/definition.js'
 import { freeze } from '../../../../src/app/model/entity/live/freeze.js'
 import { WorkingCopy } from '../../../../src/app/model/entity/live/working-copy.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
@@ -30,7 +29,10 @@ const Race = entity('race', model, {
         world.positions.set(name, position)
       }
     },
-    views: { ticks: (world) => world.ticks, mine: (world, viewer) => world.positions.get(viewer ?? '') ?? null },
+    views: {
+      ticks: (world) => world.ticks,
+      mine: { perCaller: ({ state, caller }) => state.positions.get(caller ?? '') ?? null },
+    },
   },
 })
 
@@ -47,7 +49,7 @@ describe('a live state', () => {
     live.tick()
     expectTypeOf(live.state).toEqualTypeOf<{ ticks: number; speed: number; positions: Map<string, number> }>()
     expectTypeOf(live.setInput).parameter(1).toEqualTypeOf<{ dx: number }>()
-    expectTypeOf(live.query('mine', 'ann')).toEqualTypeOf<number | null>()
+    expectTypeOf(live.as('ann').query('mine')).toEqualTypeOf<number | null>()
     // @ts-expect-error The view does not exist.
     expect(() => live.query('theirs')).toThrow('race has no live view')
   })
@@ -56,7 +58,7 @@ describe('a live state', () => {
     const race = startRace()
     race.live.setInput('ann', { dx: 1 })
     race.live.tick(5)
-    expect([race.live.query('mine', 'ann'), race.live.query('mine', 'bob')]).toEqual([5, null])
+    expect([race.live.as('ann').query('mine'), race.live.as('bob').query('mine')]).toEqual([5, null])
     expect(race.events).toEqual([['scored', 'ann']])
   })
 
@@ -209,28 +211,6 @@ describe('a live view', () => {
     const room = scripted([fill], (world) => change(world.list as Filled))
     room.live.tick()
     expect([room.live.query('view'), room.live.query('view')]).toEqual(Array(2).fill([1, 2]))
-  })
-
-  type View = (world: Immutable<World>, viewer: string | null) => unknown
-  it.each<[View, boolean]>([
-    [(world) => world, true],
-    [({ list, list: other }) => [list, other], true],
-    [
-      {
-        method(world: Immutable<World>) {
-          return world
-        },
-      }.method,
-      true,
-    ],
-    [(world, viewer) => [world, viewer], false],
-    [(world, viewer = null) => [world, viewer], false],
-    [(...args) => args, false],
-    [((world: Immutable<World>, viewer: unknown) => [world, viewer]).bind(null), false],
-    [new Function('world', 'return arguments[1]') as View, false],
-  ])('%s is shared by all viewers: %s', (view, isShared) => {
-    const live = { initialState: (): World => ({ list: [] }), tick() {}, views: { view } }
-    expect(definitionOf(entity('room', model, { commands: {}, live })).live!.sharedViews.has('view')).toBe(isShared)
   })
 })
 

@@ -193,7 +193,7 @@ describe('watchers', () => {
   it('of one entity have a bounded number of different views', () =>
     scenario({ limits: { entityFeedsMax: 2 } }, async ({ app }) => {
       const list = app.entity('list', 'a').withOptions({ timeout: 500 })
-      const first = (viewer: string) => take(1, list.watch({ view: ['items', viewer] }))
+      const first = (viewer: string) => take(1, list.as(viewer).watch({ view: ['items', viewer] }))
       await Promise.all(['ann', 'bob', 'ann'].map(first))
       expect(await errorOf(first('eve'))).toMatch(/^OVERLOADED: list\/a is watched with too many/)
     }))

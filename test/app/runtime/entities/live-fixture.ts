@@ -74,7 +74,10 @@ export function liveRoom(probe: Probe, version = 1) {
         },
         views: {
           world: (world) => counted(world),
-          mine: (world, viewer) => counted({ ticks: world.ticks, input: world.inputs[viewer ?? ''] ?? null }),
+          mine: {
+            perCaller: ({ state, caller }) =>
+              counted({ ticks: state.ticks, input: state.inputs[caller ?? ''] ?? null }),
+          },
         },
       },
     },

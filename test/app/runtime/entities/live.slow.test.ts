@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { check, entity } from '../../../../src/app/index.js'
+import { check } from '../../../../src/app/index.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
 import { readFailures } from '../../../../src/app/runtime/storage/inspect/failures.js'
 import { incompatibilities } from '../../../../src/platform/deploy/compatibility.js'
 import { manifestOf } from '../../../../src/platform/deploy/manifest.js'
-import { errorOf, scenario, upTo } from './fixtures.js'
+import { errorOf, upTo } from './fixtures.js'
 import { inLiveRoom, liveRoom, Mailbox, Probe, SHARD, Watcher } from './live-fixture.js'
 import { join, roomEntity } from './presence-fixture.js'
 
@@ -234,19 +234,6 @@ describe('a live view', () => {
       await sleep(1_000)
       expect(watchers.map(({ last }) => last.input)).toEqual(['secret', null, null])
     }))
-
-  it('that is wrongly taken for shared gets no viewer, and so cannot show one viewer to another', () => {
-    const peek = new Function('world', "return eval('argu' + 'ments')[1]") as (world: object) => unknown
-    const live = { initialState: () => ({}), tick() {}, views: { peek } }
-    const Room = entity('room', { shards: 1, initialState: () => ({}), events: {} }, { commands: { open() {} }, live })
-    return scenario({ modules: [Room] }, async ({ app, cluster }) => {
-      await app.entity(Room, 'a').open()
-      join(app, 'ann')
-      const watchers = ['ann', 'bob'].map((name) => new Watcher<unknown>(app, 'peek', name))
-      await cluster.clock.sleep(1_000)
-      expect(watchers.map(({ last }) => last)).toEqual([null, null])
-    })
-  })
 
   it.each([200, 3_000])('lets a watcher that stalls for %d ms skip to the newest value', (stallMs) =>
     inLiveRoom({}, async ({ app, sleep }) => {

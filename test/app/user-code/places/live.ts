@@ -100,9 +100,11 @@ export const liveView: Place = {
         save(ctx, state)
       },
       views: {
-        custom(state, viewer) {
-          const tags = state.output!.tags as string[]
-          return code({ user: viewer!, tags }, () => tags.pop())
+        custom: {
+          perCaller({ state, caller }) {
+            const tags = state.output!.tags as string[]
+            return code({ user: caller!, tags }, () => tags.pop())
+          },
         },
       },
     })

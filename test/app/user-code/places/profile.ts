@@ -2,11 +2,11 @@ import {
   type Context,
   type Entity,
   entity,
-  type Immutable,
   type LiveOptions,
   type PresenceOptions,
   RejectedError,
   type Schema,
+  type View,
 } from '../../../../src/app/index.js'
 import type { Input, Output } from '../misbehaviours.js'
 import type { Client } from '../place.js'
@@ -22,7 +22,6 @@ export type ProfileContext = Context<Output, typeof events>
 export interface ProfileLiveState {
   output: Output | null
 }
-type ProfileLiveView = (state: Immutable<ProfileLiveState>, viewer: string | null) => unknown
 
 interface Parts {
   readonly save?: (ctx: ProfileContext, input: Input) => unknown
@@ -32,7 +31,7 @@ interface Parts {
   readonly timer?: (ctx: ProfileContext) => void
   readonly onRejected?: (ctx: ProfileContext, input: Input) => void
   readonly presence?: PresenceOptions<Output, typeof events>
-  readonly live?: LiveOptions<Output, typeof events, ProfileLiveState, Input, Record<string, ProfileLiveView>>
+  readonly live?: LiveOptions<Output, typeof events, ProfileLiveState, Input, Record<string, View<ProfileLiveState>>>
   readonly initialState?: (user: string) => Output
   readonly migration?: (old: Output) => Output
 }

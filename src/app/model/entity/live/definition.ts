@@ -1,20 +1,20 @@
-import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
+import { expectOptions, formatArgument, invalidArgument } from '../../../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../../../common/base/duration.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { expectSchema, type Schema } from '../../../../common/base/schema.js'
+import { schemaMap } from '../schema.js'
+import { type ViewDefinition, viewMap } from '../view.js'
 import type { LiveDefinition, LiveHandler } from './types.js'
 
 interface UncheckedOptions {
   readonly input?: Schema
   readonly initialState: LiveHandler
   readonly tick: LiveHandler
-  readonly views: Readonly<Record<string, LiveHandler>>
+  readonly views: object
+  readonly schemas?: object
   readonly interval?: Duration
   readonly checkpoint?: Duration
 }
-
-/** Matches the source of a function that declares at most one parameter, such as `(world) =>` or `({ ball }) =>`. */
-const ONE_PARAMETER = /^(?:[\w$]+\s*=>|(?:function\s*)?[\w$]*\s*\(\s*(?:[\w$]*|\{[\w$\s,:]*\})\s*\))/
 
 /** Validates the option `live` of `entity()`, and applies its defaults. */
 export function liveDefinitionOf(unchecked: object): LiveDefinition {
@@ -24,6 +24,7 @@ export function liveDefinitionOf(unchecked: object): LiveDefinition {
     initialState: 'a function',
     tick: 'a function',
     views: 'an object',
+    schemas: 'an object or undefined',
     interval: 'a duration or undefined',
     checkpoint: 'a duration or undefined',
   })
@@ -31,14 +32,12 @@ export function liveDefinitionOf(unchecked: object): LiveDefinition {
   const checkpointMs = durationMs('live.checkpoint', options.checkpoint ?? Math.max(1_000, intervalMs))
   if (checkpointMs < intervalMs)
     throw invalidArgument('live.checkpoint', options.checkpoint, `at least the interval of ${intervalMs} ms`)
-  const views = Object.entries(options.views)
-  for (const [name, view] of views) expectArgument(`live.views.${name}`, view, 'a function')
+  const schemas = schemaMap('live.schemas', options.schemas, Object.keys(options.views))
   return {
     input,
     initialState: options.initialState.bind(unchecked),
     tick: options.tick.bind(unchecked),
-    views: new Map(views.map(([name, view]) => [name, view.bind(options.views)])),
-    sharedViews: new Set(views.filter(([, view]) => ignoresViewer(view)).map(([name]) => name)),
+    views: viewMap('live.views', options.views, schemas),
     intervalMs,
     ticksPerCheckpoint: Math.floor(checkpointMs / intervalMs),
   }
@@ -52,18 +51,9 @@ export function liveDefinitionOf(unchecked: object): LiveDefinition {
 export function liveViewOf(
   { type, live }: { readonly type: string; readonly live?: LiveDefinition | undefined },
   name: string,
-): LiveHandler {
+): ViewDefinition {
   const view = live?.views.get(name)
   if (view !== undefined) return view
   const known = live?.views.size ? `expected ${[...live.views.keys()].join(', ')}` : 'it has no live views'
   throw new HoldfastError('INVALID_ARGUMENT', `${type} has no live view ${formatArgument(name)}; ${known}`)
-}
-
-/**
- * Returns whether a view provably has no use for its second argument. `view.length` cannot tell, because it counts
- * neither default nor rest parameters. In any doubt the view is computed for each viewer, which is only slower.
- */
-function ignoresViewer(view: LiveHandler): boolean {
-  const source = Function.prototype.toString.call(view)
-  return ONE_PARAMETER.test(source) && !/\barguments\b|\[native code\]/.test(source)
 }

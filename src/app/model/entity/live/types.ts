@@ -1,4 +1,5 @@
 import type { Schema } from '../../../../common/base/schema.js'
+import type { ViewDefinition } from '../view.js'
 
 /** A function of the live options, with its types erased. */
 export type LiveHandler = (...args: unknown[]) => unknown
@@ -8,9 +9,7 @@ export interface LiveDefinition {
   readonly input: Schema | undefined
   readonly initialState: LiveHandler
   readonly tick: LiveHandler
-  readonly views: ReadonlyMap<string, LiveHandler>
-  /** The views that cannot depend on their viewer, so that all watchers share one value. */
-  readonly sharedViews: ReadonlySet<string>
+  readonly views: ReadonlyMap<string, ViewDefinition>
   readonly intervalMs: number
   readonly ticksPerCheckpoint: number
 }

@@ -1,19 +1,18 @@
 import { formatArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { ValidationError } from '../../../../common/base/schema.js'
 import type { EntityDefinition } from '../definition.js'
 import { protectBuiltIns } from '../isolation/built-ins.js'
 import { messageOf, RejectedError } from '../outcome.js'
 import { type EntityKey, entityName } from '../rows.js'
-import { expectSynchronous } from '../values.js'
+import { callView, type ViewInvocation } from '../view.js'
 import { liveViewOf } from './definition.js'
 import { freeze, lend } from './freeze.js'
 
-/** One live view of one entity, as one viewer sees it. */
-export interface LiveViewTarget {
+/** One live view of one entity, as one caller sees it. */
+export interface LiveViewTarget extends ViewInvocation {
   readonly definition: EntityDefinition
   readonly key: EntityKey
-  readonly view: string
-  readonly viewer: string | null
 }
 
 /**
@@ -24,11 +23,9 @@ export interface LiveViewTarget {
 export function evaluateLiveView(target: LiveViewTarget, state: object, previous?: unknown): unknown {
   const view = liveViewOf(target.definition, target.view)
   try {
-    return protectBuiltIns(() =>
-      freeze(expectSynchronous('it', view(lend(state), target.viewer)), previous, 'its value'),
-    )
+    return protectBuiltIns(() => freeze(callView(view, lend(state), target), previous, 'its value'))
   } catch (error) {
-    if (error instanceof RejectedError) throw error
+    if (error instanceof RejectedError || error instanceof ValidationError) throw error
     const what = `the live view ${formatArgument(target.view)} of ${entityName(target.key)}`
     const advice = isWriteError(error) ? '; only the tick may change the live state, so work on a copy' : ''
     throw new HoldfastError('COMMAND_FAILED', `${what} failed: ${messageOf(error)}${advice}`, { cause: error })

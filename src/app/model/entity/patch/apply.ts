@@ -1,4 +1,5 @@
-/** The format of patches, and how to apply them. This file imports nothing, so that browsers can use it. */
+/** The format of patches, and how to apply them. Browsers can use this file. */
+import { readOnly } from './read-only.js'
 
 /**
  * A JSON Patch (RFC 6902) limited to `add`, `replace` and `remove`, and extended by `splice`. Values may also be bytes,
@@ -25,12 +26,17 @@ type Container = Record<string, unknown>
 type Splice = Extract<PatchOperation, { op: 'splice' }>
 
 /**
- * Applies a patch from `watch({ mode: 'patches' })` and returns the new value. The old value is not modified, and
- * unchanged parts are shared with it. Pass `undefined` with the first patch.
+ * Applies a patch from `watch({ mode: 'patches' })` and returns the new value. The old value keeps its contents, and
+ * unchanged parts are shared with it. The result is frozen, because the next patch would not fit a changed value.
+ * Pass `undefined` with the first patch.
  *
  * @throws TypeError if a path leads through something that the value does not have.
  */
 export function applyPatch<T>(value: T | undefined, patch: Patch): T {
+  return readOnly(patchValue(value, patch))
+}
+
+export function patchValue<T>(value: T | undefined, patch: Patch): T {
   const draft = new PatchedValue(value)
   for (const operation of patch) draft.apply(operation)
   return draft.finish() as T

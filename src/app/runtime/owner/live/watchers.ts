@@ -1,7 +1,7 @@
 import { evaluateLiveView } from '../../../model/entity/live/view.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
+import { encode, NO_ARGUMENTS } from '../../../model/entity/values.js'
 import { type LivePollRequest, type LiveUpdate, liveUpdateBytes, type Respond } from '../../base/messages.js'
 import { LONG_POLL_MS } from '../feed.js'
 import { LiveFeed } from './feed.js'
@@ -129,7 +129,7 @@ export class LiveWatchers {
 
   /** A shared value is computed for nobody. So even a view that was wrongly taken for shared reveals nothing private. */
   #viewerFor(view: string, viewer: string | null): string | null {
-    return this.#activation.shard.definition.live!.sharedViews.has(view) ? null : viewer
+    return this.#activation.shard.definition.live!.views.get(view)?.isPerCaller ? viewer : null
   }
 
   /** Returns null if the entity has too many feeds. */
@@ -140,7 +140,7 @@ export class LiveWatchers {
     if (feed === undefined) {
       const { definition, host, ticker } = activation.shard
       if (host.ports.limits.exceeds('entityFeedsMax', this.#feeds.size + 1)) return null
-      const target = { definition, key: activation.key, view, viewer: this.#viewerFor(view, viewer) }
+      const target = { definition, key: activation.key, view, caller: viewer, args: NO_ARGUMENTS }
       const invocation = { handler: `the live view ${view}`, input: feedKey }
       feed = new LiveFeed(ticker.newFeedName(), host.ports.limits, (state, previous) =>
         activation.runUnlessQuarantined(() => evaluateLiveView(target, state, previous), invocation),
