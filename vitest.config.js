@@ -17,8 +17,12 @@ const settings = {
     'dist/test/support/restore-globals.js',
     ...(process.env.HOLDFAST_FIRST_FAILURE === '1' ? ['dist/test/mutants/first-failure.js'] : []),
   ],
-  // Simulations allocate many short-lived objects, so a larger young generation saves garbage collections.
-  execArgv: ['--max-semi-space-size=64'],
+  execArgv: [
+    // Simulations allocate many short-lived objects, so a larger young generation saves garbage collections.
+    '--max-semi-space-size=64',
+    // Tests run much code briefly, and leave no core to the optimizing compiler. Less inlining makes its work cheaper.
+    '--max-inlined-bytecode-size-cumulative=100',
+  ],
   // The timeouts only catch hangs. A slow machine must never reach them.
   testTimeout: tier === 'full' ? 900_000 : 300_000,
   hookTimeout: 300_000,
@@ -32,7 +36,7 @@ const conventions = { ...settings, name: 'conventions', include: [CONVENTIONS], 
 const isolated = { ...settings, name: 'isolated', include: ISOLATED, exclude }
 
 // Slow tests spend much of their time waiting for real elections and timeouts, so one more worker keeps the cores busy.
-const spareWorkers = tier === 'all' || tier === 'full' ? 1 : 0
+const spareWorkers = tier === 'unit' || tier === 'default' ? 0 : 1
 
 export default defineConfig({
   test: {

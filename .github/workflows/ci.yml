@@ -36,10 +36,7 @@ jobs:
 
   integration:
     runs-on: ubuntu-latest
-    timeout-minutes: 180
-    env:
-      # Release tags, the weekly schedule and manual runs get the full suite.
-      SCRIPT: ${{ (github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '.ci/full' || '.ci/run' }}
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
         with:
@@ -49,7 +46,43 @@ jobs:
         with:
           node-version: 20
       # Fault injection needs root, for loop devices, cgroups and network namespaces.
-      - run: sudo env "PATH=$PATH" "$SCRIPT"
+      - run: sudo env "PATH=$PATH" .ci/run
+
+  # Release tags, the weekly schedule and manual runs also get .ci/full, with one job for each of its stages.
+  stages:
+    if: github.ref_type == 'tag' || github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-latest
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v5
+      - id: list
+        shell: bash
+        run: |
+          names=$(.ci/full --list | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "names=$names" >> "$GITHUB_OUTPUT"
+
+  full:
+    needs: stages
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.stages.outputs.names) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    env:
+      STAGE: ${{ matrix.stage }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The rolling-upgrade test builds an older commit.
+          fetch-depth: 0
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      # Fault injection needs root, for loop devices, cgroups and network namespaces.
+      - run: sudo env "PATH=$PATH" .ci/full "$STAGE"
 
   coverage:
     name: Coverage

@@ -6,7 +6,6 @@ import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { TEMPLATES, type TemplateName } from '../../cli/new/templates.js'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
-import { isFullVolume } from '../support/volume.js'
 import { Project, projects } from './projects.js'
 
 const LONG = { timeout: 120_000, interval: 200 }
@@ -22,7 +21,7 @@ const CREATORS: Record<TemplateName, () => string> = {
   shop: () => `node ${root}/cli/holdfast.mjs`,
 }
 
-/** Follows the steps that `holdfast new` prints. Installing is slow, so only the full tier does that. */
+/** Follows the steps that `holdfast new` prints. */
 export function templatesSuite(): void {
   it.each(NAMES)('the server has the files of %s, without pictures or data', (name) => {
     const files = readdirSync(join(projects.npm.path, 'node_modules/holdfast-server', TEMPLATES[name].folder))
@@ -39,7 +38,7 @@ export function templatesSuite(): void {
     expect(output).toMatch(/Tests +2 passed/)
   })
 
-  describe.each(isFullVolume ? NAMES : [])('%s', (name) => {
+  describe.each(NAMES)('%s', (name) => {
     let project: Project
     const run = (command: string) => project.run(`cd my-app; ${command}`, { NO_COLOR: '1' })
 

@@ -4,12 +4,12 @@ interface TableApi {
 
 /**
  * Marks a table of tests as too expensive to run whole for every commit. `npm test` and `npm test -- slow` run only its
- * first case, so put the most telling one first. Any other tier, and any run with a file filter, runs every case.
+ * first case, so put the most telling one first. `npm test -- PATH`, `all` and `full` run every case.
  *
  * @example
  * sweep(it).each(['crash', 'pause', 'partition'])('survives a %s', async (fault) => {})
  */
 export function sweep<Api extends TableApi>(api: Api): Pick<Api, 'each'> {
-  if (process.env.HOLDFAST_SWEEPS !== 'first') return api
+  if (process.env.TEST_SWEEPS !== 'first') return api
   return { each: (cases) => api.each(cases.slice(0, 1)) }
 }

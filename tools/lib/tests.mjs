@@ -1,30 +1,28 @@
 import { readFileSync, rmSync } from 'node:fs'
-import { join, relative } from 'node:path'
+import { join } from 'node:path'
 import { run } from './processes.mjs'
 import { TIERS } from './tiers.mjs'
 
-const SLOWEST_FILES_SHOWN = 10
-
 /**
- * Implements `npm test -- [tier] [file filters and Vitest options]`. Prints the slowest files, then the totals as the
- * last line, and resolves to the exit code.
+ * Implements `npm test -- [tier] [file filters and Vitest options]`. Prints the totals as the last line,
+ * and resolves to the exit code.
  */
 export async function test({ root, args }) {
-  const { tier, vitestArgs } = selectTier(args)
+  const { tier, vitestArgs, sweeps } = selectTests(args)
   const reportPath = join(root, 'dist', `test-report-${process.pid}.json`)
   const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs')
   const hasOwnReporter = vitestArgs.some((arg) => arg.startsWith('--reporter'))
   const progress = hasOwnReporter ? [] : [`--reporter=${join(root, 'dist/test/support/progress-reporter.js')}`]
-  const reporters = [...progress, '--reporter=json', `--outputFile.json=${reportPath}`]
+  const budgets = `--reporter=${join(root, 'dist/test/support/budget-reporter.js')}`
+  const reporters = [...progress, budgets, '--reporter=json', `--outputFile.json=${reportPath}`]
   const code = await run(process.execPath, [vitest, 'run', ...reporters, ...vitestArgs], {
     cwd: root,
-    env: { ...process.env, HOLDFAST_TIER: tier },
+    env: { ...process.env, HOLDFAST_TIER: tier, TEST_SWEEPS: sweeps },
   })
   const report = readReport(reportPath)
   rmSync(reportPath, { force: true })
   if (code > 128) return code
 
-  printSlowestFiles(root, report?.testResults ?? [])
   const { passed, failed, skipped } = countVitest({ report, code })
   const hasForbiddenSkips = process.env.HOLDFAST_NO_SKIP === '1' && skipped > 0
   if (hasForbiddenSkips) console.log('HOLDFAST_NO_SKIP=1 is set, so a skipped test counts as a failure')
@@ -39,14 +37,11 @@ function selectTier(args) {
   return { tier: first === undefined || first.startsWith('-') ? 'default' : 'all', vitestArgs: args }
 }
 
-function printSlowestFiles(root, files) {
-  if (files.length <= SLOWEST_FILES_SHOWN) return
-  const seconds = ({ startTime, endTime }) => (endTime - startTime) / 1000
-  console.log('Slowest test files:')
-  for (const file of files.toSorted((a, b) => seconds(b) - seconds(a)).slice(0, SLOWEST_FILES_SHOWN)) {
-    const source = relative(join(root, 'dist'), file.name).replace(/\.js$/, '.ts')
-    console.log(`${seconds(file).toFixed(1).padStart(7)} s  ${source}`)
-  }
+/** Returns the tier, Vitest's arguments, and which cases of each sweep run (see test/support/sweep.ts). */
+export function selectTests(args) {
+  const { tier, vitestArgs } = selectTier(args)
+  const needsEveryCase = vitestArgs.some((arg) => /^(-t|--testNamePattern|--coverage)/.test(arg))
+  return { tier, vitestArgs, sweeps: needsEveryCase ? 'all' : TIERS[tier].sweeps }
 }
 
 function readReport(path) {

@@ -2,6 +2,7 @@
 // The patterns match compiled files, relative to dist.
 
 const SLOW = '**/*.slow.test.js'
+const NOT_SLOW = '**/!(*.slow).test.js'
 const FULL = '**/*.full.test.js'
 const EVERY_FILE = ['**/*.test.js']
 
@@ -19,12 +20,13 @@ const UNIT = [
   'test/store/{kv,placement,raft}/**/*.test.js',
 ]
 
-/** The files of each tier. A tier includes the ones before it. */
+/** The files of each tier, and which cases of each sweep it runs. */
 export const TIERS = {
-  unit: { include: UNIT, exclude: [SLOW, FULL] },
-  default: { include: EVERY_FILE, exclude: [SLOW, FULL] },
-  all: { include: EVERY_FILE, exclude: [FULL] },
-  full: { include: EVERY_FILE, exclude: [] },
+  unit: { include: UNIT, exclude: [SLOW, FULL], sweeps: 'first' },
+  default: { include: EVERY_FILE, exclude: [SLOW, FULL], sweeps: 'first' },
+  slow: { include: EVERY_FILE, exclude: [NOT_SLOW], sweeps: 'first' },
+  all: { include: EVERY_FILE, exclude: [FULL], sweeps: 'all' },
+  full: { include: EVERY_FILE, exclude: [], sweeps: 'all' },
 }
 
 /**

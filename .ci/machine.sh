@@ -1,0 +1,42 @@
+# shellcheck shell=bash
+# Sourced by .ci/run and .ci/full: installs the Debian packages that the tests need.
+
+python_with_grpc() {
+  local candidate
+  for candidate in python3 /usr/bin/python3; do
+    if "$candidate" -c 'import grpc, google.protobuf' >/dev/null 2>&1; then
+      echo "$candidate"
+      return 0
+    fi
+  done
+  return 1
+}
+
+as_root() {
+  if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
+}
+
+prepare_machine() {
+  local missing=()
+  python_with_grpc >/dev/null || missing+=(python3 python3-grpcio)
+  command -v protoc >/dev/null || missing+=(protobuf-compiler)
+  command -v grpc_python_plugin >/dev/null || missing+=(protobuf-compiler-grpc)
+  command -v gcc >/dev/null || missing+=(gcc libc6-dev)
+  command -v mkfs.ext4 >/dev/null || missing+=(e2fsprogs)
+  command -v fsfreeze >/dev/null || missing+=(util-linux)
+  command -v ip >/dev/null || missing+=(iproute2)
+  command -v chromium >/dev/null || missing+=(chromium fonts-dejavu-core)
+  command -v nginx >/dev/null || [ -x /usr/sbin/nginx ] || missing+=(nginx)
+  command -v nft >/dev/null || missing+=(nftables)
+  command -v promtool >/dev/null || missing+=(prometheus)
+  compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || missing+=(libfaketime)
+  if [ "${#missing[@]}" -gt 0 ]; then
+    echo "installing ${missing[*]}" >&2
+    as_root apt-get update -qq && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
+  fi
+
+  # Everything is installed now, so a test that skips itself points to a broken machine.
+  export HOLDFAST_NO_SKIP="${HOLDFAST_NO_SKIP:-1}"
+  HOLDFAST_PYTHON="$(python_with_grpc || true)"
+  export HOLDFAST_PYTHON
+}
