@@ -304,6 +304,7 @@ describe('restricted packages', () => {
             target.startsWith('bench/') ||
             target.startsWith('jepsen-like-tests/') ||
             target.startsWith('test/histories/') ||
+            target === 'test/support/wait.ts' ||
             target === 'src/common/process/free-ports.ts'
           return own || ENTRY_POINTS.includes(target) ? [] : [`${source.path}:${line} imports ${target}`]
         }),
