@@ -64,14 +64,14 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/sim/transactions/faults-and-limits.test.ts' },
     { file: 'test/sim/client/spans.test.ts' },
     { file: 'test/sim/client/transactions.slow.test.ts' },
-    { file: 'test/sim/client/long-transactions.test.ts' },
+    { file: 'test/sim/client/long-transactions.slow.test.ts' },
     { file: 'test/sim/client/write-fences.test.ts' },
   ],
   workflows: [
     { file: 'test/app/runtime/graphs/large-values.test.ts' },
     { file: 'test/app/model/limit/limiter.test.ts' },
     { file: 'test/app/runtime/limits/limits.test.ts' },
-    { file: 'test/app/runtime/limits/functions.test.ts' },
+    { file: 'test/app/runtime/limits/functions.slow.test.ts' },
     { file: 'test/app/runtime/limits/tasks.slow.test.ts' },
   ],
   functions: [
@@ -79,7 +79,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
     { file: 'test/app/runtime/workflows/signals.test.ts' },
     { file: 'test/app/runtime/workflows/failures.test.ts' },
     { file: 'test/app/runtime/workflows/changed-code.test.ts' },
-    { file: 'test/app/runtime/workflows/recovery.test.ts' },
+    { file: 'test/app/runtime/workflows/recovery.slow.test.ts' },
     { file: 'test/app/runtime/workflows/cancel-race.test.ts' },
     { file: 'test/app/runtime/workflows/large-values.slow.test.ts' },
     { file: 'test/app/runtime/workflows/transactions.test.ts' },
@@ -87,13 +87,13 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
   ],
   serverless: [
     { file: 'test/platform/deploy/assignment.test.ts' },
-    { file: 'test/platform/deploy/operations.test.ts', tests: ['a concurrent deploy'] },
+    { file: 'test/platform/deploy/operations.slow.test.ts', tests: ['a concurrent deploy'] },
     { file: 'test/platform/deploy/rollback.slow.test.ts' },
     { file: 'test/platform/deploy/rollout.slow.test.ts' },
   ],
   realtime: [
     { file: 'test/app/model/entity/patch.test.ts' },
-    { file: 'test/app/runtime/entities/presence.test.ts' },
+    { file: 'test/app/runtime/entities/presence.slow.test.ts' },
     { file: 'test/app/http/socket/presence.test.ts' },
     { file: 'test/app/http/socket/commands.test.ts' },
     { file: 'test/app/http/socket/views.test.ts' },
@@ -103,8 +103,8 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
   ttl: [
     { file: 'test/sim/client/ttl.test.ts' },
     { file: 'test/sim/client/locks.test.ts' },
-    { file: 'test/sim/client/fair-locks.test.ts' },
-    { file: 'test/sim/client/overdue-reads.test.ts' },
+    { file: 'test/sim/client/fair-locks.slow.test.ts' },
+    { file: 'test/sim/client/overdue-reads.slow.test.ts' },
     { file: 'test/sim/client/deadlines.test.ts' },
   ],
   buckets: [{ file: 'test/sim/client/buckets.test.ts' }],
@@ -114,7 +114,7 @@ export const scenariosBySimulation: Partial<Record<SuiteName, readonly Suite[]>>
 /** Randomised tests that compare the code with a simple model. */
 export const properties: readonly Suite[] = [
   { file: 'test/common/base/key-group.test.ts' },
-  { file: 'test/store/storage/empty-spans.test.ts' },
+  { file: 'test/store/storage/empty-spans.slow.test.ts' },
   { file: 'test/store/raft/schedule.slow.test.ts' },
   { file: 'test/store/raft/quorum.test.ts' },
   { file: 'test/common/range/recovery.test.ts' },
@@ -130,7 +130,7 @@ export const properties: readonly Suite[] = [
 export const exhaustive: readonly Suite[] = [
   { file: 'test/store/raft/quiescence/quiescence.full.test.ts' },
   {
-    file: 'test/store/storage/wal/corruption.test.ts',
+    file: 'test/store/storage/wal/corruption.slow.test.ts',
     tests: [
       'loses at most the record that contains a flipped byte, and reports the loss',
       'never mistakes a flipped byte in the last batch for a torn write',
