@@ -120,7 +120,7 @@ const tasks = {
       buckets: { about: 'large values and their sweeps under faults', program: 'test/sim/buckets/run.js' },
       tables: { about: 'indexes and their migrations under faults', program: 'test/sim/tables/run.js' },
       recovery: { about: 'recovery from the permanent loss of a majority', program: 'test/sim/recovery/run.js' },
-      mutants: { about: 'applies known bugs, and shows which tests detect each', program: 'test/mutants/run.js' },
+      mutants: { about: 'applies known bugs, and checks that a test detects each', program: 'test/mutants/run.js' },
     },
   },
   jepsen: {

@@ -46,7 +46,7 @@ export function readSources(...folders: readonly string[]): SourceFile[] {
 /** Each file is read and parsed once for all rules. */
 const sources = new Map<string, SourceFile>()
 
-function readSource(path: string): SourceFile {
+export function readSource(path: string): SourceFile {
   const known = sources.get(path)
   if (known !== undefined) return known
   const source = parseSource({ path, text: readFileSync(join(root, path), 'utf8') })

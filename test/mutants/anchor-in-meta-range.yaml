@@ -1,6 +1,8 @@
 breaks: transactions stay out of the meta range
 standsFor: a lock that is never resolved
-simulation: transactions
+killedBy:
+  test: test/server/transactions-guard
+  title: an anchor in the meta range is refused
 edits:
   - file: src/common/protocol/transactions.ts
     text: |-

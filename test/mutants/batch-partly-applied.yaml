@@ -1,5 +1,8 @@
 breaks: a batch writes nothing if one of its conditions fails
 standsFor: a failed transaction that leaves some of its writes behind
+killedBy:
+  test: test/store/kv/state-machine
+  title: if one condition of a batch fails, nothing of it is written
 edits:
   - file: src/store/kv/writes.ts
     text: |-

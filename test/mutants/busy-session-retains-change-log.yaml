@@ -1,5 +1,8 @@
 breaks: change logs are deleted by age, whatever the session table still holds
 standsFor: a change log that grows without bound while one client never pauses
+killedBy:
+  test: test/store/replicas/threshold-advancer
+  title: advances while a session stays active, deleting the change log and rejecting expired retries
 edits:
   - file: src/store/replicas/background/gc/threshold-advancer.ts
     text: |-

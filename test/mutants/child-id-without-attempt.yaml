@@ -1,5 +1,8 @@
 breaks: each attempt of a step starts a new child run
 standsFor: a retry that waits for the child that has already failed
+killedBy:
+  test: test/app/runtime/graphs/step-keys
+  title: is the same when a retry repeats a child whose effect is unknown
 edits:
   - file: src/app/model/workflow/children.ts
     text: |-

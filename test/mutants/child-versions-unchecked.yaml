@@ -1,5 +1,8 @@
 breaks: a child is refused if it would use another version of a task
 standsFor: the output of an old task that is passed to a new one
+killedBy:
+  test: test/app/runtime/graphs/versions
+  title: waits for a rollback if the deploy raises only the task
 edits:
   - file: src/app/model/workflow/definition.ts
     text: |-

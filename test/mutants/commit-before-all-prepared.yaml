@@ -1,5 +1,8 @@
 breaks: the commit is sent only if all prepares have succeeded
 standsFor: half of a transaction
+killedBy:
+  test: test/sim/client/split-transparency
+  title: a batch reports all failed conditions in order
 edits:
   - file: src/client/transactions/commit-coordinator.ts
     text: |-

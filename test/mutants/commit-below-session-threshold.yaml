@@ -1,6 +1,8 @@
 breaks: a commit is refused once the mark of its abort may have expired
 standsFor: a very late commit after a rollback
-simulation: transactions
+killedBy:
+  test: test/store/replicas/transactions
+  title: a commit and an abort both outlive their session
 edits:
   - file: src/store/kv/state-machine.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a commit gets a higher version than all its prepares
 standsFor: half of a transaction when clocks differ
-simulation: transactions
+killedBy:
+  test: test/client/routing
+  title: a batch over several ranges commits in the range of its first key, after the other has prepared
 edits:
   - file: src/client/calls/call-tracker.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a commit keeps the sequence number that its locks name
 standsFor: a commit whose other parts are rolled back
+killedBy:
+  test: test/client/routing
+  title: a batch over several ranges commits in the range of its first key, after the other has prepared
 edits:
   - file: src/client/transactions/commit-coordinator.ts
     text: |-

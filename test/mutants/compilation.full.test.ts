@@ -1,25 +1,21 @@
-import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { root } from '../conventions/project.js'
-import { type Mutant, readMutants } from './mutant.js'
+import { groupIntoRounds } from './killers.js'
+import { readMutants } from './mutant.js'
+import { runNode } from './run-node.js'
 import { WorkingCopy } from './working-copy.js'
 
+// A mutant often leaves a variable unused.
+const OPTIONS = ['--noEmit', '--noUnusedLocals', 'false', '--noUnusedParameters', 'false']
+
+// The runner does not check types. A mutant that calls a method by its former name would be killed for the wrong reason.
 it('every mutant still compiles', async () => {
   const copy = new WorkingCopy(root)
   onTestFinished(() => copy.remove())
-  const mutants = readMutants(join(root, 'test', 'mutants'))
-  for (const round of groupIntoRounds(mutants)) expect.soft(await copy.apply(...round)).toBeNull()
-})
-
-/** Groups mutants that edit different files, so that one compilation checks a whole group. */
-function groupIntoRounds(mutants: readonly Mutant[]): Mutant[][] {
-  const filesOf = ({ edits }: Mutant) => edits.map(({ file }) => file)
-  const rounds: Mutant[][] = []
-  for (const mutant of mutants) {
-    const files = filesOf(mutant)
-    const free = rounds.find((round) => !round.flatMap(filesOf).some((file) => files.includes(file)))
-    if (free === undefined) rounds.push([mutant])
-    else free.push(mutant)
+  const checkTypes = () =>
+    runNode(['node_modules/typescript-native/bin/tsc', ...OPTIONS], { cwd: copy.folder, timeoutMs: 600_000 })
+  const editLists = readMutants(root).map(({ edits }) => edits)
+  for (const round of groupIntoRounds(editLists, (edits) => edits.map(({ file }) => file))) {
+    expect.soft(await copy.withEdits(round.flat(), checkTypes)).toEqual({ code: 0, output: '' })
   }
-  return rounds
-}
+})

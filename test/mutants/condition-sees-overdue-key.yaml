@@ -1,5 +1,8 @@
 breaks: a condition waits for the delete of an overdue key
 standsFor: an expired token that is still accepted
+killedBy:
+  test: test/sim/client/ttl
+  title: is gone for gets, conditions, increments and deletes from its deadline on
 edits:
   - file: src/store/kv/ttl.ts
     text: |-

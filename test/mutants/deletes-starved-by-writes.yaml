@@ -1,5 +1,8 @@
 breaks: old records are deleted even if writes never pause
 standsFor: a disk that fills with garbage under sustained writes
+killedBy:
+  test: test/store/storage/gc
+  title: makes progress even if constant writes keep LevelDB busy
 edits:
   - file: src/store/storage/state/delete-scheduler.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: only a deliberate error fails a run
 standsFor: a bad deploy that refunds every open order
+killedBy:
+  test: test/app/runtime/workflows/lost-outcomes
+  title: is stuck if it starts the branch and returns at once, with an array of promises that it has not awaited
 edits:
   - file: src/app/model/workflow/functions/reports.ts
     text: |-

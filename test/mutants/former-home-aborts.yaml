@@ -1,6 +1,8 @@
 breaks: only the range that holds the anchor aborts a transaction
 standsFor: a committed part that a delayed request rolls back after a split
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/faults-and-limits
+  title: is not aborted by a delayed copy of its commit in the range that was its home before a split
 edits:
   - file: src/store/replicas/requests/transactions/requests.ts
     text: |-

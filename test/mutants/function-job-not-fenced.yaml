@@ -1,5 +1,8 @@
 breaks: only the current job of a function appends to its journal
 standsFor: a zombie whose turns are mixed with those of its successor
+killedBy:
+  test: test/app/runtime/workflows/fencing
+  title: is fenced, while no job has reported, if it is not the first of its job
 edits:
   - file: src/app/model/workflow/functions/reports.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a get at an old version does not fill the cache
 standsFor: a replica that applies entries to old values
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: at an old version neither use nor fill the cache
 edits:
   - file: src/store/storage/state/state-store.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: nothing is locked unless the home range has answered recently
 standsFor: an outage of one range that spreads to others
+killedBy:
+  test: test/client/two-phase-commit
+  title: locks nothing while its home range does not answer
 edits:
   - file: src/client/transactions/commit-coordinator.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a call whose idempotency key has no time is looked up before it runs
 standsFor: a retried payment that is charged twice after a failover
+killedBy:
+  test: test/app/runtime/entities/idempotency
+  title: runs a call once, however many commits follow and whichever process retries it
 edits:
   - file: src/app/runtime/owner/search.ts
     text: |-

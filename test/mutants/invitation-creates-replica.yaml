@@ -1,5 +1,8 @@
 breaks: an invitation alone does not create a replica
 standsFor: two nodes that vote under one replica id after a skipped split
+killedBy:
+  test: test/sim/replication/placement
+  title: does not create a replica of the child in response to a mere invitation
 edits:
   - file: src/store/replicas/background/membership/replica-creator.ts
     text: |-

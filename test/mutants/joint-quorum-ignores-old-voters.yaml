@@ -1,5 +1,8 @@
 breaks: a joint configuration needs majorities of both the old and the new voters (thesis 4.3)
 standsFor: split brain after a membership change during a partition (redis-raft 17, 28, 44)
+killedBy:
+  test: test/store/raft/reads
+  title: '4.3: in a joint configuration both majorities must confirm'
 edits:
   - file: src/store/raft/quorum.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a commit checks every key that was read
 standsFor: lost updates
-quickSeed: 3
+killedBy:
+  test: test/sim/client/write-fences
+  title: a reserving commit follows an open write that was called before its transaction
 edits:
   - file: src/client/transactions/read-set.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: repeated crashes of a new release roll it back
 standsFor: a memory leak that keeps an app crashing
+killedBy:
+  test: test/platform/deploy/rollout
+  title: is rolled back although one of its hosts stays up
 edits:
   - file: src/platform/runner/rollout.ts
     text: |-

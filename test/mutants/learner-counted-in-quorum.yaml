@@ -1,5 +1,8 @@
 breaks: only voters count towards a majority
 standsFor: non-voters counted in a quorum (YugabyteDB 1.1.9)
+killedBy:
+  test: test/store/raft/quorum
+  title: learners do not count towards majorities
 edits:
   - file: src/store/raft/quorum.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: all runs acquire limits in the same order, those with keys first
 standsFor: two steps that wait for each other
+killedBy:
+  test: test/app/runtime/limits/tasks
+  title: do not deadlock steps that name them in opposite orders
 edits:
   - file: src/app/model/workflow/permit-state.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: an inline step holds no permit while its function cannot run
 standsFor: a few broken runs that block a limit for all others
-simulation: workflows
+killedBy:
+  test: test/app/runtime/limits/functions
+  title: is not held by a function that is stuck, and is acquired again after the repair
 edits:
   - file: src/app/model/workflow/functions/state.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a cancelled attempt keeps its permit until its handler ends
 standsFor: two handlers under a concurrency of 1
+killedBy:
+  test: test/app/runtime/limits/functions
+  title: is held by a cancelled run until its body has ended
 edits:
   - file: src/app/model/workflow/advance.ts
     text: |-

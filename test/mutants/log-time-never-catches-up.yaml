@@ -1,5 +1,8 @@
 breaks: log time that started from a slow clock jumps forward once other clocks are known
 standsFor: log time that is a day behind because the first known clock was wrong
+killedBy:
+  test: test/common/base/hlc
+  title: is corrected forward when a third clock shows that it started a day behind
 edits:
   - file: src/common/base/hlc.ts
     text: |-

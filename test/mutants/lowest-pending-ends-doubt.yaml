@@ -1,5 +1,8 @@
 breaks: only its range can rule out a write of unknown outcome
 standsFor: a client that relies on a lowest pending sequence which the range has not learned, so that the write lands after a later get
+killedBy:
+  test: test/client/retries
+  title: the lowest open sequence advances past a write that timed out
 edits:
   - file: src/client/calls/call-tracker.ts
     text: |2

@@ -1,5 +1,8 @@
 breaks: a backup's manifest is written only after all its chunks are durable
 standsFor: a backup that is listed but cannot be restored
+killedBy:
+  test: test/sim/recovery/backup
+  title: is either complete or absent, wherever writing or pruning it is interrupted
 edits:
   - file: src/server/backup/repository.ts
     text: |-

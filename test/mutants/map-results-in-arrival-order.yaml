@@ -1,5 +1,8 @@
 breaks: the results of a map are in the order of its items
 standsFor: results that are appended as they arrive
+killedBy:
+  test: test/app/runtime/graphs/large-values
+  title: can be the list of a map
 edits:
   - file: src/app/model/workflow/children.ts
     text: |-

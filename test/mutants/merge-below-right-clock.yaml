@@ -1,5 +1,8 @@
 breaks: a merge gets a version above all that the right range has served
 standsFor: a write below a version that was already read
+killedBy:
+  test: test/sim/ranges/merges
+  title: writes above every version that the right range has served, even if its clock was ahead
 edits:
   - file: src/store/replicas/background/merges/sealed-ranges.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a late message creates no replica of an absorbed range, even if the meta index is outdated
 standsFor: a voter that is recreated without its votes
+killedBy:
+  test: test/store/replicas/dropped-tombstones
+  title: a late request does not recreate the voter that a skipped split had given it
 edits:
   - file: src/store/replicas/background/merges/tombstone-collector.ts
     text: |-

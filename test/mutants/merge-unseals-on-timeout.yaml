@@ -1,5 +1,8 @@
 breaks: a sealed range waits for the decision of its neighbour, however long it takes
 standsFor: a merge that is given up after the right range has retired
+killedBy:
+  test: test/sim/ranges/merges
+  title: waits for the decision of the right range however long it takes, also under a new leader
 edits:
   - file: src/store/replicas/background/merges/sealed-ranges.ts
     text: |-

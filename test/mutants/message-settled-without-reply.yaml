@@ -1,6 +1,5 @@
 breaks: a message stays pending until its receiver has answered
 standsFor: a payment that is lost when its first attempt fails
-quickSeed: 2
 edits:
   - file: src/app/runtime/owner/outbox.ts
     text: |-

@@ -1,20 +1,33 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { parse as parseYaml } from 'yaml'
+import { parse as parseYaml, stringify } from 'yaml'
 import { z } from 'zod'
-import { type SuiteName, suites } from '../sim/entities/seeds.js'
+import { suites } from '../sim/entities/seeds.js'
+import { CI_SEEDS } from '../sim/runner/ci-seeds.js'
 
-/** Maps the files that a mutant changes to the simulation that runs them. The first match wins. */
-const SIMULATIONS = [
-  ['transactions', /^src\/(client|store)\/.*\btransactions\b/],
-  ['ttl', /^src\/(client\/locks|store\/.*\bttl|server\/backup\/chunks)\b/],
-  ['buckets', /^src\/client\/buckets\b/],
-  ['tables', /^src\/client\/tables\b/],
-  ['serverless', /^src\/(platform|app\/model\/schedule|app\/runtime\/routing\/waker)\b/],
-  ['functions', /^src\/app\/.*\/(functions|journal-\w+|transaction-resolver)\b/],
-  ['workflows', /^src\/app\/.*\/(workflow|consumers?|limit|drivers|worker|values(?=\/)|step-key|shard-summary)\b/],
-  ['entities', /^src\/app\//],
-] as const
+const FOLDER = 'test/mutants'
+
+export const SIMULATIONS = {
+  store: { seeds: CI_SEEDS, program: new URL('../sim/runner/worker.js', import.meta.url) },
+  ...suites,
+}
+
+export type Simulation = keyof typeof SIMULATIONS
+
+export interface TestKiller {
+  /** The path of the file without its tier and extension, such as `test/store/raft/election`. */
+  readonly test: string
+  /** The title as Vitest prints it, without those of the enclosing `describe` blocks. */
+  readonly title: string
+}
+
+export interface SeedKiller {
+  readonly simulation: Simulation
+  readonly seed: number
+}
+
+/** A test or seed that fails with a mutant, and passes without it. */
+export type Killer = TestKiller | SeedKiller
 
 /** Replaces `text`, which must occur exactly once in `file`. The path is relative to the repository root. */
 export interface Edit {
@@ -31,13 +44,8 @@ export interface Mutant {
   readonly breaks: string
   /** A real problem of this kind, or its consequence. */
   readonly standsFor: string
-  /**
-   * The simulation that runs the edited code, or undefined for the main simulation of the store. By default, it
-   * follows from the edited files.
-   */
-  readonly simulation: SuiteName | undefined
-  /** A seed known to detect the bug, if there is one. `--quick` runs only such mutants. */
-  readonly quickSeed: number | null
+  /** Missing only in a new mutant, until `--find` records it. */
+  readonly killedBy?: Killer | undefined
   /** The changes to the sources, which are applied in order. */
   readonly edits: readonly Edit[]
 }
@@ -45,13 +53,18 @@ export interface Mutant {
 const MutantFile = z.strictObject({
   breaks: z.string(),
   standsFor: z.string(),
-  simulation: z.enum(Object.keys(suites) as SuiteName[]).optional(),
-  quickSeed: z.int().optional(),
+  killedBy: z
+    .union([
+      z.strictObject({ test: z.string(), title: z.string() }),
+      z.strictObject({ simulation: z.enum(Object.keys(SIMULATIONS) as Simulation[]), seed: z.int() }),
+    ])
+    .optional(),
   edits: z.array(z.strictObject({ file: z.string(), text: z.string().min(1), replacement: z.string() })).min(1),
 })
 
-/** Reads all mutants in a folder, sorted by name. Throws if one is incomplete or invalid. */
-export function readMutants(folder: string): readonly Mutant[] {
+/** Reads all mutants of a checkout, sorted by name. Throws if one is incomplete or invalid. */
+export function readMutants(root: string): readonly Mutant[] {
+  const folder = join(root, FOLDER)
   const names = readdirSync(folder).filter((name) => name.endsWith('.yaml'))
   return names.sort().map((file) => parseMutant(join(folder, file), readFileSync(join(folder, file), 'utf8')))
 }
@@ -60,20 +73,18 @@ export function readMutants(folder: string): readonly Mutant[] {
 export function parseMutant(path: string, yaml: string): Mutant {
   const parsed = MutantFile.safeParse(parseYaml(yaml))
   if (!parsed.success) throw new Error(`${path} is not a valid mutant:\n${z.prettifyError(parsed.error)}`)
-  const { breaks, standsFor, simulation, quickSeed, edits } = parsed.data
-  return {
-    name: basename(path, '.yaml'),
-    breaks,
-    standsFor,
-    simulation: simulation ?? simulationOf(edits),
-    quickSeed: quickSeed ?? null,
-    edits,
-  }
+  return { name: basename(path, '.yaml'), ...parsed.data }
 }
 
-function simulationOf(edits: readonly Edit[]): SuiteName | undefined {
-  const match = SIMULATIONS.find(([, pattern]) => edits.some(({ file }) => pattern.test(file)))
-  return match?.[0]
+/** Writes `killedBy` into the file of a mutant, and keeps the formatting of the rest. */
+export function recordKiller(root: string, name: string, killedBy: Killer): void {
+  const path = join(root, FOLDER, `${name}.yaml`)
+  const field = stringify({ killedBy }, { lineWidth: 0, singleQuote: true })
+  const rest = readFileSync(path, 'utf8').replace(/^killedBy:.*\n( .*\n)*/m, '')
+  writeFileSync(
+    path,
+    rest.replace(/^(?=edits:)/m, () => field),
+  )
 }
 
 /**

@@ -1,6 +1,8 @@
 breaks: a scan reports the GC threshold in place of collected deletes
 standsFor: a delete that a slow transaction never notices
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: cannot miss a delete whose tombstone was collected
 edits:
   - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a scan reports the versions of deletes
 standsFor: a callback that sees half of a move
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: report the version of a delete, and of the oldest lock
 edits:
   - file: src/store/storage/state/page-scan.ts
     text: |-

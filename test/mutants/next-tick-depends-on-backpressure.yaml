@@ -1,5 +1,8 @@
 breaks: the tick at which a replica is next due depends only on its own state
 standsFor: a node that crashes when LevelDB stalls briefly under heavy writes
+killedBy:
+  test: test/store/replicas/apply-backpressure
+  title: a range whose entry waits for LevelDB continues, although other ranges fill the write buffer meanwhile
 edits:
   - file: src/store/replicas/replica/replica.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a prepare locks what it has read
 standsFor: write skew
+killedBy:
+  test: test/sim/transactions/protocol
+  title: shares read locks, but not with a prepare behind a waiting writer
 edits:
   - file: src/store/kv/transactions/footprint.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a state sync covers all of LevelDB's log files
 standsFor: a synced put whose predecessors are lost (LevelDB 1.20)
+killedBy:
+  test: test/store/storage/leveldb-files
+  title: 'a sync covers every log file: no finished write is lost, even if a memtable was just replaced'
 edits:
   - file: src/store/storage/leveldb/sync-files.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a follower read includes the client's own writes
 standsFor: read-your-writes that holds only most of the time
+killedBy:
+  test: test/sim/client/write-fences
+  title: does not land after a later follower get
 edits:
   - file: src/client/routing/dispatcher.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a query is answered only if no newer owner of its shard has committed
 standsFor: a replaced owner that keeps answering from memory
+killedBy:
+  test: test/app/runtime/entities/hosts
+  title: is not served from the memory of a host that has unknowingly lost the shard
 edits:
   - file: src/app/runtime/owner/ownership-checker.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a patch changes only the value that it is applied to
 standsFor: a path through __proto__, which gives a view an inherited property instead of an error
-simulation: realtime
+killedBy:
+  test: test/app/model/entity/patch
+  title: cannot reach a prototype
 edits:
   - file: src/app/model/entity/patch/apply.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: the session table answers the retry of a prepare
 standsFor: a part that is applied twice
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: does not make the retry of a prepare wait for its own lock
 edits:
   - file: src/store/kv/state-machine.ts
     text: |-

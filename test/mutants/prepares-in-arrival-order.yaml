@@ -1,6 +1,8 @@
 breaks: the oldest waiting prepare goes first
 standsFor: transactions on a busy key that keep aborting each other
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: grants a key to the oldest transaction first, so that none is aborted
 edits:
   - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-

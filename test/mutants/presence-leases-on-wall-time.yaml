@@ -1,6 +1,8 @@
 breaks: an owner counts sweeps instead of time
 standsFor: players who are disconnected because the host was paused
-simulation: realtime
+killedBy:
+  test: test/app/runtime/entities/presence
+  title: disconnects nobody if the only host is paused for longer than a lease
 edits:
   - file: src/app/runtime/owner/presence/sweeper.ts
     text: |-

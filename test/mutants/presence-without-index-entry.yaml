@@ -1,6 +1,8 @@
 breaks: an entity with present callers has an entry in the timer index
 standsFor: ghosts in a room whose owner and players have vanished together
-simulation: realtime
+killedBy:
+  test: test/app/runtime/entities/presence
+  title: costs no write while it stays connected, with {}
 edits:
   - file: src/app/model/entity/pending-work.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a push finds the commit record
 standsFor: a committed part that is rolled back
+killedBy:
+  test: test/store/replicas/transactions
+  title: a commit and an abort both outlive their session
 edits:
   - file: src/store/kv/transactions/two-phase.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a push looks for the commit record, which outlives the session
 standsFor: a committed part that is rolled back after a long outage
+killedBy:
+  test: test/store/replicas/transactions
+  title: a commit and an abort both outlive their session
 edits:
   - file: src/store/kv/transactions/two-phase.ts
     text: |-

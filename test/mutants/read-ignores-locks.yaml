@@ -1,7 +1,8 @@
 breaks: a read waits for write locks
 standsFor: a read that misses an acknowledged commit
-simulation: transactions
-quickSeed: 3
+killedBy:
+  test: test/sim/transactions/protocol
+  title: makes reads of a prepared key wait, and writes it at the version of the commit
 edits:
   - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a linearizable read picks its version after it has waited for locks
 standsFor: a read that misses an acknowledged commit
+killedBy:
+  test: test/sim/transactions/protocol
+  title: shows a waiting read a commit above the clock at which it arrived
 edits:
   - file: src/store/replicas/requests/transactions/lock-waits.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: range ids are never reused
 standsFor: an id counter that is rolled back with the meta range
+killedBy:
+  test: test/sim/recovery/lost-majority
+  title: records which writes may be missing, invalidates watch cursors, and reuses no range id
 edits:
   - file: src/store/replicas/background/recovery/force-quorum.ts
     text: |-

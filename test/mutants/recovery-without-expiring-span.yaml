@@ -1,6 +1,8 @@
 breaks: a recovered range searches for its expiring keys
 standsFor: locks that never expire after a loss of quorum
-simulation: ttl
+killedBy:
+  test: test/sim/client/ttl
+  title: expires after a recovery from a lost majority
 edits:
   - file: src/store/replicas/background/recovery/force-quorum.ts
     text: |-

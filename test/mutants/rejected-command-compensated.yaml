@@ -1,5 +1,8 @@
 breaks: a command that was rejected is not compensated
 standsFor: a refund of a declined charge
+killedBy:
+  test: test/app/runtime/graphs/sagas
+  title: runs in reverse order, skips a rejected command, and makes the run stuck if it fails
 edits:
   - file: src/app/model/workflow/compensation.ts
     text: |-

@@ -1,6 +1,5 @@
 breaks: no reply, not even a rejection, is sent before the state that it depends on is committed
 standsFor: a player told "not your turn" because of a bet that was never committed
-quickSeed: 2
 edits:
   - file: src/app/runtime/owner/activation.ts
     text: |-

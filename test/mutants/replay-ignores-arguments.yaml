@@ -1,6 +1,8 @@
 breaks: a replay compares the arguments of steps
 standsFor: a step that gets the result of another call of its task
-quickSeed: 57
+killedBy:
+  test: test/app/runtime/workflows/faults
+  title: passes a random argument
 edits:
   - file: src/app/runtime/worker/functions/divergence.ts
     text: |-

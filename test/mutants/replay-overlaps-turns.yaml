@@ -1,5 +1,8 @@
 breaks: a turn delivers exactly one outcome
 standsFor: parallel branches that interleave differently in a replay
+killedBy:
+  test: test/app/runtime/workflows/execution.property
+  title: agrees with one call on plain promises, however often it is replayed and in whatever order its steps end
 edits:
   - file: src/app/runtime/worker/functions/replay.ts
     text: |-

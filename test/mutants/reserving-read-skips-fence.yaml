@@ -1,6 +1,8 @@
 breaks: a reserving attempt waits for the fences of its keys
 standsFor: a write of unknown outcome that lands after the third attempt of a later transaction has read its key
-simulation: transactions
+killedBy:
+  test: test/sim/client/write-fences
+  title: does not land after a later reserving commit
 edits:
   - file: src/client/calls/call-order.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: pushes and resolves pass a full proposal queue
 standsFor: an overload that never ends
+killedBy:
+  test: test/sim/transactions/protocol
+  title: accepts a push while the proposal queue is full
 edits:
   - file: src/store/replicas/requests/transactions/resolver.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a restored range knows where its expiring keys are
 standsFor: logins that never expire after a restore
-simulation: ttl
+killedBy:
+  test: test/sim/client/ttl
+  title: keeps its deadline in full and incremental backups, and expires in the restored cluster
 edits:
   - file: src/server/backup/restore.ts
     text: |-

@@ -1,6 +1,5 @@
 breaks: a restart or snapshot restores shared locks too
 standsFor: write skew after a failover
-simulation: transactions
 edits:
   - file: src/store/replicas/node/state/restore-machines.ts
     text: |-

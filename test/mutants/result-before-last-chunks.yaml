@@ -1,7 +1,8 @@
 breaks: a result is reported only after all chunks of its handler are stored
 standsFor: an answer that lacks its last words
-simulation: workflows
-quickSeed: 3
+killedBy:
+  test: test/app/runtime/graphs/output
+  title: has all chunks once the result is known
 edits:
   - file: src/app/runtime/worker/execution.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a retry has the sequence number of its first attempt
 standsFor: a client whose retries look like new requests
-quickSeed: 1
+killedBy:
+  test: test/client/retries
+  title: have the same session, sequence and first version, whatever was read meanwhile
 edits:
   - file: src/client/calls/call-tracker.ts
     text: |-

@@ -1,110 +1,81 @@
-import { availableParallelism } from 'node:os'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
-import { findDetection } from './detection.js'
-import { type Mutant, readMutants } from './mutant.js'
-import { DETECTION_RATE_MIN, formatResult, formatTable, type MutantResult, verdictOf } from './report.js'
-import { SavedResults } from './saved-results.js'
-import { blackBox } from './test-suites.js'
+import { Command, Option } from 'commander'
+import { root } from '../conventions/project.js'
+import { type Outcome, runKiller, runKillers } from './killers.js'
+import { type Killer, type Mutant, readMutants, recordKiller, SIMULATIONS, type Simulation } from './mutant.js'
+import { findSeed, findTest } from './search.js'
 import { WorkingCopy } from './working-copy.js'
 
-const usage = `usage: npm run sim -- mutants [--quick] [--only NAME,…] [--seeds N] [--seeds-only] [--jobs N] [--soak] [--save FILE]
-  Applies each mutant (a known bug) to a copy of this checkout, and reports the first test that detects it. Tries a few simulation seeds,
-  then scenario, property and exhaustive tests, then the remaining seeds. Code with a simulation of its own faces only that and its scenarios.
-  Fails if fewer than ${DETECTION_RATE_MIN * 100} % are detected, or if a mutant no longer applies or compiles.
-  --quick         only mutants with a quickSeed; tries that seed first, and requires all to be detected
-  --only NAME,…   only these mutants
-  --seeds N       only the first N of the simulation's CI seeds (default: all)
-  --seeds-only    skip the other tests, to show what random simulation finds by itself
-  --tests TEXT,…  only test files whose path contains one of these strings
-  --jobs N        number of processes that run seeds (default: one per core)
-  --soak          also run tests with real processes if nothing else detects a mutant
-  --save FILE     save the results in FILE, and reuse those for unchanged mutants and sources
-  --list          describe all mutants`
+const command = new Command('npm run sim -- mutants')
+  .description(
+    'Applies each mutant (a deliberate bug) to a copy of this checkout, and runs the test or seed that it names. ' +
+      'That killer must fail with the mutant, and pass without it.',
+  )
+  .argument('[name...]', 'only these mutants')
+  .option('--find', 'find and record a new killer for each mutant that is not killed')
+  .addOption(
+    new Option('--tests <text>', 'find it in test files whose path contains this text').implies({ find: true }),
+  )
+  .addOption(
+    new Option('--simulation <name>', 'find it among the seeds of this simulation')
+      .choices(Object.keys(SIMULATIONS))
+      .implies({ find: true })
+      .conflicts('tests'),
+  )
+  .parse()
+const options = command.opts<{ find?: true; tests?: string; simulation?: Simulation }>()
 
-const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))))
-const { values } = parseArgs({
-  options: {
-    quick: { type: 'boolean', default: false },
-    only: { type: 'string' },
-    seeds: { type: 'string' },
-    'seeds-only': { type: 'boolean', default: false },
-    tests: { type: 'string', default: '' },
-    jobs: { type: 'string' },
-    soak: { type: 'boolean', default: false },
-    save: { type: 'string' },
-    list: { type: 'boolean', default: false },
-    help: { type: 'boolean', default: false },
-  },
-})
+await main()
 
-process.exitCode = await main()
-
-async function main(): Promise<number> {
-  if (values.help) return print(usage)
-  const all = readMutants(join(root, 'test', 'mutants'))
-  if (values.list) return print(all.map(describe).join('\n'))
-  const requested = values.only === undefined ? all : selectByName(all, values.only.split(','))
-  const chosen = values.quick ? requested.filter(({ quickSeed }) => quickSeed !== null) : requested
-  const saved =
-    values.save === undefined ? null : new SavedResults({ path: values.save, root, testSelection: testSelection() })
+async function main(): Promise<void> {
+  const mutants = selectMutants(command.args)
+  const killers = mutants.flatMap(({ killedBy }) => killedBy ?? [])
   const copy = new WorkingCopy(root)
-  try {
-    const rows: MutantResult[] = []
-    for (const mutant of chosen) {
-      const cached = saved?.find(mutant) ?? null
-      const row = cached === null ? await testMutant(copy, mutant) : { mutant, search: cached }
-      if (cached === null && row.search !== undefined) saved?.add(mutant, row.search)
-      rows.push(row)
-      print(formatResult(row))
-    }
-    print(formatTable(rows))
-    const verdict = verdictOf(rows, values.quick ? 1 : DETECTION_RATE_MIN)
-    print(verdict.text)
-    return verdict.hasPassed ? 0 : 1
-  } finally {
-    copy.remove()
+  console.log('running the killers on unmutated code')
+  const baselines = await runKillers(copy.folder, killers)
+
+  const survivors: string[] = []
+  for (const mutant of mutants) {
+    const { isKilled, reason } = await check(copy, mutant, baselines)
+    console.log(`${isKilled ? 'killed' : 'NOT KILLED'} ${mutant.name}: ${reason}`)
+    if (isKilled) continue
+    const isReplaced = options.find && (await maybeReplaceKiller(copy, mutant))
+    if (!isReplaced) survivors.push(mutant.name)
   }
+
+  console.log(`${mutants.length - survivors.length} of ${mutants.length} mutants killed`)
+  if (survivors.length === 0) return
+  const advice = options.find ? 'Write the missing tests, and then run' : 'To find new killers, run'
+  command.error(`${advice}: ${command.name()} --find ${survivors.join(' ')}`)
 }
 
-/** Describes which tests this run tries. A saved "not detected" is only reused for the same selection. */
-function testSelection(): string {
-  return `${values.seeds ?? 'all'} seeds${values['seeds-only'] ? ' only' : values.tests}${values.soak ? ', soak' : ''}${values.quick ? ', quick' : ''}`
+function selectMutants(names: readonly string[]): readonly Mutant[] {
+  const all = readMutants(root)
+  if (names.length === 0) return all
+  return names.map(
+    (name) => all.find((mutant) => mutant.name === name) ?? command.error(`there is no test/mutants/${name}.yaml`),
+  )
 }
 
-async function testMutant(copy: WorkingCopy, mutant: Mutant): Promise<MutantResult> {
-  const failure = await copy.apply(mutant)
-  if (failure !== null) return { mutant, failure }
-  const jobs = values.jobs === undefined ? availableParallelism() : parseInteger('jobs', values.jobs)
-  const seeds = values.seeds === undefined ? null : parseInteger('seeds', values.seeds)
-  const soak = values.soak ? blackBox : []
-  const options = { folder: copy.folder, jobs, seeds, tests: values['seeds-only'] ? [] : values.tests.split(','), soak }
-  const firstSeed = values.quick ? mutant.quickSeed : null
-  return { mutant, search: await findDetection({ ...options, firstSeed, simulation: mutant.simulation }) }
+async function check(
+  copy: WorkingCopy,
+  { killedBy, edits }: Mutant,
+  baselines: ReadonlyMap<Killer, Outcome>,
+): Promise<{ isKilled: boolean; reason: string }> {
+  if (killedBy === undefined) return { isKilled: false, reason: 'it names no killer' }
+  const baseline = baselines.get(killedBy)!
+  if (baseline.status !== 'passed') {
+    return { isKilled: false, reason: `its killer does not pass on unmutated code: ${baseline.message}` }
+  }
+  const outcome = await copy.withEdits(edits, () => runKiller(copy.folder, killedBy))
+  if (outcome.status === 'passed') return { isKilled: false, reason: 'its killer passes' }
+  return { isKilled: outcome.status === 'failed', reason: outcome.message }
 }
 
-function selectByName(all: readonly Mutant[], names: readonly string[]): readonly Mutant[] {
-  return names.map((name) => {
-    const found = all.find((mutant) => mutant.name === name)
-    if (found === undefined)
-      throw new Error(`there is no mutant ${name}; there are ${all.map((each) => each.name).join(', ')}`)
-    return found
-  })
-}
-
-function describe({ name, breaks, standsFor }: Mutant): string {
-  return `${name}\n  breaks: ${breaks}\n  stands for: ${standsFor}`
-}
-
-function parseInteger(name: string, text: string): number {
-  const number = Number(text)
-  if (!Number.isSafeInteger(number) || number < 0)
-    throw new Error(`--${name} is '${text}'; expected a non-negative integer`)
-  return number
-}
-
-function print(text: string): 0 {
-  console.log(text)
-  return 0
+async function maybeReplaceKiller(copy: WorkingCopy, mutant: Mutant): Promise<boolean> {
+  const { tests = '', simulation } = options
+  const killer = await (simulation === undefined ? findTest(copy, mutant, tests) : findSeed(copy, mutant, simulation))
+  if (killer === null) return false
+  recordKiller(root, mutant.name, killer)
+  console.log(`  recorded ${JSON.stringify(killer)}`)
+  return true
 }

@@ -1,5 +1,8 @@
 breaks: a sleeping app wakes for consumer lag
 standsFor: events that are consumed only after the next call
+killedBy:
+  test: test/platform/runner/runner
+  title: for the dead letters of a consumer, until that is dropped
 edits:
   - file: src/platform/runner/next-due.ts
     text: |-

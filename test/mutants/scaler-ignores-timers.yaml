@@ -1,5 +1,8 @@
 breaks: a sleeping app wakes for its timer index
 standsFor: timers that never fire after scaling to zero
+killedBy:
+  test: test/platform/runner/runner
+  title: will wake for a timer or message of note/a
 edits:
   - file: src/platform/runner/next-due.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: all pages of a scan within a range are read at the same version
 standsFor: a scan that shows half of the keys that were written together
-quickSeed: 1
+killedBy:
+  test: test/store/replicas/read-executor
+  title: is rejected when its version is no longer kept, as records may have been deleted before they were read
 edits:
   - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-

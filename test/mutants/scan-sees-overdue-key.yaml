@@ -1,6 +1,8 @@
 breaks: a scan waits for the clock of its range if a key may be overdue
 standsFor: an expired session in a listing
-simulation: ttl
+killedBy:
+  test: test/sim/client/overdue-reads
+  title: for get
 edits:
   - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-

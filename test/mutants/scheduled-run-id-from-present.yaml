@@ -1,6 +1,8 @@
 breaks: the id of a scheduled run comes from its planned time
 standsFor: occurrences that are lost when a schedule catches up
-quickSeed: 12
+killedBy:
+  test: test/app/model/schedule/scheduler
+  title: starts each occurrence once or counts it as skipped, despite outages, slow runs and deploys
 edits:
   - file: src/app/model/schedule/occurrences.ts
     text: |-

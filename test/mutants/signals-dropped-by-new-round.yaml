@@ -1,6 +1,8 @@
 breaks: continueAsNew keeps the unread signals
 standsFor: a chat that loses a message at the end of each round
-quickSeed: 1
+killedBy:
+  test: test/app/runtime/workflows/journal
+  title: passes on the input and the unread signals
 edits:
   - file: src/app/model/workflow/functions/reducers.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: an incremental snapshot needs the history since the oldest lock
 standsFor: a collected tombstone that counts as corruption
-simulation: transactions
+killedBy:
+  test: test/store/replicas/transactions
+  title: a snapshot that is interrupted within a resolve does not count its records, and needs the history since the lock
 edits:
   - file: src/store/replicas/base/state/slices.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: snapshots keep the old version until a handler of the new version has succeeded
 standsFor: a canary that has acknowledged nothing, but leaves entities that the old version cannot load
+killedBy:
+  test: test/app/runtime/entities/changed-code
+  title: leaves the entities to the old version if it rejected enough for a snapshot
 edits:
   - file: src/app/model/entity/machine.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a command waits for the outcome of its predecessor
 standsFor: commands that a slow authorize reorders
-simulation: realtime
+killedBy:
+  test: test/app/http/socket/commands
+  title: stay in order behind a slow authorize
 edits:
   - file: src/app/http/socket/session.ts
     text: |-

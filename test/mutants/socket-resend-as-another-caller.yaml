@@ -1,6 +1,8 @@
 breaks: a command is not resent after the login has changed
 standsFor: a purchase that is made again for the next user
-simulation: realtime
+killedBy:
+  test: test/app/http/socket/commands
+  title: is not sent again as another caller
 edits:
   - file: src/browser/requests.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a frame never ends inside a surrogate pair
 standsFor: an emoji that is corrupted in a large value
-simulation: realtime
+killedBy:
+  test: test/app/http/socket/views
+  title: keeps surrogate pairs whole at the ends of frames
 edits:
   - file: src/browser/protocol.ts
     text: |-

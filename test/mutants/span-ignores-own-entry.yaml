@@ -1,6 +1,8 @@
 breaks: a span condition sees earlier commands of its entry
 standsFor: a phantom under load
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: fail validation after an insert in a scanned span
 edits:
   - file: src/store/kv/entry-batch.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a span condition checks the versions of its rows
 standsFor: an update that a scan does not conflict with
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: fail validation after an insert and a delete in a scanned span
 edits:
   - file: src/store/replicas/replica/span-checks.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: a commit record follows its anchor through a split
 standsFor: a committed part that is rolled back
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: moves a commit record with its anchor, and refuses a push that the split has overtaken
 edits:
   - file: src/store/kv/state-machine.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a split never divides a key group
 standsFor: a split key chosen by size alone, in the middle of a row's column families
+killedBy:
+  test: test/store/kv/state-machine
+  title: never divides a key group
 edits:
   - file: src/store/kv/split.ts
     text: |2

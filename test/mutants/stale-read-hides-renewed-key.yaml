@@ -1,6 +1,8 @@
 breaks: a follower judges deadlines by the version that it serves
 standsFor: a live session that a lagging replica reports as absent
-simulation: ttl
+killedBy:
+  test: test/sim/client/overdue-reads
+  title: scan
 edits:
   - file: src/store/replicas/requests/reads/read-executor.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a request behind an old lock holds nobody back
 standsFor: a backup that stops all transactions of a range
+killedBy:
+  test: test/sim/transactions/protocol
+  title: lets a scan behind a lock hold back only prepares, and only for a second
 edits:
   - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-

@@ -1,6 +1,8 @@
 breaks: an outcome that races with a suspension gets a new job
 standsFor: a run that waits forever for a result that it has
-quickSeed: 1
+killedBy:
+  test: test/app/runtime/workflows/starts
+  title: a function can be started and signaled by an entity
 edits:
   - file: src/app/model/workflow/functions/reports.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: each page of a transaction's scan is a new read
 standsFor: a later page that is older than a get before it
+killedBy:
+  test: test/sim/client/overdue-reads
+  title: in a reverse scan with a limit
 edits:
   - file: src/client/transactions/attempt.ts
     text: |-

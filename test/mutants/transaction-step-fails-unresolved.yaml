@@ -1,6 +1,8 @@
 breaks: a transaction step fails only once the owner has found no result row
 standsFor: a function that is told of a failure, although the transaction has committed
-simulation: functions
+killedBy:
+  test: test/app/runtime/workflows/transactions
+  title: writes the rows and indexes of a table, or none if a unique index refuses
 edits:
   - file: src/app/model/workflow/reducers.ts
     text: if (e.isDeferral)

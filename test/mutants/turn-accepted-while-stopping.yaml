@@ -1,5 +1,8 @@
 breaks: a stopping run accepts results, but no turns
 standsFor: a cancelled run that asks for further steps
+killedBy:
+  test: test/app/runtime/workflows/cancel-race
+  title: a function takes no turn after its cancellation, even if a step ends at the same moment
 edits:
   - file: src/app/model/workflow/functions/reports.ts
     text: |-

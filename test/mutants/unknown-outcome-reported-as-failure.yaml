@@ -1,5 +1,8 @@
 breaks: a write that was sent but not answered has an unknown outcome
 standsFor: a definite error for a write that was applied
+killedBy:
+  test: test/client/retries
+  title: leads to an unknown outcome if an earlier attempt was not answered
 edits:
   - file: src/client/errors.ts
     text: |-

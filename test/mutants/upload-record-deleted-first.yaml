@@ -1,5 +1,8 @@
 breaks: a sweep deletes the record of an upload after its parts
 standsFor: parts that stay forever after a sweep is interrupted
+killedBy:
+  test: test/sim/client/buckets
+  title: completes a sweep that was interrupted
 edits:
   - file: src/client/buckets/sweep.ts
     text: |-

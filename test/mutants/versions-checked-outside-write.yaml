@@ -1,5 +1,8 @@
 breaks: a release is checked against the spec that it replaces
 standsFor: a rollback below an entity version that a concurrent deploy has raised
+killedBy:
+  test: test/platform/deploy/operations
+  title: are not rolled back below a version that a concurrent deploy has raised
 edits:
   - file: src/platform/deploy/operations.ts
     text: |-

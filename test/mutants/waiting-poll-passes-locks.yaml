@@ -1,6 +1,8 @@
 breaks: a waiting poll advances only to the resolved version
 standsFor: an idle watcher that skips a commit
-simulation: transactions
+killedBy:
+  test: test/sim/transactions/protocol
+  title: stops at a lock, and gets a late commit in version order from memory
 edits:
   - file: src/store/replicas/requests/changes/watches.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a WAL batch is never larger than the previous batch announced
 standsFor: remains of a torn batch that one startup overlooks and the next treats as corruption
+killedBy:
+  test: test/store/storage/wal/lookahead
+  title: erases all of a large torn batch, whichever sector is missing
 edits:
   - file: src/store/storage/wal/wal.ts
     text: |2

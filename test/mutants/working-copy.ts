@@ -1,66 +1,57 @@
 import { execFileSync } from 'node:child_process'
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { type Edit, editSources, type Mutant } from './mutant.js'
-import { runNode } from './run-node.js'
+import { join } from 'node:path'
+import ts from 'typescript'
+import { type Edit, editSources } from './mutant.js'
 
-const BUILD_MS_MAX = 600_000
+const BUILD_OUTPUT = ['dist', 'src/common/protocol/generated', 'src/app/http/generated']
+const COMPILER_OPTIONS = { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.ESNext, verbatimModuleSyntax: true }
 
-/** A temporary copy of the checkout to which mutants are applied. It includes the build output, so it compiles quickly. */
+/** A temporary copy of a built checkout, to which mutants are applied. It is removed when the process exits. */
 export class WorkingCopy {
-  readonly folder: string
-  /** The unedited content of each edited file, by its absolute path. */
-  readonly #originals = new Map<string, string>()
+  readonly folder = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-mutants-')))
 
-  /** Copies all tracked files of `root` in their present state, and the compiled files. */
   constructor(root: string) {
-    this.folder = mkdtempSync(join(tmpdir(), 'holdfast-mutants-'))
     process.once('exit', () => this.remove())
-    const listed = execFileSync('git', ['ls-files', '-z'], { cwd: root, encoding: 'utf8' })
-    const paths = listed.split('\0').filter((path) => path !== '' && existsSync(join(root, path)))
-    for (const path of paths) {
-      mkdirSync(dirname(join(this.folder, path)), { recursive: true })
-      cpSync(join(root, path), join(this.folder, path))
-    }
-    for (const built of ['dist', 'src/common/protocol/generated', 'src/app/http/generated']) {
-      cpSync(join(root, built), join(this.folder, built), { recursive: true })
-    }
+    const args = ['ls-files', '-z', '--cached', '--others', '--exclude-standard']
+    const sources = execFileSync('git', args, { cwd: root, encoding: 'utf8' }).split('\0')
+    const paths = [...sources, ...BUILD_OUTPUT].filter((path) => path !== '' && existsSync(join(root, path)))
+    // Declarations and source maps are two thirds of the compiled files, and no killer needs them.
+    const filter = (path: string) => !(path.startsWith(join(root, 'dist')) && /\.(d\.ts|map)$/.test(path))
+    for (const path of paths) cpSync(join(root, path), join(this.folder, path), { recursive: true, filter })
     symlinkSync(join(root, 'node_modules'), join(this.folder, 'node_modules'))
   }
 
-  /** Reverts the previous mutants, applies these and compiles. Returns null on success, otherwise the error text. */
-  async apply(...mutants: readonly Mutant[]): Promise<string | null> {
-    this.#revert()
-    try {
-      this.#edit(mutants.flatMap(({ edits }) => edits))
-    } catch (error) {
-      return `does not apply: ${(error as Error).message}`
-    }
-    const tsc = join(this.folder, 'node_modules', 'typescript-native', 'bin', 'tsc')
-    const rolldown = join(this.folder, 'node_modules', 'rolldown', 'bin', 'cli.mjs')
-    for (const args of [
-      // A mutant often leaves a variable unused.
-      [tsc, '-p', '.', '--noUnusedLocals', 'false', '--noUnusedParameters', 'false'],
-      [rolldown, '-c'],
-    ]) {
-      const { code, output } = await runNode(args, { cwd: this.folder, timeoutMs: BUILD_MS_MAX })
-      if (code !== 0) return `does not compile: ${output.trim().slice(0, 1_000)}`
-    }
-    return null
-  }
-
-  #edit(edits: readonly Edit[]): void {
-    for (const [file, source] of editSources(this.folder, edits)) {
+  /**
+   * Applies edits for the duration of `action`. Only the edited files are transpiled, without type checks, so the
+   * bundles of the CLI and the browser client stay unmutated.
+   */
+  async withEdits<T>(edits: readonly Edit[], action: () => Promise<T>): Promise<T> {
+    const originals = new Map<string, Buffer>()
+    const overwrite = (file: string, text: string): void => {
       const path = join(this.folder, file)
-      this.#originals.set(path, readFileSync(path, 'utf8'))
-      writeFileSync(path, source)
+      originals.set(path, readFileSync(path))
+      writeFileSync(path, text)
     }
-  }
-
-  #revert(): void {
-    for (const [path, source] of this.#originals) writeFileSync(path, source)
-    this.#originals.clear()
+    try {
+      for (const [file, source] of editSources(this.folder, edits)) {
+        overwrite(file, source)
+        overwrite(join('dist', file.replace(/\.ts$/, '.js')), ts.transpile(source, COMPILER_OPTIONS))
+      }
+      return await action()
+    } finally {
+      for (const [path, content] of originals) writeFileSync(path, content)
+    }
   }
 
   remove(): void {

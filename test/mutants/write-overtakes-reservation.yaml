@@ -1,6 +1,8 @@
 breaks: a write waits for as long as a reservation is renewed
 standsFor: a transaction of over a second that never commits
-simulation: transactions
+killedBy:
+  test: test/sim/client/transaction-mistakes
+  title: points at its own callback if that writes a key that it has read
 edits:
   - file: src/store/replicas/requests/transactions/lock-queue.ts
     text: |-
