@@ -1,4 +1,4 @@
-import { type Patch, patchValue } from '../app/model/entity/patch/apply.js'
+import { applyEdit } from '../app/model/entity/patch/apply-edit.js'
 import { readOnly } from '../app/model/entity/patch/read-only.js'
 import { type ClientError, notify } from './errors.js'
 import type { Inputs } from './inputs.js'
@@ -102,13 +102,16 @@ export class Views {
       if ((error as ClientError).code === 'CANCELLED') publish({ ...watch.state, isStale: true })
       else publish({ ...LOADING, error: error as ClientError })
     }
-    /** The value that the next patch applies to. The page never gets a part of it that could be changed. */
+    /** The value that the next edit applies to. The page never gets a part of it that could be changed. */
     let base: unknown
     try {
       watch.stop = this.#requests.add({
         fields: () => (watch.state.value === undefined ? watch.fields : { ...watch.fields, hasValue: true }),
         onUpdate({ body, isReset }, isFirst) {
-          base = patchValue(base, body as Patch)
+          const before = base
+          base = (body as unknown[]).reduce(applyEdit, base)
+          // A new host of the entity sends the whole value, even if the page has it.
+          if (Object.is(base, before) && !(isFirst || isReset || watch.state.isStale)) return
           publish({ value: readOnly(base), error: undefined, isStale: false }, isFirst || isReset)
         },
         onViewError: (error) => publish({ ...LOADING, error }),

@@ -17,7 +17,7 @@ Object.assign(window, { client: connect<typeof config>('/'), useView })`
 
 /** The modules outside src/browser that the client shares with the server. */
 const SHARED = [
-  'dist/src/app/model/entity/patch/apply.js',
+  'dist/src/app/model/entity/patch/apply-edit.js',
   'dist/src/app/model/entity/patch/read-only.js',
   'dist/src/common/base/parse-duration.js',
 ]

@@ -39,8 +39,7 @@ let states: ViewState<unknown>[]
 
 const socket = () => ScriptedSocket.opened[0]!
 const requests = () => socket()?.received.map(({ op, n, id }) => `${op} ${id ?? n}`)
-const setValue = (n: number, value: unknown) =>
-  socket().answer({ op: 'update', n, body: [{ op: 'replace', path: '', value }] })
+const setValue = (n: number, value: unknown) => socket().answer({ op: 'update', n, body: [['=', value]] })
 
 function Probe({ id, at }: { id: string | null; at: number }): null {
   states[at] = useView(id === null ? null : client.entity('room', id), ['scores', { top: 3 }])

@@ -18,7 +18,7 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/platform': { imports: ['src/common', 'src/client', 'src/app'] },
   'src/browser': {
     imports: [
-      'src/app/model/entity/patch/apply.ts',
+      'src/app/model/entity/patch/apply-edit.ts',
       'src/app/model/entity/patch/read-only.ts',
       'src/common/base/backoff.ts',
     ],

@@ -4,8 +4,8 @@ killedBy:
   test: test/app/http/socket/views
   title: skips to the newest value for a client that lags
 edits:
-  - file: src/app/http/socket/patch-sender.ts
+  - file: src/app/http/socket/watch.ts
     text: |-
-      this.#request.whenWritable(() => this.#send(this.#patchFromSent()))
+      `${this.#backlog},${edits}`
     replacement: |-
-      this.#request.whenWritable(() => this.#send(patch))
+      edits

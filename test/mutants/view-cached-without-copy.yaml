@@ -1,17 +1,11 @@
 breaks: a view is compared with a copy of its previous value
 standsFor: a view that shares objects with the state and so never appears to change (colyseus/schema#115)
+killedBy:
+  test: test/app/http/socket/view-costs
+  title: runs once per change for 2,000 signed-in watchers, who share their polls
 edits:
-  - file: src/app/runtime/owner/watchers.ts
+  - file: src/app/model/entity/isolation/frozen-state.ts
     text: |-
-      readonly #feeds = new Map<string, WatchFeed>()
+      freeze(view(lend(this.#value)), previous, 'its value')
     replacement: |-
-      readonly #feeds = new Map<string, WatchFeed>()
-        readonly #lastValues = new WeakMap<WatchFeed, unknown>()
-  - file: src/app/runtime/owner/watchers.ts
-    text: |-
-      const { view, args } = feed
-    replacement: |-
-      const { view, args } = feed
-            const value = machine.definition.views.get(view ?? '')?.handler(machine.state, ...decode<unknown[]>(args))
-            if (view !== null && JSON.stringify(value) === JSON.stringify(this.#lastValues.get(feed))) continue
-            this.#lastValues.set(feed, value)
+      view(this.source)

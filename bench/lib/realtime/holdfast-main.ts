@@ -1,10 +1,13 @@
 // A self-managed host with a gateway. It sends its URL to its parent, and exits when that does.
 import { createApp } from '../../../src/app/index.js'
 import { connect } from '../../../src/client/index.js'
-import { httpOptions, Lobby, Room } from '../apps/realtime.js'
+import * as realtime from '../apps/realtime.js'
+import * as views from '../apps/views.js'
 
-const [endpoints, name] = process.argv.slice(2) as [string, string]
+const [endpoints, name, moduleName] = process.argv.slice(2) as [string, string, 'realtime' | 'views']
+const { httpOptions } = { realtime, views }[moduleName]
+const modules = httpOptions.expose.map(({ definition }) => definition)
 process.on('disconnect', () => process.exit())
 const db = await connect({ endpoints })
-const app = await createApp(db, { name, modules: [Room, Lobby], ...httpOptions, http: '127.0.0.1:0' })
+const app = await createApp(db, { name, modules, ...httpOptions, http: '127.0.0.1:0' })
 process.send!(app.url!)

@@ -24,8 +24,14 @@ type Processes = Pick<GameServer, 'url' | 'hostPid' | 'runnerPids' | 'stop'>
 
 const pathOf = (relative: string) => fileURLToPath(new URL(relative, import.meta.url))
 
-export async function startSelfManaged({ cluster }: Store, app: string, scope: Scope): Promise<GameServer> {
-  const { url, pid, kill: stop } = await forkServer('holdfast', [cluster.endpoints.join(), app], scope)
+/** Starts a host that serves a module of bench/lib/apps. */
+export async function startSelfManaged(
+  { cluster }: Store,
+  app: string,
+  scope: Scope,
+  module: 'realtime' | 'views' = 'realtime',
+): Promise<GameServer> {
+  const { url, pid, kill: stop } = await forkServer('holdfast', [cluster.endpoints.join(), app, module], scope)
   return withClients(cluster, { url, hostPid: pid, runnerPids: [], stop })
 }
 

@@ -1,5 +1,5 @@
-import { valueToJson } from '../../client/data/value-json.js'
-import { type DiffOptions, diff } from '../model/entity/patch/diff.js'
+import { objectToJson, valueToJson } from '../../client/data/value-json.js'
+import { type DiffOptions, diff, sizeOf } from '../model/entity/patch/diff.js'
 import { every } from '../runtime/base/timing.js'
 import type { Access, Action } from './access.js'
 import type { ErrorResponse } from './errors.js'
@@ -7,6 +7,8 @@ import type { Exchange } from './exchange.js'
 
 /** How long an EventSource waits before it connects again. */
 const RETRY_MS = 500
+
+const jsonForms = new WeakMap<object, unknown>()
 
 /** What the events of a view's stream carry. `patches` are plain RFC 6902, and `splices` may also use `splice`. */
 export const STREAM_MODES = ['values', 'patches', 'splices'] as const
@@ -32,7 +34,7 @@ export function sendStream(exchange: Exchange, stream: ViewStream): Promise<void
       : createDiffer(exchange, { isStandard: stream.mode === 'patches' })
   async function* texts() {
     for await (const { revision, value } of stream.updates)
-      yield `id: ${revision}\ndata: ${JSON.stringify(dataOf(valueToJson(value)))}\n\n`
+      yield `id: ${revision}\ndata: ${JSON.stringify(dataOf(jsonFormOf(value)))}\n\n`
   }
   return sendEvents(exchange, { ...stream, texts: texts() })
 }
@@ -86,16 +88,27 @@ function begin(exchange: Exchange): Promise<void> {
   return exchange.send('write', `retry: ${RETRY_MS}\n\n`)
 }
 
-/**
- * Returns a function that diffs each value against the previous one. The host's own patches cannot be used, because
- * their paths lack the `$object` wrappers of the JSON form.
- */
+/** Watched values are frozen, and share their unchanged parts. Their JSON forms do too, so that a diff skips those. */
+function jsonFormOf(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return valueToJson(value)
+  if (!jsonForms.has(value)) jsonForms.set(value, objectToJson(value, jsonFormOf))
+  return jsonForms.get(value)
+}
+
+/** Returns a function that diffs each JSON form against the previous one. Its paths include wrappers such as `$object`. */
 function createDiffer(exchange: Exchange, options: DiffOptions): (json: unknown) => unknown {
-  let base = { json: undefined as unknown, bytes: 0 }
+  let base: unknown
+  let bytes = { measured: 0, added: 0 }
   return (json) => {
-    const before = base
-    base = { json, bytes: JSON.stringify(json).length }
-    exchange.trackMemory(base.bytes - before.bytes)
-    return diff(before.json, json, options)
+    const patch = diff(base, json, options)
+    base = json
+    bytes.added += sizeOf(patch, Number.POSITIVE_INFINITY)
+    // Measure the value only when it may have doubled, so that the time follows the size of the patches.
+    if (bytes.added >= bytes.measured) {
+      const measured = sizeOf(json, Number.POSITIVE_INFINITY)
+      exchange.trackMemory(measured - bytes.measured)
+      bytes = { measured, added: 0 }
+    }
+    return patch
   }
 }

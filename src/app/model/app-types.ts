@@ -1,7 +1,7 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from './consumer/types.js'
 import type { Patch } from './entity/patch/apply.js'
-import type { Arguments, Entity, EventOf, Message, Result } from './entity/types.js'
+import type { Arguments, Entity, EventOf, Immutable, Message, Result } from './entity/types.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from './schedule/types.js'
 import type { WorkflowClient } from './workflow/run-types.js'
 import type { AnyTask, Workflow } from './workflow/types.js'
@@ -241,7 +241,7 @@ export interface HandleMethods<S, E, C, V> {
   /**
    * Yields the value of a view, and a new value whenever it changes. The watch survives host failures. A watcher that
    * lags, or whose entity moves to another host, skips to the current value. If a deploy changes the view's value, the
-   * last revision is yielded again with the new one.
+   * last revision is yielded again with the new one. Values are frozen, and share their unchanged parts.
    *
    * @example
    * ```ts
@@ -250,10 +250,10 @@ export interface HandleMethods<S, E, C, V> {
    */
   watch<Name extends keyof V & string>(
     options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
-  ): AsyncIterable<{ revision: number; value: Result<V[Name]> }>
+  ): AsyncIterable<{ revision: number; value: Immutable<Result<V[Name]>> }>
   /**
-   * Yields the changes of a view as patches for `applyPatch`. The first patch replaces the whole value. So does one
-   * after skipped updates, or after the entity has moved to another host, which may repeat the last revision.
+   * Yields the changes of a view as patches for `applyPatch`. The first patch replaces the whole value. They
+   * skip and repeat revisions as values do.
    */
   watch<Name extends keyof V & string>(
     options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },

@@ -20,7 +20,7 @@ export function valueToJson(value: unknown): unknown {
     case 'undefined':
       return { $undefined: true }
     case 'object':
-      return value === null ? null : objectToJson(value)
+      return value === null ? null : objectToJson(value, valueToJson)
     default:
       return value
   }
@@ -42,13 +42,14 @@ export function valueFromJson(json: unknown): unknown {
   return mapObject(json, valueFromJson)
 }
 
-function objectToJson(value: object): unknown {
+/** Like `valueToJson`, but `convert` is called for the object's parts. */
+export function objectToJson(value: object, convert: (part: unknown) => unknown): unknown {
   if (isBytes(value)) return isBuffer(value) ? { $buffer: bytesToJson(value).$bytes } : bytesToJson(value)
   if (value instanceof Date) return { $date: Number.isNaN(value.getTime()) ? null : value.toISOString() }
-  if (Array.isArray(value)) return [...value].map(valueToJson)
-  if (value instanceof Map) return { $map: Array.from(value, valueToJson) }
-  if (value instanceof Set) return { $set: Array.from(value, valueToJson) }
-  const mapped = mapObject(value, valueToJson)
+  if (Array.isArray(value)) return [...value].map(convert)
+  if (value instanceof Map) return { $map: Array.from(value, convert) }
+  if (value instanceof Set) return { $set: Array.from(value, convert) }
+  const mapped = mapObject(value, convert)
   return Object.keys(value).some((name) => name.startsWith('$')) ? { $object: mapped } : mapped
 }
 

@@ -273,12 +273,12 @@ describe('commands and views over HTTP', () => {
 })
 
 describe('server-sent events', () => {
-  it('resume after the last event', async () => {
+  it('resume with the current value', async () => {
     const first = await listen('/box/resumed/value')
     expect(await first(1)).toEqual([['0', null]])
     for (const value of 'abc') await app.entity(Box, 'resumed').set(value)
     const second = await listen('/box/resumed/value', { 'last-event-id': '1' })
-    expect((await second(2)).join(' ')).toBe('2,b 3,c')
+    expect(await second(1)).toEqual([['3', 'c']])
   })
 
   it('begin with the current value if nothing was missed, because a deploy may have changed the view', async () => {

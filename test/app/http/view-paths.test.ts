@@ -76,6 +76,8 @@ const EXPOSED_PATHS: Record<string, Path> = {
       if (data !== undefined) return JSON.parse(data)
     }
   },
+  'a live watch of a page': (world, call) =>
+    new Promise((resolve, onError) => pageOf(world).live.watch(call, resolve, { onError })),
   'a query of a page': (world, call) => pageOf(world).query(...call),
   'a watch of a page': (world, call) =>
     new Promise((resolve, onError) => pageOf(world).watch(call, resolve, { onError })),
@@ -166,13 +168,14 @@ describe('a watched value', () => {
     [({ map }) => map.delete(1)],
     [({ set }) => set.add(2)],
     [({ date }) => date.setUTCHours(5)],
-  ])('refuses %s, on a page and from applyPatch', (change) =>
+  ])('refuses %s, on a page, in the SDK and from applyPatch', (change) =>
     withSockets({}, async (world) => {
       const { board } = await world.join()
       await board.set(initial())
       const onPage = await new Promise((resolve) => board.watch('value', resolve))
       const [first] = await take(1, world.board().watch({ view: ['value'], mode: 'patches' }))
-      for (const value of [onPage, applyPatch(undefined, first!.patch)]) {
+      const [inSdk] = await take(1, world.board().watch({ view: ['value'] }))
+      for (const value of [onPage, inSdk!.value, applyPatch(undefined, first!.patch)]) {
         expect(() => change(value as Value)).toThrow(TypeError)
         expect(value).toEqual(initial())
       }

@@ -157,7 +157,7 @@ function hostRows(): Row[] {
     type,
     calls: [{ id: name, issuedAt: host.nowMs(), name, caller, args }],
   })
-  const poll = { args, after: null, baseFeed: null, isFirst: true }
+  const watch = { view: 'n', args, cursors: [[null, null, 0]] }
   const cases: Record<HostRequest['op'], [what: string, verb: string, fields: object][]> = {
     calls: [
       ['a command', 'call', calls('add', null)],
@@ -169,12 +169,12 @@ function hostRows(): Row[] {
       ['cancel a run', 'repair', calls('cancel', '/', 'waiting')],
       ['terminate a run', 'repair', calls('terminate', '/', 'waiting')],
     ],
-    query: [['a view', 'view', { view: 'n', args, isStale: false }]],
-    poll: [
-      ['watch a view', 'view', { ...poll, view: 'n' }],
-      ['watch events', 'inspect', { ...poll, view: null, after: 0 }],
+    query: [['a view', 'view', { view: 'n', caller: null, args, isStale: false }]],
+    watch: [
+      ['watch a view', 'view', { ...watch, isLive: false }],
+      ['watch a live view', 'view', { ...watch, isLive: true }],
     ],
-    live: [['watch a live view', 'view', { watches: [] }]],
+    events: [['watch events', 'inspect', { after: 0, isFirst: true }]],
     leases: [['make callers present', 'call', { server: 'a', sequence: 1, renewed: [], lapsed: [], released: [] }]],
     state: [['the state', 'inspect', { revision: null }]],
     result: [['the result of a run', 'view', { type: 'waiting' }]],

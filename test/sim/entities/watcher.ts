@@ -65,8 +65,7 @@ export class Watcher {
         commits.some((each) => each.revision > after && each.revision < revision && each.events !== undefined)
       // A view watcher returns to revision 0 if the log was purged, because no command had succeeded.
       const isReset = revision === 0 && Number.isFinite(commits.find((each) => each.revision === after)?.trimmedMs)
-      const isResent = this.#mode === 'patches' && revision === after
-      if ((revision <= after && !isReset && !isResent) || skips) yield `${who} got commit ${revision} after ${after}`
+      if ((revision <= after && !isReset) || skips) yield `${who} got commit ${revision} after ${after}`
       if (!isDeepStrictEqual(value, this.#valueAt(ledger, revision)))
         yield `${who} got ${JSON.stringify(value)} for commit ${revision}`
     }

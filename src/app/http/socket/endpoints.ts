@@ -6,6 +6,7 @@ import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, expectId, handlerOf } from '../../model/entity/definition.js'
+import { liveViewOf } from '../../model/entity/live/definition.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
 import { sizeOf } from '../../model/entity/patch/diff.js'
 import { type WorkflowDefinition, workflowOf } from '../../model/workflow/definition.js'
@@ -21,10 +22,10 @@ import {
   sendSignal,
 } from '../operations.js'
 import { expectArguments, scopedKey } from '../request.js'
-import { serveInput, serveLiveWatch } from './live.js'
-import { sendPatches } from './patch-sender.js'
+import { serveInput } from './live.js'
 import type { SocketRequest } from './request.js'
 import { followWithRetries } from './view-retries.js'
+import { sendChanges } from './watch.js'
 
 /** An older key would make an entity search much of its log. */
 const KEY_AGE_MS_MAX = 120_000
@@ -75,10 +76,10 @@ function entityEndpoints(definition: EntityDefinition, { commands = [], views = 
 }
 
 function liveEndpoints(definition: EntityDefinition, { live: { views = [], input } = {} }: Exposure): OwnEndpoint[] {
-  const watch = { op: 'live', permission: 'view', makesPresent: true, serve: serveLiveWatch } as const
+  const watch = (request: SocketRequest) => serveWatch(request, definition)
   const serve = (request: SocketRequest) => serveInput(request, definition)
   return [
-    ...views.map((name) => ({ ...watch, name })),
+    ...views.map((name) => ({ op: 'live', name, permission: 'view', makesPresent: true, serve: watch }) as const),
     ...(input ? [{ op: 'input', permission: 'call', serve } as const] : []),
   ]
 }
@@ -123,14 +124,15 @@ async function serveQuery(request: SocketRequest, definition: EntityDefinition):
 }
 
 async function serveWatch(request: SocketRequest, definition: EntityDefinition): Promise<never> {
-  const { signal } = request
+  const isLive = request.message.op === 'live'
   const { type, id, name } = targetOf(request)
   const args = argumentsOf(request)
-  const action = await prepareView(request, handlerOf(definition, 'views', name), { id, args })
+  const declared = isLive ? liveViewOf(definition, name) : handlerOf(definition, 'views', name)
+  const action = await prepareView(request, declared, { id, args })
   await request.authorizeStream(action)
   const view = [name, ...args] as const
   request.session.presence.hold(request)
-  const follow = () => sendPatches(request, callerHandle(request, type, id).watch({ view, mode: 'patches', signal }))
+  const follow = () => sendChanges(request, { type, id, view, isLive })
   return followWithRetries(request, follow)
 }
 

@@ -1,40 +1,13 @@
-/** The requests of a socket that concern a live state: watches of its views, and inputs. */
+/** The request by which a socket holds its caller's input for a live state. */
 import { valueFromJson } from '../../../client/data/value-json.js'
 import { onAbort } from '../../../common/base/abort.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityDefinition, expectId } from '../../model/entity/definition.js'
 import { encodeInput } from '../../model/entity/live/inputs.js'
 import type { EntityAddress } from '../../runtime/base/messages.js'
-import type { LivePatch } from '../../runtime/caller/live.js'
-import { livePollerOf } from '../../runtime/host/app.js'
 import { callSynchronously } from '../hooks.js'
 import type { SocketRequest } from './request.js'
-import { followWithRetries } from './view-retries.js'
 import { toWireError } from './wire-error.js'
-
-/**
- * Sends the changes of a live view. While the socket is congested it does not ask for any, and the entity's owner then
- * skips to the newest value. So the server holds no value, and applies no patch.
- */
-export async function serveLiveWatch(request: SocketRequest): Promise<never> {
-  const { app, access, signal, session, message } = request
-  const address = addressOf(request)
-  const view = message.name!
-  await request.authorizeStream({ operation: 'view', id: address.id, name: view })
-  session.presence.hold(request)
-  const send = ({ text, isReset }: LivePatch) => {
-    request.pushJson(text, isReset)
-    return session.wire.isCongested ? request.untilWritable() : undefined
-  }
-  const onPatch = (update: LivePatch) => {
-    const checked = access.expectValid()
-    return checked === undefined ? send(update) : checked.then(() => send(update))
-  }
-  const options = { ...address, view, viewer: access.caller, signal }
-  // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
-  const hasValue = () => message.hasValue === true && request.updates === 0
-  return followWithRetries(request, () => livePollerOf(app).watch({ ...options, hasValue: hasValue() }, onPatch))
-}
 
 /**
  * Holds a caller's input for as long as the request is open. The client changes it with `set` messages, which need no

@@ -21,7 +21,7 @@ const defaults = {
   shardCallsMax: 10_000,
   /**
    * A host-wide budget that applies separately to each of: waiting requests plus uncommitted rows, unsent query
-   * results, updates retained for watchers, and the arguments of watched views.
+   * results, updates retained for watchers, and the watched views that have arguments.
    */
   hostBytesMax: 128 * MiB,
   /** Maximum number of calls and queries that one process has in flight. Further ones fail with OVERLOADED. */
@@ -54,7 +54,8 @@ const defaults = {
   feedStepsMax: 64,
   feedBytesMax: 1 * MiB,
   /**
-   * Maximum number of distinct (view, arguments) pairs watched on one entity. Each is recomputed after every change.
+   * Maximum number of feeds of one entity: distinct views and arguments, and callers of a `perCaller` view. Each is
+   * recomputed after every change. Durable and live views are counted separately.
    */
   entityFeedsMax: 1_000,
   /** Maximum number of long polls waiting on one host. */

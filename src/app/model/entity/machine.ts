@@ -8,6 +8,7 @@ import { applyDelta } from './delta/format.js'
 import { applyBackfills } from './fields.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { type ReducerCost, reduce } from './isolation/draft.js'
+import { FrozenState } from './isolation/frozen-state.js'
 import { ReadOnlyAccess } from './isolation/read-only.js'
 import { expectUnshared, type Owner } from './isolation/shared-objects.js'
 import type { AppLimits } from './limits.js'
@@ -47,6 +48,8 @@ const NO_REPLY = encode({}).slice()
 export const EXPIRY_TIMER = ':expiry'
 /** A snapshot is due after this many reducer operations. They bound the work of a load, which the watchdog limits. */
 const REPLAY_OPERATIONS_MAX = 500_000
+/** Once a query has read this many values through proxies, later ones get a frozen copy of the state. */
+const FROZEN_READS_MIN = 200
 
 /** One invocation of a command, by a caller or by a message. Retries have the same `id`. */
 export interface Call {
@@ -147,6 +150,8 @@ export class EntityMachine {
   /** The state is held as objects (`#state`), in encoded form (`#packed`), or both. */
   #state: unknown = null
   #packed: Uint8Array | null = null
+  /** The copy for views. It is valid only while its source is `#state`. */
+  #frozen: FrozenState | null = null
   /**
    * The encoded state before its migration, until a handler succeeds. Snapshots store this one meanwhile, so a version
    * that has acknowledged nothing leaves the entity loadable by the previous version.
@@ -225,11 +230,17 @@ export class EntityMachine {
     return this.listing === null ? Math.max(this.snapshotBytes, commitBytes / 4) : this.snapshotBytes + commitBytes
   }
 
+  /** Like `bytes`, but it also counts the copy for views. */
+  get memoryBytes(): number {
+    return this.#frozen?.hasCopy ? 2 * this.bytes : this.bytes
+  }
+
   /** Drops the decoded state until it is next needed. The encoded form takes about a third of the memory. */
   pack(): void {
     try {
       this.#packed ??= encodeStrictly(this.#state).slice()
       this.#state = null
+      this.#frozen = null
       this.listing &&= detached(this.listing)
     } catch {
       // An aborted step has left a state that cannot be encoded. It is about to be reloaded.
@@ -241,7 +252,11 @@ export class EntityMachine {
    * to keep the state storable, and have no deltas, because a deploy cannot change them.
    */
   changeState(reducer: (state: object) => void): Uint8Array | null {
-    if (this.definition.category === 'entity') return reduce(this.state as object, this.#cost, reducer)
+    if (this.definition.category === 'entity') {
+      const delta = reduce(this.state as object, this.#cost, reducer)
+      if (delta !== null) this.#frozen?.onChanged(delta)
+      return delta
+    }
     reducer(this.state as object)
     return null
   }
@@ -485,19 +500,49 @@ export class EntityMachine {
 
   /** Evaluates a view and returns its encoded `Outcome`, which shares nothing with the state. */
   view(invocation: ViewInvocation): Uint8Array {
-    const name = invocation.view
     try {
-      const view = handlerOf(this.definition, 'views', name)
-      const evaluate = (state: unknown) => callView(view, state, invocation)
-      const access = this.definition.category === 'entity' ? new ReadOnlyAccess() : null
-      const reply = access === null ? evaluate(this.state) : protectBuiltIns(() => evaluate(access.wrap(this.state)))
-      access?.finish()
-      const outcome = encodeChecked('its value', { reply }, this.limits)
-      this.#expectUnshared('its value', reply)
-      return outcome
+      const view = handlerOf(this.definition, 'views', invocation.view)
+      const run = (state: unknown) => callView(view, state, invocation)
+      if (this.definition.category !== 'entity') return this.#encodeView(run(this.state))
+      if (this.#frozen?.source !== this.state) return this.#readThroughProxies(run)
+      return this.#encodeView(this.#frozenState().evaluate(run))
     } catch (error) {
-      return encode(this.#outcomeOf(error, 'views', name).outcome)
+      return encode(this.#outcomeOf(error, 'views', invocation.view).outcome)
     }
+  }
+
+  /**
+   * Evaluates a view for watchers. The value is frozen, and shares its unchanged parts with `previous`. Its size is not
+   * checked, because that would take time in proportion to it.
+   */
+  watchedView(invocation: ViewInvocation, previous: unknown): Outcome {
+    // Built-in types have no deltas, with which a frozen copy could follow them.
+    if (this.definition.category !== 'entity') return decode(this.view(invocation))
+    try {
+      const view = handlerOf(this.definition, 'views', invocation.view)
+      return { reply: this.#frozenState().evaluate((state) => callView(view, state, invocation), previous) }
+    } catch (error) {
+      return this.#outcomeOf(error, 'views', invocation.view).outcome
+    }
+  }
+
+  #readThroughProxies(run: (state: unknown) => unknown): Uint8Array {
+    const access = new ReadOnlyAccess()
+    const reply = protectBuiltIns(() => run(access.wrap(this.state)))
+    access.finish()
+    const outcome = this.#encodeView(reply)
+    this.#expectUnshared('its value', reply)
+    if (access.operations >= FROZEN_READS_MIN) this.#frozen = new FrozenState(this.state)
+    return outcome
+  }
+
+  #frozenState(): FrozenState {
+    if (this.#frozen === null || this.#frozen.source !== this.state) this.#frozen = new FrozenState(this.state)
+    return this.#frozen
+  }
+
+  #encodeView(reply: unknown): Uint8Array {
+    return encodeChecked('its value', { reply }, this.limits)
   }
 
   #reset(): void {

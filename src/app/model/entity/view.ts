@@ -3,7 +3,7 @@ import { formatArgument, invalidArgument } from '../../../common/base/arguments.
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
 import { validateArguments } from './schema.js'
-import { decodeArguments, expectSynchronous } from './values.js'
+import { decodeArguments, encode, expectSynchronous } from './values.js'
 
 /** The internal form of a `View`. */
 export interface ViewDefinition {
@@ -49,6 +49,11 @@ export function callView(view: ViewDefinition, state: unknown, { caller, args }:
 /** Drops the caller unless the view can see it, so that invocations with the same value are equal. */
 export function normalizeInvocation(view: ViewDefinition | undefined, invocation: ViewInvocation): ViewInvocation {
   return { view: invocation.view, caller: view?.isPerCaller ? invocation.caller : null, args: invocation.args }
+}
+
+/** Returns what identifies a normalized invocation in the quarantine of its view. */
+export function inputOf({ caller, args }: ViewInvocation): Uint8Array {
+  return caller === null ? args : encode([caller, args])
 }
 
 /**

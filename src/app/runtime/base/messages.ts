@@ -72,19 +72,14 @@ export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly isStale: boolean
 }
 
-/** A watcher's long poll for updates. Because watchers pull, the host queues nothing for one that stops reading. */
-export interface PollRequest extends EntityAddress {
-  readonly op: 'poll'
-  /** The name of the view, or null to watch events. */
-  readonly view: string | null
-  readonly caller: string | null
-  readonly args: Uint8Array
+/** A poll gets an empty reply after this long without updates, and a feed is dropped after this long without polls. */
+export const LONG_POLL_MS = 10_000
+
+/** A long poll for an entity's events. Because watchers pull, the host queues nothing for one that stops reading. */
+export interface EventsRequest extends EntityAddress {
+  readonly op: 'events'
   /** The last revision that the watcher has seen, or null to start from the current one. */
   readonly after: number | null
-  /** The feed that produced the watcher's current value. If the same feed serves this poll, it replies with patches. */
-  readonly baseFeed: string | null
-  /** The feed that the watcher of a view last heard from. Any other sends its value, even without a new revision. */
-  readonly lastFeed?: string
   /** The first poll of a watcher is linearizable, and does not wait for a change. */
   readonly isFirst: boolean
 }
@@ -118,30 +113,31 @@ export interface LeasesRequest extends EntityAddress {
   readonly released: readonly number[]
 }
 
-export const LIVE_WATCHES_MAX = 500
-
-/** A watcher of a live view. `feed` and `sequence` identify its current value, and `feed` is null if it has none. */
-export type LiveWatch = readonly [view: string, viewer: string | null, feed: string | null, sequence: number]
-
-/** A server's long poll for the live views of one entity. It returns once any of the watchers has a newer value. */
-export interface LivePollRequest extends EntityAddress {
-  readonly op: 'live'
-  readonly watches: readonly LiveWatch[]
-}
+export const VIEW_CURSORS_MAX = 500
 
 /**
- * What brings a watcher to the newest value: patches to apply in order, or else an encoded `Outcome`. A patch is JSON
- * text, which a server passes on to its sockets without reading it.
+ * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. The position
+ * in a durable view is a revision.
  */
-export type LiveChange = { readonly patches: readonly string[] } | { readonly outcome: Uint8Array }
+export type ViewCursor = readonly [caller: string | null, feed: string | null, position: number]
 
-/** A change for the watchers at the positions `watches` of a `LivePollRequest`. */
-export type LiveUpdate = LiveChange & {
-  readonly watches: number[]
-  readonly feed: string
-  readonly sequence: number
-  /** Whether the watchers had no value of this feed. */
-  readonly isReset: boolean
+/** A long poll for a process's watchers of one durable or live view. It returns once any of them has a newer value. */
+export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'caller'> {
+  readonly op: 'watch'
+  readonly isLive: boolean
+  readonly cursors: readonly ViewCursor[]
+}
+
+/** One change of a view: an edit of the value before, as JSON text (see apply-edit.ts), or an encoded `Outcome`. */
+export type ViewStep = { readonly position: number } & ({ readonly edit: string } | { readonly outcome: Uint8Array })
+
+/** The changes for those watchers of a `WatchRequest` that have the same value. */
+export interface ViewUpdate {
+  /** Indexes into the request's cursors. */
+  readonly cursors: number[]
+  /** Null if the host has no room for another feed. The only step then has that error. */
+  readonly feed: string | null
+  readonly steps: readonly ViewStep[]
 }
 
 /** A reader's long poll for a run's output. The reply is the outcome of an `OutputPage`. */
@@ -226,8 +222,8 @@ export type HostRequest =
   | RunRequest
   | CallsRequest
   | QueryRequest
-  | PollRequest
-  | LivePollRequest
+  | EventsRequest
+  | WatchRequest
   | LeasesRequest
   | DeadLetterRequest
   | DiscardMessagesRequest
@@ -237,13 +233,10 @@ export type HostRequest =
   /** Deletes the entity that existed at `revision`. A late retry therefore cannot delete a re-created entity. */
   | (EntityAddress & { readonly op: 'delete'; readonly revision: number })
 
-/**
- * One update for a watcher. `bytes` encodes a commit's events, a view's `Outcome`, or a patch to the previous value.
- */
-export interface Update {
+/** The encoded events of one commit. */
+export interface EventsUpdate {
   readonly revision: number
   readonly bytes: Uint8Array
-  readonly isPatch?: true
 }
 
 export interface Failure {
@@ -260,10 +253,10 @@ export interface Failure {
 
 export type Success =
   | { readonly type: 'outcomes'; readonly outcomes: readonly Uint8Array[] }
-  | { readonly type: 'updates'; readonly feed: string; readonly updates: readonly Update[]; readonly upTo: number }
+  | { readonly type: 'events'; readonly updates: readonly EventsUpdate[]; readonly upTo: number }
   /** The owner has applied a `LeasesRequest`, but did not know its server before. */
   | { readonly type: 'allLeasesNeeded' }
-  | { readonly type: 'live'; readonly updates: readonly LiveUpdate[] }
+  | { readonly type: 'views'; readonly updates: readonly ViewUpdate[] }
   | { readonly type: 'slots'; readonly count: number }
   | { readonly type: 'jobs'; readonly jobs: readonly Pick<Job, 'id' | 'name'>[] }
 
@@ -332,13 +325,16 @@ export function leaseBytes({ caller, input }: RenewedLease): number {
   return ITEM_BYTES + 3 * caller.length + (input?.value.length ?? 0)
 }
 
-export function liveUpdateBytes(update: LiveUpdate): number {
-  if ('outcome' in update) return 2 * ITEM_BYTES + update.outcome.length
-  return update.patches.reduce((sum, { length }) => sum + 3 * length, 2 * ITEM_BYTES)
+export function viewStepBytes(step: ViewStep): number {
+  return ITEM_BYTES + ('edit' in step ? 3 * step.edit.length : step.outcome.length)
+}
+
+export function viewUpdateBytes({ steps }: ViewUpdate): number {
+  return steps.reduce((sum, step) => sum + viewStepBytes(step), ITEM_BYTES)
 }
 
 export function isLongPoll({ op }: HostRequest): boolean {
-  return op === 'poll' || op === 'live' || op === 'result' || op === 'output'
+  return op === 'events' || op === 'watch' || op === 'result' || op === 'output'
 }
 
 export function requestBytes(request: HostRequest): number {
@@ -348,13 +344,14 @@ export function requestBytes(request: HostRequest): number {
     const endedBytes = ITEM_BYTES * (request.lapsed.length + request.released.length)
     return request.renewed.reduce((sum, lease) => sum + leaseBytes(lease), bytes + endedBytes)
   }
-  if (request.op === 'live')
-    return request.watches.reduce(
-      (sum, [view, viewer]) => sum + ITEM_BYTES + 3 * (view.length + (viewer?.length ?? 0)),
-      bytes,
-    )
   if (request.op === 'report') return bytes + request.args.length
-  return 'args' in request ? bytes + 3 * (request.view?.length ?? 0) + request.args.length : bytes
+  if (request.op !== 'query' && request.op !== 'watch') return bytes
+  const viewBytes = bytes + 3 * request.view.length + request.args.length
+  if (request.op === 'query') return viewBytes + 3 * (request.caller?.length ?? 0)
+  return request.cursors.reduce(
+    (sum, [caller, feed]) => sum + ITEM_BYTES + 3 * ((caller?.length ?? 0) + (feed?.length ?? 0)),
+    viewBytes,
+  )
 }
 
 export function workerRequestBytes(request: WorkerRequest): number {
@@ -371,10 +368,10 @@ export function replyBytes(reply: HostReply): number {
   switch (reply.type) {
     case 'outcomes':
       return reply.outcomes.reduce((sum, { length }) => sum + length, ITEM_BYTES)
-    case 'updates':
+    case 'events':
       return reply.updates.reduce((sum, { bytes }) => sum + ITEM_BYTES + bytes.length, ITEM_BYTES)
-    case 'live':
-      return reply.updates.reduce((sum, update) => sum + liveUpdateBytes(update), ITEM_BYTES)
+    case 'views':
+      return reply.updates.reduce((sum, update) => sum + viewUpdateBytes(update), ITEM_BYTES)
     case 'slots':
     case 'allLeasesNeeded':
       return ITEM_BYTES

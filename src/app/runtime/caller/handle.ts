@@ -9,11 +9,13 @@ import { durationMs } from '../../../common/base/duration.js'
 import { limits as storeLimits } from '../../../common/base/limits.js'
 import type { HandleOptions } from '../../model/app-types.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
+import type { AppLimits } from '../../model/entity/limits.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
 export interface HandleContext extends WatchContext {
+  readonly limits: AppLimits
   nowMs(): number
   /** Returns an id that is unique across all processes. */
   newCallId(): string
@@ -106,7 +108,8 @@ export class EntityHandle {
 
   watch(options: AnyWatchOptions, ...extra: unknown[]): AsyncIterable<object> {
     expectNoExtraArguments('watch', extra, 'read the updates with for await')
-    return watch(this.#context, this.#target, options, this.#settings)
+    const { caller, timeoutMs } = this.#settings
+    return watch(this.#context, { ...this.#target, caller, timeoutMs }, options)
   }
 
   #call(name: string, values: readonly unknown[]): Promise<unknown> {

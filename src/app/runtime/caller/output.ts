@@ -14,7 +14,7 @@ import type { RunStatus } from '../../model/workflow/types.js'
 import type { EntityAddress, OutputPage, OutputRequest } from '../base/messages.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, requireEntityType } from './built-in.js'
-import { awaitPoll } from './watch.js'
+import { awaitPoll } from './poll.js'
 
 /** The events that one reply of the run's owner has brought. Transports send them together. */
 export interface OutputBatch {

@@ -1,13 +1,14 @@
-import { onAbort } from '../../../common/base/abort.js'
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
-import { bytesEqual } from '../../../common/base/bytes.js'
 import type { EntityWatchOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'
-import type { AppLimits } from '../../model/entity/limits.js'
-import { type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
-import { decode, encodeChecked } from '../../model/entity/values.js'
-import type { EntityAddress, PollRequest, Success, Update } from '../base/messages.js'
-import type { PendingRequest, RequestTracker } from './requests.js'
+import { isEqualValue } from '../../model/entity/equality.js'
+import type { Patch } from '../../model/entity/patch/apply.js'
+import { diff } from '../../model/entity/patch/diff.js'
+import { readOnly } from '../../model/entity/patch/read-only.js'
+import { decode } from '../../model/entity/values.js'
+import type { EntityAddress, EventsRequest } from '../base/messages.js'
+import { awaitPoll, type PollContext } from './poll.js'
+import type { ViewPoller, ViewWatchOptions } from './view-poller.js'
 
 export interface AnyWatchOptions extends EntityWatchOptions {
   readonly view?: readonly [string, ...unknown[]]
@@ -19,70 +20,77 @@ export interface AnyWatchOptions extends EntityWatchOptions {
   readonly repeatsOnResume?: boolean
 }
 
-export interface WatchContext {
-  readonly requests: RequestTracker
-  readonly limits: AppLimits
-  /** One cancel function for each poll in flight. */
-  readonly polls: Set<() => void>
-  isClosed: boolean
+export interface WatchContext extends PollContext {
+  readonly viewPoller: ViewPoller
+}
+
+interface Watcher extends EntityAddress {
+  readonly caller: string | null
+  readonly timeoutMs: number
+}
+
+interface Versioned {
+  readonly revision: number
+  readonly value: unknown
 }
 
 /** Implements `Handle.watch`. It long-polls the entity's current owner whenever the reader has consumed all updates. */
 export async function* watch(
   context: WatchContext,
-  { type, id }: EntityAddress,
+  watcher: Watcher,
   options: AnyWatchOptions,
-  { caller, timeoutMs }: { caller: string | null; timeoutMs: number },
 ): AsyncGenerator<object> {
   expectWatchOptions(options)
-  const { mode = 'values', from = null, signal } = options
-  const [view, ...viewArgs] = options.view ?? [null]
-  const args = encodeChecked('the arguments', viewArgs, context.limits)
-  const isStopped = () => context.isClosed || signal?.aborted === true
-  let request: PollRequest = { op: 'poll', type, id, view, caller, args, after: from, baseFeed: null, isFirst: true }
-  // No feed has an empty name, so a resumed watch learns the present value too.
-  if (view !== null) request = { ...request, lastFeed: '' }
-  /** The last value, which is not kept for patches. */
-  let lastBytes: Uint8Array | undefined
-  /** A new feed repeats the last revision, because its host may run other code for the view. */
-  const isKnown = ({ revision, bytes }: Update) => {
-    if (revision !== request.after) return false
-    return request.isFirst ? !options.repeatsOnResume : lastBytes !== undefined && bytesEqual(lastBytes, bytes)
+  const { view, signal } = options
+  const updates =
+    view === undefined ? watchEvents(context, watcher, options) : watchView(context, watcher, { ...options, view })
+  for await (const update of updates) {
+    if (context.isClosed || signal?.aborted) return
+    yield update
   }
-  while (!isStopped()) {
+}
+
+async function* watchEvents(
+  context: WatchContext,
+  { type, id, timeoutMs }: Watcher,
+  { from, signal }: AnyWatchOptions,
+) {
+  let request: EventsRequest = { op: 'events', type, id, after: from ?? null, isFirst: true }
+  while (!context.isClosed && !signal?.aborted) {
     const reply = await awaitPoll(context, signal, context.requests.query(request, request.isFirst ? timeoutMs : null))
-    if (reply?.type !== 'updates') return
-    const updates = reply.updates.filter((update) => !isKnown(update))
-    for (const update of updates) if (!isStopped()) yield decodeUpdate(mode, update)
-    if (mode === 'values') lastBytes = reply.updates.at(-1)?.bytes ?? lastBytes
-    const baseFeed: string | null = mode === 'patches' && updates.length > 0 ? reply.feed : request.baseFeed
-    request = { ...request, after: reply.upTo, baseFeed, isFirst: false }
-    if (view !== null && reply.updates.length > 0) request = { ...request, lastFeed: reply.feed }
+    if (reply?.type !== 'events') return
+    for (const { revision, bytes } of reply.updates) yield { revision, ...decode<object>(bytes) }
+    request = { ...request, after: reply.upTo, isFirst: false }
   }
 }
 
-/** Waits for the reply to a poll. Returns null if the signal aborts or the app closes first. */
-export async function awaitPoll<Reply = Success>(
-  { polls }: WatchContext,
-  signal: AbortSignal | undefined,
-  poll: PendingRequest,
-): Promise<Reply | null> {
-  const end = () => poll.resolve(null)
-  polls.add(end)
-  const unlisten = onAbort(signal, end)
-  try {
-    return (await poll.promise) as Reply | null
-  } finally {
-    polls.delete(end)
-    unlisten()
+async function* watchView(
+  context: WatchContext,
+  watcher: Watcher,
+  options: AnyWatchOptions & Pick<ViewWatchOptions, 'view'>,
+) {
+  const { view, mode, from, signal, repeatsOnResume } = options
+  let received: Versioned | undefined
+  let yielded: Versioned | undefined
+  for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, signal })) {
+    for (const { position: revision, value } of change.valuesAfter(received?.value)) {
+      // A new feed repeats the last revision, because its host may run other code for the view.
+      const isKnown: boolean =
+        received === undefined
+          ? revision === from && !repeatsOnResume
+          : revision === received.revision && isEqualValue(received.value, value)
+      received = { revision, value }
+      if (isKnown) continue
+      yield mode === 'patches' ? { revision, patch: patchFrom(yielded, value) } : { revision, value: readOnly(value) }
+      yielded = received
+    }
   }
 }
 
-function decodeUpdate(mode: AnyWatchOptions['mode'], { revision, bytes, isPatch }: Update): object {
-  if (mode === 'events') return { revision, ...decode<object>(bytes) }
-  if (isPatch === true) return { revision, patch: decode(bytes) }
-  const value = unwrapOutcome(decode<Outcome>(bytes))
-  return mode === 'patches' ? { revision, patch: [{ op: 'replace', path: '', value }] } : { revision, value }
+function patchFrom(before: Versioned | undefined, value: unknown): Patch {
+  const patch: Patch = before === undefined ? [{ op: 'replace', path: '', value }] : diff(before.value, value)
+  // The operations refer to parts of the value, which other watchers share.
+  return patch.map(readOnly)
 }
 
 function expectWatchOptions(options: AnyWatchOptions): void {

@@ -42,12 +42,12 @@ import { listDeadLetters, repairDeadLetter } from '../caller/dead-letters.js'
 import { deleteEntity, listEntities, rebuildEntity } from '../caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from '../caller/handle.js'
 import { LeaseRenewer } from '../caller/leases.js'
-import { LivePoller } from '../caller/live.js'
 import { discardOutbox, listOutbox } from '../caller/outbox.js'
 import { RequestTracker } from '../caller/requests.js'
 import { invokeRun, RunHandle, startRun } from '../caller/run.js'
 import { RunQuery } from '../caller/runs.js'
 import { registerSchedules, scheduleHandle } from '../caller/schedule.js'
+import { ViewPoller } from '../caller/view-poller.js'
 import { withLimiter } from '../drivers/limits/hosted.js'
 import { withMemoryOptions } from '../owner/memory.js'
 import { HEARTBEAT_MS } from '../routing/failure-detector.js'
@@ -138,9 +138,9 @@ export function leasesOf(app: App): LeaseRenewer {
   return (app as AppImpl).leases
 }
 
-/** Returns the component through which the sockets of this process watch live views. */
-export function livePollerOf(app: App): LivePoller {
-  return (app as AppImpl).livePoller
+/** Returns the component through which the sockets of this process watch views. */
+export function viewPollerOf(app: App): ViewPoller {
+  return (app as AppImpl).viewPoller
 }
 
 interface Hosting {
@@ -152,7 +152,7 @@ interface Hosting {
 /** Wires together the caller side of an app (router and requests) and, on a host, the shard owner and worker. */
 class AppImpl implements App {
   readonly leases: LeaseRenewer
-  readonly livePoller: LivePoller
+  readonly viewPoller: ViewPoller
   readonly #ports: AppPorts
   readonly #router: Router
   readonly #context: AppContext
@@ -175,14 +175,14 @@ class AppImpl implements App {
     this.#router = new Router(ports, name)
     this.leases = new LeaseRenewer({ ports, router: this.#router, server: prefix, nowMs: () => this.nowMs() })
     this.#settings = { caller: null, timeoutMs, isStale: false, key: null }
-    this.#context = {
+    const context = {
       requests: new RequestTracker(ports, this.#router),
       db: ports.db,
       clock: ports.clock,
       directory: this.#router.directory,
       timeoutMs,
       limits: ports.limits,
-      polls: new Set(),
+      polls: new Set<() => void>(),
       isClosed: false,
       nowMs: () => this.nowMs(),
       newCallId: () => {
@@ -190,7 +190,8 @@ class AppImpl implements App {
         return prefix + calls
       },
     }
-    this.livePoller = new LivePoller(this.#context)
+    this.viewPoller = new ViewPoller(context)
+    this.#context = Object.assign(context, { viewPoller: this.viewPoller })
   }
 
   get host(): string | null {

@@ -27,11 +27,12 @@ import {
   suspensionRows,
 } from '../../model/entity/rows.js'
 import { decodeArguments, encode, encodeChecked } from '../../model/entity/values.js'
-import { normalizeInvocation, type ViewInvocation } from '../../model/entity/view.js'
+import { inputOf, normalizeInvocation, type ViewInvocation } from '../../model/entity/view.js'
 import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../base/log.js'
 import {
   type DiscardMessagesRequest,
   DONE,
+  type EventsRequest,
   type Failure,
   failure,
   failureOf,
@@ -43,6 +44,7 @@ import {
   type Respond,
   type RunRequest,
   unavailable,
+  type WatchRequest,
 } from '../base/messages.js'
 import type { Invocation } from '../base/ports.js'
 import { withTraceparent } from '../base/tracing.js'
@@ -62,7 +64,8 @@ import { rebuildState } from './rebuild.js'
 import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { HANDLER_BACKOFF, TimerRetries } from './timer-retries.js'
-import { EntityWatchers } from './watchers.js'
+import { DurableViews } from './watch/durable-views.js'
+import { EventWatchers } from './watch/events.js'
 
 /** The name under which backpressure treats the tick as a timer. No timer of the user starts with a colon. */
 const TICK_TIMER = ':tick'
@@ -158,7 +161,8 @@ export class Activation implements ActiveEntity {
   /** Null until the entity has had a message in its outbox. */
   #backpressure: Backpressure | null = null
   #deadLetters: DeadLetterRepairs | null = null
-  #watchers: EntityWatchers | null = null
+  #events: EventWatchers | null = null
+  #views: DurableViews | null = null
   #timerRetries: TimerRetries | null = null
   /** The failures of `onRejected` for pending messages, by message id. */
   #rejectionFailures: Map<string, { readonly count: number; readonly message: string }> | null = null
@@ -205,12 +209,13 @@ export class Activation implements ActiveEntity {
 
   /** Leases count too: a host that kept taking them after losing the shard would hide them from the real owner. */
   get isWatched(): boolean {
-    return this.#watchers !== null || this.presence?.hasLeases === true || this.#live?.watchers.isWatched === true
+    if (this.#events !== null || this.#views !== null) return true
+    return this.presence?.hasLeases === true || this.#live?.views.watchers.isWatched === true
   }
 
   get bytes(): number {
     if (this.#machine === null) return 0
-    return this.#machine.bytes + this.#machine.pending.messageBytes + (this.#live?.bytes ?? 0)
+    return this.#machine.memoryBytes + this.#machine.pending.messageBytes + (this.#live?.bytes ?? 0)
   }
 
   serve(request: HostRequest, respond: Respond): void {
@@ -229,14 +234,9 @@ export class Activation implements ActiveEntity {
         })
       case 'query':
         return machine === null ? this.#respondWithLoadFailure(respond) : this.#query(machine, request, respond)
-      case 'poll':
-        if (machine === null) return this.#respondWithLoadFailure(respond)
-        this.#watchers ??= new EntityWatchers(this)
-        return this.#watchers.poll(machine, request, respond)
-      case 'live':
-        if (machine === null) return this.#respondWithLoadFailure(respond)
-        if (this.#live !== null) return this.#live.watchers.poll(request, respond)
-        return respond(failure(invalidArgument('the type', request.type, 'an entity type with a live state')))
+      case 'events':
+      case 'watch':
+        return machine === null ? this.#respondWithLoadFailure(respond) : this.#watch(machine, request, respond)
       case 'state':
         return this.shard.read(() => this.#stateAt(request.revision), {
           done: (reply) =>
@@ -276,7 +276,8 @@ export class Activation implements ActiveEntity {
   }
 
   onCommitted(): void {
-    this.#watchers?.publish()
+    this.#events?.publish()
+    this.#views?.publish()
     this.#live?.publish()
     this.processPendingWork()
   }
@@ -403,8 +404,10 @@ export class Activation implements ActiveEntity {
     if (machine !== null && (this.#searches === null || this.#sweepsInSearch % SEARCH_SWEEPS === 0)) {
       if (this.#recent!.rotate(machine)) machine.limits.onHit('recentCallsMs')
     }
-    if (this.#watchers?.sweep(nowMs, retained) === false) this.#watchers = null
-    this.#live?.watchers.sweep(nowMs)
+    if (this.#events?.sweep(nowMs, retained) === false) this.#events = null
+    this.#views?.watchers.sweep(nowMs, retained)
+    if (this.#views?.watchers.isWatched === false) this.#views = null
+    this.#live?.views.watchers.sweep(nowMs, retained)
     // Retry a failed load. This host is not notified when a provisional suspension expires or the store recovers.
     if (this.#loadFailure !== null && this.#waiting === null && (wasUsed || this.#isProvisionallySuspended))
       this.#load()
@@ -429,12 +432,27 @@ export class Activation implements ActiveEntity {
     return this.shard.host.ports.userCode.runEntity(this.key, action, invocation)
   }
 
-  evaluateView(machine: EntityMachine, request: ViewInvocation): Uint8Array {
-    const { view, caller, args } = normalizeInvocation(machine.definition.views.get(request.view), request)
-    const invocation = { handler: `the view ${view}`, input: caller === null ? args : encode([caller, args]) }
+  evaluateWatchedView(machine: EntityMachine, request: ViewInvocation, previous: unknown): Outcome {
+    return this.#runView(request, () => machine.watchedView(request, previous))
+  }
+
+  /** Returns a failure instead if the view is quarantined. */
+  #runView<T>(request: ViewInvocation, run: () => T): T | Outcome {
+    const input = inputOf(normalizeInvocation(this.shard.definition.views.get(request.view), request))
+    const invocation = { handler: `the view ${request.view}`, input }
     const refusal = this.#refusalOf(invocation)
-    if (refusal !== null) return encode({ failed: refusal.code, message: refusal.message } satisfies Outcome)
-    return this.runUserCode(() => machine.view(request), invocation)
+    return refusal === null ? this.runUserCode(run, invocation) : { failed: refusal.code, message: refusal.message }
+  }
+
+  #watch(machine: EntityMachine, request: EventsRequest | WatchRequest, respond: Respond): void {
+    if (request.op === 'events') {
+      this.#events ??= new EventWatchers(this, machine)
+      this.#events.poll(machine, request, respond)
+    } else if (!request.isLive) {
+      this.#views ??= new DurableViews(this)
+      this.#views.poll(machine, request, respond)
+    } else if (this.#live !== null) this.#live.views.poll(request, respond)
+    else respond(failure(invalidArgument('the type', request.type, 'an entity type with a live state')))
   }
 
   #refusalOf(invocation: Invocation): HoldfastError | null {
@@ -800,7 +818,8 @@ export class Activation implements ActiveEntity {
     const { revision, limits } = machine
     const { load, slice } = this.shard.host
     if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(type))
-    const outcome = this.evaluateView(machine, request)
+    const result = this.#runView(request, () => machine.view(request))
+    const outcome = result instanceof Uint8Array ? result : encode(result)
     this.shard.trackViewBytes(outcome.length)
     const send = () => {
       this.shard.trackViewBytes(-outcome.length)
@@ -890,7 +909,8 @@ export class Activation implements ActiveEntity {
       if (deadLetter !== undefined) this.#logDeadLetter(deadLetter)
       if (shard.definition.warningOf !== undefined) this.#logWarnings(step)
     })
-    this.#watchers?.record(machine, step)
+    this.#events?.record(step)
+    this.#views?.record(machine, step)
     if (commit.deleted) this.#live?.onDeleted(revision)
     this.#live?.followPresence()
     if (!machine.isStale) shard.driver?.onChange(this, step)

@@ -40,7 +40,7 @@ export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}
 export class MemoryManager {
   /** The number of entities in memory. It is exact after a sweep, and an estimate until the next one. */
   activations = 0
-  /** The size of the arguments of watched views. Each sweep recomputes it. */
+  /** The size of the watched views that have arguments. Each sweep recomputes it. */
   feedBytes = 0
   #bytes = 0
   #isEvicting = false

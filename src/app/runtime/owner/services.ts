@@ -92,6 +92,8 @@ export interface ShardServices {
    * earliest alarm is kept. Distant times are ignored, because a later scan of the stored timer index finds them.
    */
   setAlarm(id: string, atMs: number): void
+  /** Returns a name that no other feed of a view has had, on any host. */
+  newFeedName(): string
   /** Adds an unsent query result to `load.viewBytes`. Pass the negated size once it has been sent. */
   trackViewBytes(bytes: number): void
   /** The estimated cluster time, in milliseconds since the Unix epoch. */
@@ -121,6 +123,6 @@ export interface ActiveEntity {
   onUndelivered(message: PendingMessage, reason: Failure): void
   /** Puts a dead letter back into the outbox, atomically with the `deletion` of its row. Returns null on success. */
   resendMessage(message: PendingMessage, deletion: RowWrite): Failure | null
-  /** Returns the encoded `Outcome` of a view, which runs in a clean async context and under the watchdog. */
-  evaluateView(machine: EntityMachine, view: ViewInvocation): Uint8Array
+  /** Calls `EntityMachine.watchedView` in a clean async context and under the watchdog. */
+  evaluateWatchedView(machine: EntityMachine, view: ViewInvocation, previous: unknown): Outcome
 }

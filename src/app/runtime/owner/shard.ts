@@ -75,6 +75,7 @@ export class Shard implements ParentShard {
   #readsInFlight = 0
   #isLoadingDueEntity = false
   #calls = 0
+  #feeds = 0
   #viewBytes = 0
   #cancelClaim = () => {}
   #stopLogCleaner = () => {}
@@ -159,6 +160,11 @@ export class Shard implements ParentShard {
     } catch (error) {
       this.end(error)
     }
+  }
+
+  newFeedName(): string {
+    this.#feeds++
+    return `${this.fence.claimId}.${this.#feeds}`
   }
 
   /** Accounts for a query result that is waiting to be sent. Pass a negative number once it has been sent. */
@@ -326,7 +332,7 @@ export class Shard implements ParentShard {
    * would have created the entity at or after `issuedAt`. So if all entities outside memory are older, this one is new.
    */
   #loadPriorityFor(request: HostRequest): LoadPriority {
-    if (request.op === 'poll' || request.op === 'output') return 'last'
+    if (request.op === 'events' || (request.op === 'watch' && !request.isLive) || request.op === 'output') return 'last'
     const call = request.op === 'calls' ? request.calls[0] : undefined
     // A call that blocked the previous owner has left no commit, but the load finds its quarantine.
     if (call === undefined || this.isBeforeClaim(call.issuedAt) || this.activations.has(request.id)) return 'soon'

@@ -134,12 +134,11 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'leases':
       return ['call']
     case 'query':
-    case 'live':
+    case 'watch':
     case 'result':
     case 'output':
       return ['view']
-    case 'poll':
-      return [typeof request.view === 'string' ? 'view' : 'inspect']
+    case 'events':
     case 'state':
       return ['inspect']
     case 'resume':

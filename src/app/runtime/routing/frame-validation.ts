@@ -12,8 +12,8 @@ import {
   type Envelope,
   type HostRequest,
   type Job,
-  LIVE_WATCHES_MAX,
   requestBytes,
+  VIEW_CURSORS_MAX,
   type WorkerRequest,
 } from '../base/messages.js'
 
@@ -57,7 +57,7 @@ const isCall = objectOf({
 
 /** Only entities have a slash in their name, and they have no sockets. */
 const isCallerName: Validator = (value) => isId(value) && !(value as string).includes('/')
-const isLiveWatchList = listOf(tupleOf(isId, orNull(isCallerName), orNull(isText), isCount))
+const isCursorList = listOf(tupleOf(orNull(isCallerName), orNull(isText), isCount))
 
 const isLease = objectOf({
   id: isCount,
@@ -71,16 +71,13 @@ const hasFieldsOfRequest = byOp(
   {
     calls: { calls: listOf(isCall), senderOutboxBytes: anyOf(exactly(undefined), isCount) },
     query: { view: isText, caller: orNull(isCallerName), args: isArguments, isStale: isFlag },
-    poll: {
-      view: orNull(isText),
-      caller: orNull(isCallerName),
+    events: { after: orNull(isCount), isFirst: isFlag },
+    watch: {
+      view: isText,
       args: isArguments,
-      after: orNull(isCount),
-      baseFeed: orNull(isText),
-      lastFeed: anyOf(exactly(undefined), isText),
-      isFirst: isFlag,
+      isLive: isFlag,
+      cursors: (value: unknown) => isCursorList(value) && (value as unknown[]).length <= VIEW_CURSORS_MAX,
     },
-    live: { watches: (value: unknown) => isLiveWatchList(value) && (value as unknown[]).length <= LIVE_WATCHES_MAX },
     leases: {
       server: isId,
       sequence: isCount,

@@ -5,7 +5,7 @@ import type { Entity } from '../../../app/model/entity/types.js'
 import { inCleanContext } from '../../../app/process/async-context.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
 import { retryTransient } from '../../../app/runtime/base/timing.js'
-import { hostLoadOf, leasesOf, livePollerOf, openApp } from '../../../app/runtime/host/app.js'
+import { hostLoadOf, leasesOf, openApp, viewPollerOf } from '../../../app/runtime/host/app.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
 import type { Holdfast } from '../../../client/types.js'
 import { expectOptions } from '../../../common/base/arguments.js'
@@ -66,8 +66,8 @@ export class SimHost implements SimulatedHost {
     return leasesOf(this.#app)
   }
 
-  get livePoller(): ReturnType<typeof livePollerOf> {
-    return livePollerOf(this.#app)
+  get viewPoller(): ReturnType<typeof viewPollerOf> {
+    return viewPollerOf(this.#app)
   }
 
   readonly entity: App['entity'] = (...args: unknown[]) => this.#app.entity(...(args as [string, string])) as never

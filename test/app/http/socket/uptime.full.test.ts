@@ -4,15 +4,14 @@ import { z } from 'zod'
 import { SocketRequest } from '../../../../src/app/http/socket/request.js'
 import { SocketSession } from '../../../../src/app/http/socket/session.js'
 import { entity, expose } from '../../../../src/app/index.js'
-import { WatchFeed } from '../../../../src/app/runtime/owner/feed.js'
-import { LiveFeed } from '../../../../src/app/runtime/owner/live/feed.js'
+import { ViewFeed } from '../../../../src/app/runtime/owner/watch/view-feed.js'
 import type { Client } from '../../../../src/browser/index.js'
 import { Link } from '../../../../src/browser/link.js'
 import { simulate } from '../../../../src/testing/index.js'
 import { SocketWorld } from './fixtures.js'
 
 const MINUTE_MS = 60_000
-const CLASSES = [SocketSession, SocketRequest, Link, WatchFeed, LiveFeed, AbortController, Promise]
+const CLASSES = [SocketSession, SocketRequest, Link, ViewFeed, AbortController, Promise]
 
 const Room = entity(
   'room',

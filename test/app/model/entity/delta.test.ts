@@ -2,7 +2,11 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { applyDelta } from '../../../../src/app/model/entity/delta/format.js'
 import { reduce } from '../../../../src/app/model/entity/isolation/draft.js'
+import { FrozenState } from '../../../../src/app/model/entity/isolation/frozen-state.js'
+import { applyEdit } from '../../../../src/app/model/entity/patch/apply-edit.js'
+import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
 import { cloneValue, decode, encode } from '../../../../src/app/model/entity/values.js'
+import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)
 
@@ -145,5 +149,42 @@ describe('the delta of a reducer', () => {
   ])('can replace a state that is %s', (_, create, reducer) => {
     const state = create()
     expectSameAfter(create(), deltaOf(state, reducer as never), state)
+  })
+})
+
+describe('a watched state', () => {
+  /** Runs reducers, checks that a watcher can follow them through the frozen copy, and returns the edit that it gets. */
+  function editOf(state: State, reducers: readonly ((s: State) => unknown)[]): string {
+    const frozen = new FrozenState(state)
+    const before = frozen.evaluate((copy) => copy)
+    const shown = cloneValue(state)
+    for (const reducer of reducers) {
+      const delta = deltaOf(state, reducer)
+      if (delta !== null) frozen.onChanged(delta)
+    }
+    const after = frozen.evaluate((copy) => copy, before)
+    const edit = new EditWriter().between(before, after)
+    const edited = edit === NO_EDIT ? shown : applyEdit(shown, valueFromJson(JSON.parse(edit)))
+    expect(JSON.stringify(valueToJson([before, after, edited]))).toBe(
+      JSON.stringify(valueToJson([shown, state, state])),
+    )
+    return edit
+  }
+
+  it('reaches its watcher after any changes, and grows by at most three bytes per character of the edit', () => {
+    const step = fc.tuple(fc.constantFrom(...Object.values(smallChanges), ...otherChanges), fc.nat(5))
+    const follows = (size: number, reducers: [Change, number][][]) => {
+      const state = stateOf(size)
+      const edit = editOf(
+        state,
+        reducers.map((steps) => (s) => steps.map(([change, n]) => change(s, n))),
+      )
+      expect(encode(state).length - encode(stateOf(size)).length).toBeLessThanOrEqual(3 * edit.length)
+    }
+    fc.assert(fc.property(fc.nat(7), fc.array(fc.array(step), { maxLength: 4 }), follows))
+  })
+
+  it.each(Object.entries(smallChanges))('has a small edit for %s', (_, change) => {
+    expect(editOf(stateOf(100), [(s) => change(s, 50)]).length).toBeLessThan(90)
   })
 })

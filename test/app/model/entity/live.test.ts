@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { entity, type Immutable, type TickContext } from '../../../../src/app/index.js'
-import { freeze } from '../../../../src/app/model/entity/live/freeze.js'
+import { freeze } from '../../../../src/app/model/entity/isolation/freeze.js'
 import { WorkingCopy } from '../../../../src/app/model/entity/live/working-copy.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
 import { testEntity } from '../../../../src/testing/index.js'
@@ -126,7 +126,7 @@ describe('a tick', () => {
       (_, ctx) => Object.assign(ctx.inputs.get('ann')!.aim as object, { x: 2 }),
       /read only property 'x'/,
     ],
-    ['clears the inputs', (_, ctx) => (ctx.inputs as Map<string, unknown>).clear(), /read-only map or set/],
+    ['clears the inputs', (_, ctx) => (ctx.inputs as Map<string, unknown>).clear(), /read-only map/],
     ['puts an old object in two places', (world) => add(world, world.list[0]), /one object in two places/],
     ['puts a new object in two places', (world) => add(world, ...Array(2).fill({})), /one object in two places/],
     ['makes a cycle', (world) => add(world, world), /one object in two places/],
@@ -200,17 +200,18 @@ describe('a live view', () => {
     ['assigns a property', (list) => list[0].x++],
     ['changes a map', (list) => list[1].delete('a')],
     ['changes a set', (list) => list[2].add(2)],
+    ['changes a date', (list) => list[3].setTime(5)],
   ])('that %s fails', (_, change) => {
     const room = scripted([fill], (world) => change(world.list as Filled))
     room.live.tick()
     expect(() => room.live.query('view')).toThrow(/work on a copy/)
   })
 
-  it('that changes a date or bytes changes only its own copy', () => {
-    const change = (list: Filled) => [list[3].setTime(list[3].getTime() + 1), ++list[4][0]!]
+  it('that changes bytes changes only its own copy', () => {
+    const change = (list: Filled) => ++list[4][0]!
     const room = scripted([fill], (world) => change(world.list as Filled))
     room.live.tick()
-    expect([room.live.query('view'), room.live.query('view')]).toEqual(Array(2).fill([1, 2]))
+    expect([room.live.query('view'), room.live.query('view')]).toEqual([2, 2])
   })
 })
 

@@ -2,8 +2,10 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { findDifference } from '../../../../src/app/model/entity/equality.js'
 import { applyPatch } from '../../../../src/app/model/entity/patch/apply.js'
+import { applyEdit, reuseEqualParts } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { diff } from '../../../../src/app/model/entity/patch/diff.js'
-import { valueToJson } from '../../../../src/client/data/value-json.js'
+import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
+import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
 
 /** Unlike `toStrictEqual`, this form also shows the order of properties, entries and members. */
 const textOf = (value: unknown) => JSON.stringify(valueToJson(value))
@@ -11,6 +13,10 @@ const range = (from: number, to: number) => Array.from({ length: to - from }, (_
 
 function expectRoundTrip(before: unknown, after: unknown): void {
   const original = textOf(before)
+  const edit = new EditWriter().between(before, after)
+  expect(textOf(edit === NO_EDIT ? before : applyEdit(before, valueFromJson(JSON.parse(edit))))).toBe(textOf(after))
+  expect(textOf(reuseEqualParts(before, after))).toBe(textOf(after))
+  expect(edit).not.toMatch(/\\ud[89a-f]/)
   for (const isStandard of [false, true]) {
     const patch = diff(before, after, { isStandard })
     expect(textOf(applyPatch(before, patch))).toBe(textOf(after))

@@ -1,13 +1,13 @@
 import { describe, expect, it, vi } from 'vitest'
 import { entity, RejectedError } from '../../../../src/app/index.js'
 import { appLimits } from '../../../../src/app/model/entity/limits.js'
+import { EditWriter } from '../../../../src/app/model/entity/patch/edit-writer.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
 import { readTail } from '../../../../src/app/runtime/base/log.js'
-import type { PollRequest } from '../../../../src/app/runtime/base/messages.js'
-import { WatchFeed } from '../../../../src/app/runtime/owner/feed.js'
+import { ViewFeed } from '../../../../src/app/runtime/owner/watch/view-feed.js'
 import { HoldfastError } from '../../../../src/common/base/errors.js'
 import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
-import { errorOf, List, listEntity, scenario, take, upTo } from './fixtures.js'
+import { errorOf, List, listEntity, scenario, upTo } from './fixtures.js'
 
 /** Defines an entity that holds one value. Its command `set`, its timer and its view all call `onRun`. */
 function cellEntity(onRun = () => {}) {
@@ -204,36 +204,36 @@ describe('a message to an entity type without a host', () => {
 })
 
 describe('a watcher', () => {
-  const poll = { view: null, args: encode([]), after: null, baseFeed: null, isFirst: true } as PollRequest
-
-  it('of events gets the next event even if it is committed in the same batch as an earlier one', () => {
-    const feed = new WatchFeed('a', poll, { revision: 1, bytes: encode([]) }, appLimits)
-    const respond = vi.fn()
-    feed.publish(0)
-    feed.poll(poll, respond, 0)
-    feed.record(2, encode([['cleared']]))
-    feed.publish(2)
-    expect(respond.mock.lastCall).toMatchObject([{ updates: [{ revision: 2 }] }])
-  })
+  it('of events gets the next event even if it starts while an earlier one is being committed', () =>
+    scenario({ modules: [Cell] }, async ({ app, cluster }) => {
+      const cell = app.entity(Cell, 'a')
+      await cell.set('1')
+      const earlier = cell.set('2')
+      const revisions: number[] = []
+      const read = async () => {
+        for await (const { revision } of cell.watch({ mode: 'events' })) revisions.push(revision)
+      }
+      void read()
+      await cluster.clock.sleep(1)
+      await Promise.all([earlier, cell.set('3')])
+      await cluster.clock.sleep(500)
+      expect(revisions).toContain(3)
+    }))
 
   it("that lags skips to the current value if its host's feeds exceed their memory budget", () =>
     scenario({ modules: [Cell], limits: { hostBytesMax: 50_000 } }, async ({ app, cluster }) => {
       const cell = app.entity(Cell, 'a')
-      await take(1, cell.watch({ view: ['value'] }))
+      const values = cell.watch({ view: ['value'] })[Symbol.asyncIterator]()
+      await values.next()
       for (const n of upTo(8)) await cell.set(`${n}`.repeat(10_000))
       await cluster.clock.sleep(2_500)
-      expect((await take(1, cell.watch({ view: ['value'], from: 1 })))[0]!.revision).toBe(8)
+      expect((await values.next()).value.revision).toBe(8)
     }))
 
   it('does not keep the buffers of the encoder in memory', () => {
-    const request = { ...poll, view: 'value' }
-    const feed = new WatchFeed('a', request, { revision: 1, bytes: encode({ reply: 1 }) }, appLimits)
-    const respond = vi.fn()
-    for (const [n, more] of [{}, { after: 1 }, { after: 2, baseFeed: 'a' }].entries()) {
-      feed.publish(n + 1)
-      feed.poll({ ...request, ...more }, respond, 0)
-      feed.record(n + 2, encode({ reply: n + 2 }))
-      expect(respond.mock.lastCall![0].updates[0].bytes.buffer.byteLength).toBeLessThan(100)
-    }
+    const feed = new ViewFeed('a', { view: 'value', caller: null, args: encode([]) }, appLimits)
+    feed.record(1, () => ({ reply: 1 }))
+    feed.maybePublish(1, new EditWriter())
+    for (const { buffer } of [feed.encoded(), feed.invocation.args]) expect(buffer.byteLength).toBeLessThan(100)
   })
 })

@@ -176,8 +176,7 @@ describe('watchers', () => {
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
       const values = take(5, list.watch({ view: ['items'] }))
-      // The new host sends the whole value once more.
-      const patches = take(6, list.watch({ view: ['items'], mode: 'patches' }))
+      const patches = take(5, list.watch({ view: ['items'], mode: 'patches' }))
       const events = take(4, list.watch({ mode: 'events' }))
       for (const n of upTo(4)) {
         if (n === 3) await hosts[0]!.restart()

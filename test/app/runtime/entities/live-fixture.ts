@@ -1,10 +1,8 @@
 import { z } from 'zod'
-import { type App, applyPatch, entity } from '../../../../src/app/index.js'
+import { type App, entity } from '../../../../src/app/index.js'
 import type { Checkpoint } from '../../../../src/app/model/entity/live/types.js'
-import type { Patch } from '../../../../src/app/model/entity/patch/apply.js'
 import { keys, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
-import { livePollerOf } from '../../../../src/app/runtime/host/app.js'
-import { valueFromJson } from '../../../../src/client/data/value-json.js'
+import { viewPollerOf } from '../../../../src/app/runtime/host/app.js'
 import type { SimulatedHost } from '../../../../src/testing/index.js'
 import { type Fixture, scenario } from './fixtures.js'
 
@@ -93,13 +91,15 @@ export class Watcher<T = World> {
   stall: Promise<unknown> | null = null
 
   constructor(server: App, view = 'world', viewer: string | null = null) {
-    const options = { type: 'room', id: 'a', view, viewer, signal: new AbortController().signal }
-    const watching = livePollerOf(server).watch(options, async ({ text, isReset }) => {
-      this.values.push(applyPatch(this.last, valueFromJson(JSON.parse(text)) as Patch))
-      if (isReset) this.resets.push(this.last)
-      await this.stall
-    })
-    watching.catch((error) => {
+    const changes = viewPollerOf(server).watch({ type: 'room', id: 'a', view: [view], caller: viewer, isLive: true })
+    const read = async () => {
+      for await (const change of changes) {
+        this.values.push([...change.valuesAfter(this.last)].at(-1)!.value as T)
+        if (change.isNewFeed) this.resets.push(this.last)
+        await this.stall
+      }
+    }
+    read().catch((error) => {
       this.error = error
     })
   }

@@ -252,7 +252,7 @@ describe('a live view', () => {
 
   it.each([
     ['does not exist', 'other', /room has no live view/],
-    ['is one too many', 'mine', /too many viewers/],
+    ['is one too many', 'mine', /too many different views/],
   ])('that %s fails only its own watcher', (_, view, error) =>
     inLiveRoom({ limits: { entityFeedsMax: view === 'mine' ? 1 : 2 } }, async ({ app, sleep }) => {
       join(app, 'ann')

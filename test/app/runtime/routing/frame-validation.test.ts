@@ -45,19 +45,26 @@ it.each<[string, object, boolean]>([
 })
 
 it.each<[string, unknown[], boolean]>([
-  ['a viewer', [['world', 'ann', null, 0]], true],
-  ['the name of an entity as its viewer', [['world', 'room/a', null, 0]], false],
-  ['no position', [['world', null]], false],
-  ['too many watchers', upTo(501).map(() => ['world', null, 'feed', 1]), false],
-])('a host checks a poll for live views with %s', (_, watches, isValid) => {
-  expect(isEnvelopeForHost(['request', 1, { op: 'live', type: 'room', id: 'a', watches }, 1])).toBe(isValid)
+  ['a viewer', [['ann', null, 0]], true],
+  ['the name of an entity as its viewer', [['room/a', null, 0]], false],
+  ['no position', [[null]], false],
+  ['too many watchers', upTo(501).map(() => [null, 'feed', 1]), false],
+])('a host checks a poll for views with %s', (_, cursors, isValid) => {
+  expect(
+    isEnvelopeForHost([
+      'request',
+      1,
+      { op: 'watch', type: 'room', id: 'a', view: 'world', args: encode([]), isLive: true, cursors },
+      1,
+    ]),
+  ).toBe(isValid)
 })
 
 it('the memory for view arguments is bounded, even after their watchers have left', () =>
   scenario({ limits: { hostBytesMax: 10_000 } }, async ({ app, cluster }) => {
     const watch = (id: number) => {
       const list = app.entity('list', String(id)).withOptions({ timeout: 500 })
-      return take(1, list.watch({ view: ['items', 'x'.repeat(2_000)] }))
+      return take(1, list.watch({ view: ['items', 'x'.repeat(6_000)] }))
     }
     for (const id of upTo(2)) await watch(id)
     expect(await errorOf(watch(3))).toMatch(/^OVERLOADED/)

@@ -1,10 +1,8 @@
 /** The code around a live state. Nobody waits for a tick, so its failures appear in the log. */
 import assert from 'node:assert/strict'
-import { applyPatch, type Schema } from '../../../../src/app/index.js'
-import type { Patch } from '../../../../src/app/model/entity/patch/apply.js'
+import type { Schema } from '../../../../src/app/index.js'
 import { encode } from '../../../../src/app/model/entity/values.js'
-import { livePollerOf } from '../../../../src/app/runtime/host/app.js'
-import { valueFromJson } from '../../../../src/client/data/value-json.js'
+import { viewPollerOf } from '../../../../src/app/runtime/host/app.js'
 import { andThen, type Input, inputOf, type Output } from '../misbehaviours.js'
 import { cannotOccur, outcome, type Place, type Program, SEES } from '../place.js'
 import { ENTITY_CELLS } from './entity-handlers.js'
@@ -160,12 +158,7 @@ export const inputSchema: Place = {
 }
 
 async function firstValue({ app }: Parameters<Program['run']>[0], user: string, view: string): Promise<unknown> {
-  const first = new AbortController()
-  let value: unknown
-  await livePollerOf(app).watch({ type: 'profile', id: user, view, viewer: user, signal: first.signal }, ({ text }) => {
-    value = applyPatch(undefined, valueFromJson(JSON.parse(text)) as Patch)
-    first.abort()
-    return undefined
-  })
-  return value
+  const changes = viewPollerOf(app).watch({ type: 'profile', id: user, view: [view], caller: user, isLive: true })
+  for await (const change of changes) return [...change.valuesAfter(undefined)][0]!.value
+  return undefined
 }

@@ -1,8 +1,8 @@
 import { HoldfastError } from '../../../../common/base/errors.js'
 import type { EntityDefinition } from '../definition.js'
+import { freeze, lend } from '../isolation/freeze.js'
 import { validate } from '../schema.js'
 import { decode, encodeStrictly } from '../values.js'
-import { freeze, lend } from './freeze.js'
 
 /** The maximum encoded size of a caller's input. */
 export const INPUT_BYTES_MAX = 1_024

@@ -3,11 +3,11 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import { ValidationError } from '../../../../common/base/schema.js'
 import type { EntityDefinition } from '../definition.js'
 import { protectBuiltIns } from '../isolation/built-ins.js'
+import { freeze, isWriteError, lend } from '../isolation/freeze.js'
 import { messageOf, RejectedError } from '../outcome.js'
 import { type EntityKey, entityName } from '../rows.js'
 import { callView, type ViewInvocation } from '../view.js'
 import { liveViewOf } from './definition.js'
-import { freeze, lend } from './freeze.js'
 
 /** One live view of one entity, as one caller sees it. */
 export interface LiveViewTarget extends ViewInvocation {
@@ -30,9 +30,4 @@ export function evaluateLiveView(target: LiveViewTarget, state: object, previous
     const advice = isWriteError(error) ? '; only the tick may change the live state, so work on a copy' : ''
     throw new HoldfastError('COMMAND_FAILED', `${what} failed: ${messageOf(error)}${advice}`, { cause: error })
   }
-}
-
-/** Recognizes the errors that the engine throws for a change to a frozen object. */
-function isWriteError(error: unknown): boolean {
-  return error instanceof TypeError && /read.?only|not extensible|delete property/.test(error.message)
 }

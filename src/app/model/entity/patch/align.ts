@@ -78,7 +78,8 @@ function insertionPoint(matches: readonly Match[], { after }: Match): number {
   return low
 }
 
-function keyOf(item: unknown): unknown {
+/** Returns what identifies an item across versions of an array. */
+export function keyOf(item: unknown): unknown {
   if (Array.isArray(item) && item.length === 2 && isIdentifier(item[0])) return item[0]
   if (isRecord(item) && isIdentifier(item.id)) return item.id
   return typeof item === 'object' ? hashOf(item, 0) : item

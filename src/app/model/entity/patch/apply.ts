@@ -1,4 +1,5 @@
 /** The format of patches, and how to apply them. Browsers can use this file. */
+import { spliceUnits } from './apply-edit.js'
 import { readOnly } from './read-only.js'
 
 /**
@@ -33,13 +34,9 @@ type Splice = Extract<PatchOperation, { op: 'splice' }>
  * @throws TypeError if a path leads through something that the value does not have.
  */
 export function applyPatch<T>(value: T | undefined, patch: Patch): T {
-  return readOnly(patchValue(value, patch))
-}
-
-export function patchValue<T>(value: T | undefined, patch: Patch): T {
   const draft = new PatchedValue(value)
   for (const operation of patch) draft.apply(operation)
-  return draft.finish() as T
+  return readOnly(draft.finish() as T)
 }
 
 /** Returns the JSON Pointer of a property of the object at `path`. */
@@ -80,15 +77,8 @@ class PatchedValue {
 
   #splice(parent: Container, name: string, { start, deleteCount, value }: Splice): void {
     const old = parent[name]
-    if (typeof old === 'string') {
-      setOwn(parent, name, old.slice(0, start) + (value as string) + old.slice(start + deleteCount))
-    } else if (old instanceof Uint8Array) {
-      const bytes = new Uint8Array(old.length - deleteCount + value.length)
-      bytes.set(old.subarray(0, start))
-      bytes.set(value as Uint8Array, start)
-      bytes.set(old.subarray(start + deleteCount), start + value.length)
-      // A Buffer stays one.
-      setOwn(parent, name, Object.setPrototypeOf(bytes, Object.getPrototypeOf(old)))
+    if (typeof old === 'string' || old instanceof Uint8Array) {
+      setOwn(parent, name, spliceUnits(old, { start, deleteCount, value: value as typeof old }))
     } else {
       // Spreading the items into one call would overflow the stack if there are many.
       const items = this.#open(parent, name) as unknown as unknown[]

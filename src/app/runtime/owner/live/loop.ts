@@ -9,7 +9,7 @@ import { entityName, keys } from '../../../model/entity/rows.js'
 import { HANDLER_BACKOFF } from '../timer-retries.js'
 import type { LiveActivation } from './services.js'
 import type { Ticking } from './ticker.js'
-import { LiveWatchers } from './watchers.js'
+import { LiveViews } from './views.js'
 
 const WARNING_INTERVAL_MS = 10_000
 
@@ -18,7 +18,7 @@ const WARNING_INTERVAL_MS = 10_000
  * to the activation and not to the machine, so a reload after a failed command rewinds nothing.
  */
 export class LiveLoop implements Ticking {
-  readonly watchers: LiveWatchers
+  readonly views: LiveViews
   readonly #activation: LiveActivation
   readonly #inputs: Inputs
   /** Null until the checkpoint has been read. */
@@ -33,7 +33,7 @@ export class LiveLoop implements Ticking {
 
   constructor(activation: LiveActivation) {
     this.#activation = activation
-    this.watchers = new LiveWatchers(activation)
+    this.views = new LiveViews(activation)
     this.#inputs = new Inputs((bytes) => this.#parseInput(bytes))
   }
 
@@ -67,15 +67,15 @@ export class LiveLoop implements Ticking {
   onDeleted(revision: number): void {
     this.#state = this.#stateFrom({})
     this.#unpublished = []
-    this.watchers.clear(revision)
+    this.views.clear(revision)
   }
 
   /** Shows watchers the newest state whose tick could see only committed steps. */
   publish(): void {
     const { committed } = this.#activation
     const count = this.#unpublished.findLastIndex(({ revision }) => revision <= committed) + 1
-    if (count > 0) this.watchers.publish(this.#unpublished.splice(0, count).at(-1)!.value)
-    else this.watchers.reportDeletion()
+    if (count > 0) this.views.publish(this.#unpublished.splice(0, count).at(-1)!.value)
+    else this.views.reportDeletion()
   }
 
   tick(count: number): number {

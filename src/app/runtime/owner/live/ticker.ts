@@ -28,7 +28,6 @@ export class Ticker {
   /** The number of the last tick that was due, counted from the origin of the monotonic clock. */
   #lastTick = 0
   #cancelTimer: (() => void) | null = null
-  #feeds = 0
 
   constructor(shard: ShardServices) {
     this.#shard = shard
@@ -56,12 +55,6 @@ export class Ticker {
     this.#entities.clear()
     this.#cancelTimer?.()
     this.#cancelTimer = null
-  }
-
-  /** Returns a name that no other feed of a live view has, on any host. */
-  newFeedName(): string {
-    this.#feeds++
-    return `${this.#shard.fence.claimId}.${this.#feeds}`
   }
 
   get #live(): LiveDefinition {

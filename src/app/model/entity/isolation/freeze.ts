@@ -1,28 +1,23 @@
 /**
- * Immutable copies with structural sharing. A tick changes plain objects, because a proxy would be too slow. Views,
+ * Immutable copies with structural sharing. Ticks and reducers change their state in place. Watched views,
  * checkpoints and diffs work on a frozen copy instead, whose unchanged parts are those of the copy before it.
  */
 import { expectStorablePart, isMap, isPlain, isSet } from '../../../../client/data/encodable.js'
 import { isEqualValue, isRecord } from '../equality.js'
-import { createObjectTags } from '../isolation/object-tags.js'
-import { expectUnsharedPart, type Owner } from '../isolation/shared-objects.js'
-import { isObject, stateError } from '../isolation/state-proxy.js'
+import { hasSameItems } from '../patch/apply-edit.js'
+import { freezeShallowly } from '../patch/read-only.js'
 import { cloneValue, encodeStrictly } from '../values.js'
+import { createObjectTags } from './object-tags.js'
+import { expectUnsharedPart, type Owner } from './shared-objects.js'
+import { isObject, stateError } from './state-proxy.js'
 
 type Properties = Record<string, unknown>
 
 /** This is below the limit of the codec, which leaves room for a checkpoint or a patch around the value. */
 export const DEPTH_MAX = 100
 const NO_ITEMS: readonly unknown[] = []
-const REFUSED_METHOD = {
-  value() {
-    throw stateError('it tried to change a read-only map or set; work on a copy')
-  },
-}
-/** `Object.freeze` does not protect the contents of a map or set. */
-const READ_ONLY_METHODS = { set: REFUSED_METHOD, add: REFUSED_METHOD, delete: REFUSED_METHOD, clear: REFUSED_METHOD }
 
-/** Marks the frozen copies. The tag is false if a copy contains a date or bytes, which cannot be frozen. */
+/** Marks the frozen copies. The tag is false if a copy contains bytes, which cannot be frozen. */
 const immutability = createObjectTags<boolean>()
 
 /**
@@ -36,7 +31,7 @@ export function freeze<T>(value: T, previous?: unknown, what?: string): T {
   return new Freezer(value, what).visit(value, previous, 0) as T
 }
 
-/** Returns a frozen copy in a form that user code cannot damage. Only its dates and bytes have to be copied again. */
+/** Returns a frozen copy in a form that user code cannot damage. Only its bytes have to be copied again. */
 export function lend<T>(frozen: T): T {
   return isObject(frozen) && immutability.get(frozen) !== true ? freeze(frozen) : frozen
 }
@@ -55,12 +50,17 @@ export function tooDeepError(): Error {
   return stateError(`a value is nested over ${DEPTH_MAX} deep, or contains itself`)
 }
 
+/** Recognizes the errors that the engine throws for a change to a frozen object. */
+export function isWriteError(error: unknown): error is TypeError {
+  return error instanceof TypeError && /read.?only|not extensible|delete property/.test(error.message)
+}
+
 class Freezer {
   readonly #root: unknown
   readonly #what: string | undefined
   readonly #owner: Owner = Symbol()
-  /** The number of dates and byte arrays so far. */
-  #leaves = 0
+  /** The number of byte arrays so far. */
+  #byteArrays = 0
 
   constructor(root: unknown, what: string | undefined) {
     this.#root = root
@@ -76,11 +76,11 @@ class Freezer {
     if (isImmutable === true) return value
     if (depth > DEPTH_MAX) throw tooDeepError()
     if (isImmutable === undefined && this.#what !== undefined) expectUnsharedPart(this.#what, value, this.#owner)
-    const leavesBefore = this.#leaves
+    const byteArraysBefore = this.#byteArrays
     const copy = this.#copy(value, previous, depth + 1)
-    if (copy === previous || copy instanceof Date || copy instanceof Uint8Array) return copy
-    immutability.add(copy, this.#leaves === leavesBefore)
-    return Object.freeze(copy)
+    if (copy === previous || copy instanceof Uint8Array) return copy
+    immutability.add(copy, this.#byteArrays === byteArraysBefore)
+    return freezeShallowly(copy)
   }
 
   #copy(value: object, previous: unknown, depth: number): object {
@@ -91,18 +91,21 @@ class Freezer {
     if (isSet(value)) return this.#set(value, previous instanceof Set ? previous : null, depth)
     // Only dates and bytes pass this check.
     expectStorable(value, this.#root)
-    this.#leaves++
+    if (ArrayBuffer.isView(value)) this.#byteArrays++
     return isEqualValue(previous, value) ? (previous as object) : cloneValue(value)
   }
 
   #array(value: readonly unknown[], previous: readonly unknown[] | null, depth: number): readonly unknown[] {
     const items: unknown[] = []
+    // V8 reads the items of a frozen array slowly, but copies them quickly.
+    const oldItems = previous === null ? NO_ITEMS : [...previous]
+    const isOldImmutable = previous !== null && immutability.get(previous) === true
     let isSame = previous?.length === value.length
     for (let at = 0; at < value.length; at++) {
       // This finds a hole, and also ends the visit of a huge sparse array.
       if (value[at] === undefined && !(at in value)) expectStorable(value, this.#root)
-      const old = (previous ?? NO_ITEMS)[at]
-      const item = this.visit(value[at], old, depth)
+      const old = oldItems[at]
+      const item = isOldImmutable && Object.is(value[at], old) ? old : this.visit(value[at], old, depth)
       isSame &&= Object.is(item, old)
       items.push(item)
     }
@@ -138,13 +141,13 @@ class Freezer {
       isSame &&= Object.is(part, old)
       copy.set(key, part)
     }
-    return isSame ? previous! : Object.defineProperties(copy, READ_ONLY_METHODS)
+    return isSame ? previous! : copy
   }
 
   #set(value: Set<unknown>, previous: Set<unknown> | null, depth: number): object {
     if (previous !== null && hasSameItems([...value], [...previous])) return previous
     this.#expectStorableKeys(value, depth)
-    return Object.defineProperties(new Set(value), READ_ONLY_METHODS)
+    return new Set(value)
   }
 
   #expectStorableKeys(collection: Map<unknown, unknown> | Set<unknown>, depth: number): void {
@@ -162,10 +165,4 @@ function isSameFlatRecord(value: Properties, previous: Properties): boolean {
     count++
   }
   return count === names.length
-}
-
-function hasSameItems(a: readonly unknown[], b: readonly unknown[]): boolean {
-  if (a.length !== b.length) return false
-  for (let at = 0; at < a.length; at++) if (!Object.is(a[at], b[at])) return false
-  return true
 }

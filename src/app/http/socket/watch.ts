@@ -1,0 +1,76 @@
+import type { ViewChange } from '../../runtime/caller/view-change.js'
+import type { ViewWatchOptions } from '../../runtime/caller/view-poller.js'
+import { viewPollerOf } from '../../runtime/host/app.js'
+import type { SocketRequest } from './request.js'
+
+/** A backlog may be this many times as long as the whole value. Beyond that, sending the value again is cheaper. */
+const BACKLOG_RATIO_MAX = 2
+
+/** Sends the changes of a durable or live view until the request ends. The server holds no value, and applies no edit. */
+export async function sendChanges(
+  request: SocketRequest,
+  target: Pick<ViewWatchOptions, 'type' | 'id' | 'view' | 'isLive'>,
+): Promise<void> {
+  const { app, access, message, session, signal } = request
+  // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
+  const hasValue = message.hasValue === true && request.updates === 0
+  const sender = new EditSender(request, target.isLive)
+  try {
+    for await (const change of viewPollerOf(app).watch({ ...target, caller: access.caller, hasValue, signal })) {
+      const checked = access.expectValid()
+      if (checked !== undefined) await checked
+      sender.add(change)
+      // The watch is left out of the polls meanwhile, and then skips to the newest value.
+      if (session.wire.isCongested && sender.isFull) await request.untilWritable()
+    }
+  } finally {
+    // Edits must not follow the error that has ended the watch.
+    sender.discardBacklog()
+  }
+}
+
+/**
+ * Collects edits while the socket is congested. Otherwise a client that needs long to receive a large value would always
+ * be too far behind for the host's edits, and would get that value again and again.
+ */
+class EditSender {
+  readonly #request: SocketRequest
+  readonly #isLive: boolean
+  #backlog = ''
+  #isReset = false
+  /** The length of the last whole value. */
+  #valueLength = 0
+
+  constructor(request: SocketRequest, isLive: boolean) {
+    this.#request = request
+    this.#isLive = isLive
+  }
+
+  /** Old frames of a live view are of no use, so it does not ask for more. */
+  get isFull(): boolean {
+    return this.#isLive || this.#backlog.length > BACKLOG_RATIO_MAX * this.#valueLength
+  }
+
+  add(change: ViewChange): void {
+    const edits = change.edits()
+    const isWaiting = this.#backlog !== ''
+    if (change.isReplacement) this.#valueLength = edits.length
+    this.#backlog = isWaiting && !change.isReplacement ? `${this.#backlog},${edits}` : edits
+    // Only a live state can go back.
+    this.#isReset ||= this.#isLive && change.isNewFeed
+    if (!this.#request.session.wire.isCongested) return this.#flush()
+    this.#request.hold(this.#backlog.length)
+    if (!isWaiting) this.#request.whenWritable(() => this.#flush())
+  }
+
+  discardBacklog(): void {
+    this.#backlog = ''
+    this.#isReset = false
+    this.#request.hold(0)
+  }
+
+  #flush(): void {
+    if (this.#backlog !== '') this.#request.pushJson(`[${this.#backlog}]`, this.#isReset)
+    this.discardBacklog()
+  }
+}

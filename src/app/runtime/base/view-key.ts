@@ -1,0 +1,7 @@
+import { createHash } from 'node:crypto'
+import type { ViewInvocation } from '../../model/entity/view.js'
+
+/** Identifies a view with its arguments, in a string that stays short however large they are. */
+export function viewKeyOf({ view, args }: Omit<ViewInvocation, 'caller'>): string {
+  return `${args.length === 1 ? '' : createHash('sha256').update(args).digest('base64')} ${view}`
+}

@@ -1,0 +1,194 @@
+import { onAbort } from '../../../common/base/abort.js'
+import type { Clock } from '../../../common/base/ports.js'
+import type { AppLimits } from '../../model/entity/limits.js'
+import { encodeChecked } from '../../model/entity/values.js'
+import {
+  type EntityAddress,
+  type Success,
+  VIEW_CURSORS_MAX,
+  type ViewCursor,
+  type ViewUpdate,
+  type WatchRequest,
+} from '../base/messages.js'
+import { viewKeyOf } from '../base/view-key.js'
+import { awaitPoll, type PollContext } from './poll.js'
+import type { PendingRequest } from './requests.js'
+import { ViewChange } from './view-change.js'
+
+/** No feed has this name, so the watcher gets the whole value. */
+const UNKNOWN_FEED = 'unknown'
+/** How long a watcher that has a value waits, if the entity's new host has no room for its feed. */
+const REFUSED_RETRY_MS = 1_000
+const DONE = { done: true, value: undefined } as const
+
+export interface ViewWatchOptions extends EntityAddress {
+  readonly view: readonly [name: string, ...args: unknown[]]
+  readonly isLive: boolean
+  readonly caller: string | null
+  /** The last revision that the watcher of a durable view has seen. */
+  readonly from?: number | undefined
+  /** How long the first value of a durable view may take. By default, the app's timeout. */
+  readonly timeoutMs?: number
+  /** Whether the watcher shows a live value from an earlier watch. If so, it is told if the entity has been deleted. */
+  readonly hasValue?: boolean
+  readonly signal?: AbortSignal | undefined
+}
+
+interface ViewPollerDeps extends PollContext {
+  readonly clock: Clock
+  readonly limits: AppLimits
+  readonly timeoutMs: number
+}
+
+interface Poll {
+  readonly request: PendingRequest
+  /** The number of its watches that have not ended. */
+  open: number
+}
+
+/** One watcher. It is a hand-written iterator, because a generator would cost several promises per socket and tick. */
+class ViewWatch implements AsyncIterableIterator<ViewChange> {
+  readonly target: Omit<WatchRequest, 'cursors'>
+  /** Watches with the same key can share a poll. */
+  readonly key: string
+  cursor: ViewCursor
+  /** Null once the watch waits for as long as it takes. */
+  timeoutMs: number | null
+  /** The poll in flight that lists this watch. */
+  poll: Poll | null = null
+  hasStarted = false
+  hasEnded: boolean
+  readonly #onReady: (watch: ViewWatch) => void
+  readonly #unlisten: () => void
+  #reader: { resolve(result: IteratorResult<ViewChange>): void; reject(error: unknown): void } | null = null
+
+  constructor(deps: ViewPollerDeps, options: ViewWatchOptions, onReady: (watch: ViewWatch) => void) {
+    const { type, id, isLive, caller, signal } = options
+    const [view, ...values] = options.view
+    const args = encodeChecked('the arguments', values, deps.limits).slice()
+    this.target = { op: 'watch', type, id, view, args, isLive }
+    this.key = JSON.stringify([type, id, isLive, viewKeyOf(this.target)])
+    this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0]
+    // A live view has no value until somebody is present.
+    this.timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
+    this.hasEnded = signal?.aborted === true
+    this.#onReady = onReady
+    this.#unlisten = onAbort(signal, () => this.end())
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  next(): Promise<IteratorResult<ViewChange>> {
+    return new Promise((resolve, reject) => {
+      if (this.hasEnded) return resolve(DONE)
+      this.#reader = { resolve, reject }
+      this.#onReady(this)
+    })
+  }
+
+  async return(): Promise<IteratorResult<ViewChange>> {
+    this.end()
+    return DONE
+  }
+
+  deliver({ feed, steps }: ViewUpdate, change: ViewChange): void {
+    this.cursor = [this.cursor[0], feed, steps.at(-1)!.position]
+    this.timeoutMs = null
+    this.hasStarted = true
+    this.#reader?.resolve({ done: false, value: change })
+    this.#reader = null
+  }
+
+  fail(error: unknown): void {
+    this.#reader?.reject(error)
+    this.end()
+  }
+
+  /** Also ends the retries of a poll that has no other watch. */
+  end(): void {
+    if (this.hasEnded) return
+    this.hasEnded = true
+    this.#unlisten()
+    this.#reader?.resolve(DONE)
+    if (this.poll === null) return
+    this.poll.open--
+    if (this.poll.open === 0) this.poll.request.resolve(null)
+  }
+}
+
+/**
+ * Watches durable and live views for one process. The watchers of a view that are ready for their next value share long
+ * polls. One that is not ready is left out, so nothing is queued for it.
+ */
+export class ViewPoller {
+  readonly #deps: ViewPollerDeps
+  #ready = new Map<string, ViewWatch[]>()
+
+  constructor(deps: ViewPollerDeps) {
+    this.#deps = deps
+  }
+
+  /** Yields the changes of a view, starting with its whole value, until the signal aborts or the app closes. */
+  watch(options: ViewWatchOptions): AsyncIterable<ViewChange> {
+    return new ViewWatch(this.#deps, options, this.#enqueue)
+  }
+
+  /** The poll is deferred, so that all watchers that have just got a value can join it. */
+  readonly #enqueue = (watch: ViewWatch): void => {
+    if (this.#deps.isClosed) return watch.end()
+    if (this.#ready.size === 0) this.#deps.clock.defer(() => this.#flush())
+    const key = watch.timeoutMs === null ? watch.key : watch.key + watch.timeoutMs
+    const others = this.#ready.get(key)
+    if (others === undefined) this.#ready.set(key, [watch])
+    else others.push(watch)
+  }
+
+  #flush(): void {
+    const ready = this.#ready
+    this.#ready = new Map()
+    for (const all of ready.values()) {
+      if (this.#deps.isClosed) for (const watch of all) watch.end()
+      const watches = all.filter(({ hasEnded }) => !hasEnded)
+      while (watches.length > 0) void this.#poll(watches.splice(0, VIEW_CURSORS_MAX))
+    }
+  }
+
+  async #poll(watches: readonly ViewWatch[]): Promise<void> {
+    const { target, timeoutMs } = watches[0]!
+    try {
+      const request = this.#deps.requests.query({ ...target, cursors: watches.map(({ cursor }) => cursor) }, timeoutMs)
+      const poll = { request, open: watches.length }
+      for (const watch of watches) watch.poll = poll
+      this.#onReply(watches, await awaitPoll(this.#deps, undefined, request))
+    } catch (error) {
+      for (const watch of watches) watch.fail(error)
+    }
+  }
+
+  #onReply(watches: readonly ViewWatch[], reply: Success | null): void {
+    if (reply?.type !== 'views') {
+      for (const watch of watches) watch.end()
+      return
+    }
+    for (const update of reply.updates) this.#deliver(update, watches)
+    for (const watch of watches) {
+      if (watch.poll === null) continue
+      watch.poll = null
+      this.#enqueue(watch)
+    }
+  }
+
+  #deliver(update: ViewUpdate, listed: readonly ViewWatch[]): void {
+    const watches = update.cursors.map((at) => listed[at]!)
+    const [, lastFeed] = watches[0]!.cursor
+    const change = new ViewChange(update.steps, update.feed !== lastFeed)
+    for (const watch of watches) {
+      watch.poll = null
+      if (update.feed === null && watch.hasStarted)
+        this.#deps.clock.setTimer(REFUSED_RETRY_MS, () => this.#enqueue(watch))
+      else watch.deliver(update, change)
+    }
+  }
+}

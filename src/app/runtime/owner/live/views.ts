@@ -1,0 +1,102 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { evaluateLiveView } from '../../../model/entity/live/view.js'
+import { type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
+import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { cloneValue } from '../../../model/entity/values.js'
+import { inputOf, type ViewInvocation } from '../../../model/entity/view.js'
+import type { Respond, ViewCursor, ViewStep, WatchRequest } from '../../base/messages.js'
+import type { ViewFeed } from '../watch/view-feed.js'
+import { failureStep, type PollRules, ViewWatchers } from '../watch/view-watchers.js'
+import type { LiveActivation } from './services.js'
+
+/** Much of a live state changes in each tick, so a watcher that is further behind is better off with the whole value. */
+const STEPS_MAX = 8
+
+/**
+ * Feeds the watched views of a live state. A position counts the published states. These are frozen, so a view need not
+ * run until a watcher is ready for its value.
+ */
+export class LiveViews implements PollRules {
+  readonly watchers: ViewWatchers
+  readonly #activation: LiveActivation
+  /** The newest state that watchers may see. */
+  #state: object | null = null
+  #position = 0
+  #writer = new EditWriter()
+  /** The revision that has last deleted the entity, if this activation has seen one. */
+  #deletedRevision: number | null = null
+
+  constructor(activation: LiveActivation) {
+    this.#activation = activation
+    this.watchers = new ViewWatchers(activation, activation.shard.definition.live!.views)
+  }
+
+  poll(request: WatchRequest, respond: Respond): void {
+    this.watchers.poll(request, this, respond)
+  }
+
+  publish(state: object): void {
+    if (state === this.#state) return
+    this.#state = state
+    this.#position++
+    this.#writer = new EditWriter()
+    this.watchers.respondToPolls()
+  }
+
+  /** Tells the watchers that still show a value of a deleted entity, once the deletion is committed. */
+  reportDeletion(): void {
+    if (this.#isDeleted) this.watchers.respondToPolls()
+  }
+
+  /** Withdraws the state of a deleted entity. The next value comes from new feeds, and so is marked as a reset. */
+  clear(deletedRevision: number): void {
+    this.#deletedRevision = deletedRevision
+    this.#state = null
+    this.watchers.feeds.clear()
+  }
+
+  prepare(feed: ViewFeed): boolean {
+    if (this.#state === null) return this.#isDeleted
+    if (feed.recordedPosition === this.#position) return true
+    feed.record(this.#position, this.#evaluate)
+    feed.maybePublish(this.#position, this.#writer)
+    feed.trim(STEPS_MAX)
+    return true
+  }
+
+  firstSteps(feed: ViewFeed, [, lastFeed]: ViewCursor): ViewStep[] {
+    if (this.#state !== null) return [{ position: feed.position, outcome: feed.encoded() }]
+    // Watchers without a value keep waiting, because a command may create the entity.
+    if (lastFeed === null) return []
+    return [failureStep({ code: 'NOT_FOUND', message: `${entityName(this.#activation.key)} has been deleted` })]
+  }
+
+  get #isDeleted(): boolean {
+    const { committed, machine } = this.#activation
+    if (this.#state !== null) return false
+    return this.#deletedRevision === null ? machine?.exists === false : this.#deletedRevision <= committed
+  }
+
+  readonly #evaluate = (request: ViewInvocation, previous: unknown): Outcome => {
+    const { shard, key } = this.#activation
+    const target = { definition: shard.definition, key, ...request }
+    const invocation = { handler: `the live view ${request.view}`, input: inputOf(request) }
+    const run = () => evaluateLiveView(target, this.#state!, previous)
+    try {
+      return { reply: this.#activation.runUnlessQuarantined(run, invocation) }
+    } catch (error) {
+      return outcomeOf(error)
+    }
+  }
+}
+
+function outcomeOf(error: unknown): Outcome {
+  if (error instanceof HoldfastError) return { failed: error.code, message: error.message.toWellFormed() }
+  if (!(error instanceof RejectedError)) throw error
+  try {
+    return cloneValue(rejectionOutcome(error))
+  } catch (encodingError) {
+    return outcomeOf(encodingError)
+  }
+}

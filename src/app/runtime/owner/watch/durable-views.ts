@@ -1,0 +1,73 @@
+import { invalidArgument } from '../../../../common/base/arguments.js'
+import type { HoldfastError } from '../../../../common/base/errors.js'
+import type { EntityMachine, Step } from '../../../model/entity/machine.js'
+import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
+import { type EntityKey, entityName } from '../../../model/entity/rows.js'
+import type { Respond, WatchRequest } from '../../base/messages.js'
+import type { ActiveEntity } from '../services.js'
+import type { ViewFeed } from './view-feed.js'
+import { failureStep, type PollRules, ViewWatchers } from './view-watchers.js'
+
+/**
+ * Feeds the watched views of a durable state. A position is a revision. Views run right after a step, because the state
+ * may have moved on when the step is committed, and their values are published then.
+ */
+export class DurableViews {
+  readonly watchers: ViewWatchers
+  readonly #entity: ActiveEntity
+
+  constructor(entity: ActiveEntity) {
+    this.#entity = entity
+    this.watchers = new ViewWatchers(entity, entity.shard.definition.views)
+  }
+
+  poll({ revision, firstRevision }: EntityMachine, request: WatchRequest, respond: Respond): void {
+    const rules: PollRules = {
+      prepare: (feed, [, name]) => {
+        if (feed.recordedPosition === -1) this.#start(feed)
+        // A watcher's first value is linearizable, so it is no older than the poll.
+        return name === feed.name || feed.hasPublished(revision)
+      },
+      firstSteps: (feed, [, , seen]) => {
+        const isPurged = seen < firstRevision
+        if (!isPurged && seen > revision)
+          return [failureStep(futureRevisionError(this.#entity.key, { from: seen, revision }))]
+        return [{ position: isPurged ? feed.position : Math.max(seen, feed.position), outcome: feed.encoded() }]
+      },
+    }
+    this.watchers.poll(request, rules, respond)
+  }
+
+  record(machine: EntityMachine, { commit }: Step): void {
+    if (commit.events === undefined && !commit.rebuilt) return
+    for (const feed of this.watchers.feeds) this.#evaluate(machine, feed)
+  }
+
+  publish(): void {
+    const writer = new EditWriter()
+    const published = [...this.watchers.feeds].map((feed) => feed.maybePublish(this.#entity.committed, writer))
+    if (published.includes(true)) this.watchers.respondToPolls()
+  }
+
+  #start(feed: ViewFeed): void {
+    const { machine, committed } = this.#entity
+    // The entity is being reloaded. The next sweep tries again.
+    if (machine === null) return
+    this.#evaluate(machine, feed)
+    feed.maybePublish(committed, new EditWriter())
+  }
+
+  #evaluate(machine: EntityMachine, feed: ViewFeed): void {
+    feed.record(machine.revision, (invocation, previous) =>
+      this.#entity.evaluateWatchedView(machine, invocation, previous),
+    )
+  }
+}
+
+/** Confirm ownership before sending this, because another host may have claimed the shard and added revisions. */
+export function futureRevisionError(
+  key: EntityKey,
+  { from, revision }: { from: number; revision: number },
+): HoldfastError {
+  return invalidArgument('from', from, `at most ${revision}, the latest revision of ${entityName(key)}`)
+}

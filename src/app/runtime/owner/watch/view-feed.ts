@@ -1,0 +1,154 @@
+import { bytesEqual } from '../../../../common/base/bytes.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { AppLimits } from '../../../model/entity/limits.js'
+import type { Outcome } from '../../../model/entity/outcome.js'
+import { type EditWriter, NO_EDIT } from '../../../model/entity/patch/edit-writer.js'
+import { encode, encodeChecked } from '../../../model/entity/values.js'
+import type { ViewInvocation } from '../../../model/entity/view.js'
+import { type ViewStep, viewStepBytes } from '../../base/messages.js'
+
+/** An edit adds at most this many bytes per character to the encoded value. `0.1` takes nine, and so does `€€€`. */
+const GROWTH_PER_CHARACTER_MAX = 3
+
+/** A result that watchers may not see yet. It stands for all positions from `since`, whose own results were skipped. */
+interface PendingResult {
+  readonly since: number
+  readonly position: number
+  readonly outcome: Outcome
+}
+
+/**
+ * The results of one durable or live view, for all watchers with the same arguments and, if it matters, caller. It keeps
+ * the newest value as frozen objects, and the edits that have led to it. Each value is diffed once, and is encoded only
+ * if a watcher needs all of it, or it may have become too large.
+ */
+export class ViewFeed {
+  /** Distinguishes this feed from all others, on any host. They may have run other code, so its edits do not fit theirs. */
+  readonly name: string
+  readonly invocation: ViewInvocation
+  /** The position of the last result that was recorded, or -1. */
+  recordedPosition = -1
+  readonly #limits: AppLimits
+  readonly #pending: PendingResult[] = []
+  /** The newest published result. */
+  #outcome: Outcome = {}
+  #encoded: Uint8Array | null = null
+  /** The size of the value when it was last encoded, and an upper bound on its growth since. */
+  #size = { measured: 0, added: 0 }
+  /** All changes after `#basePosition`. */
+  readonly #steps: ViewStep[] = []
+  #basePosition = -1
+  #stepBytes = 0
+
+  constructor(name: string, invocation: ViewInvocation, limits: AppLimits) {
+    this.name = name
+    // The arguments are a view into a frame, which would otherwise stay in memory.
+    this.invocation = { ...invocation, args: new Uint8Array(invocation.args) }
+    this.#limits = limits
+  }
+
+  /** The position of the newest published change, or -1. */
+  get position(): number {
+    return this.#steps.at(-1)?.position ?? this.#basePosition
+  }
+
+  /** An estimate of the encoded size of the arguments and the value, which may share most of it with the state. */
+  get bytes(): number {
+    return this.invocation.args.length + this.#size.measured
+  }
+
+  /** The memory that is held only for watchers that lag. */
+  get historyBytes(): number {
+    return this.#stepBytes
+  }
+
+  /** Whether there is a value, and everything up to this position has been published. */
+  hasPublished(position: number): boolean {
+    return this.position !== -1 && (this.#pending.length === 0 || this.#pending[0]!.since > position)
+  }
+
+  /** Computes the result at a new position. `evaluate` returns a frozen value, which shares what it can with `previous`. */
+  record(position: number, evaluate: (invocation: ViewInvocation, previous: unknown) => Outcome): void {
+    const last = this.#pending.at(-1)?.outcome ?? this.#outcome
+    const outcome = evaluate(this.invocation, 'reply' in last ? last.reply : undefined)
+    this.recordedPosition = position
+    if ('reply' in last && 'reply' in outcome && Object.is(last.reply, outcome.reply)) return
+    const count = this.#pending.length
+    const isFull = count > 1 && this.#exceedsLimits(count, count * this.#size.measured)
+    const skipped = isFull ? this.#pending.pop() : undefined
+    this.#pending.push({ since: skipped?.since ?? position, position, outcome })
+  }
+
+  /** Lets watchers see the results up to a position. Returns whether there were any. */
+  maybePublish(upTo: number, writer: EditWriter): boolean {
+    const count = this.#pending.findLastIndex(({ position }) => position <= upTo) + 1
+    if (count === 0) return false
+    for (const result of this.#pending.splice(0, count)) this.#advance(result, writer)
+    while (this.#steps.length > 1 && this.#exceedsLimits(this.#steps.length - 1, this.#stepBytes))
+      this.#dropOldestStep()
+    return true
+  }
+
+  /** Returns the changes for a watcher that has this feed's value at a position. Null if they are no longer kept. */
+  stepsAfter(position: number): ViewStep[] | null {
+    if (position < this.#basePosition) return null
+    return this.#steps.slice(this.#steps.findLastIndex((step) => step.position <= position) + 1)
+  }
+
+  /** Returns the newest published `Outcome`. A value that is too large turns into an error here. */
+  encoded(): Uint8Array {
+    const what = `the value of the view ${this.invocation.view}`
+    try {
+      this.#encoded ??= encodeChecked(what, this.#outcome, this.#limits, encode).slice()
+    } catch (error) {
+      if (!(error instanceof HoldfastError)) throw error
+      this.#outcome = { failed: error.code, message: error.message }
+      this.#encoded = encode(this.#outcome).slice()
+    }
+    this.#size = { measured: this.#encoded.length, added: 0 }
+    return this.#encoded
+  }
+
+  /** Keeps at most this many changes. */
+  trim(stepsMax: number): void {
+    while (this.#steps.length > stepsMax) this.#dropOldestStep()
+  }
+
+  #advance({ position, outcome }: PendingResult, writer: EditWriter): void {
+    const before = this.#outcome
+    const encodedBefore = this.#encoded
+    const edit = 'reply' in before && 'reply' in outcome ? writer.between(before.reply, outcome.reply) : null
+    this.#outcome = outcome
+    if (edit === NO_EDIT) return
+    this.#encoded = null
+    if (edit !== null && this.#admitEdit(edit)) return this.#addStep({ position, edit })
+    const encoded = this.encoded()
+    if (this.#basePosition === -1) this.#basePosition = position
+    else if (encodedBefore === null || !bytesEqual(encodedBefore, encoded))
+      this.#addStep({ position, outcome: encoded })
+  }
+
+  /** Returns whether both the edit and the value after it are within the size limit. */
+  #admitEdit(edit: string): boolean {
+    const { rowBytesMax } = this.#limits
+    const bytes = GROWTH_PER_CHARACTER_MAX * edit.length
+    this.#size.added += bytes
+    if (this.#size.measured + this.#size.added > rowBytesMax) this.encoded()
+    return 'reply' in this.#outcome && bytes <= rowBytesMax
+  }
+
+  #addStep(step: ViewStep): void {
+    this.#steps.push(step)
+    this.#stepBytes += viewStepBytes(step)
+  }
+
+  #dropOldestStep(): void {
+    const step = this.#steps.shift()!
+    this.#basePosition = step.position
+    this.#stepBytes -= viewStepBytes(step)
+  }
+
+  #exceedsLimits(count: number, bytes: number): boolean {
+    return this.#limits.exceeds('feedStepsMax', count) || this.#limits.exceeds('feedBytesMax', bytes)
+  }
+}

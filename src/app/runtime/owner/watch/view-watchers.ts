@@ -1,0 +1,132 @@
+import type { ErrorCode } from '../../../../common/base/errors.js'
+import type { Outcome } from '../../../model/entity/outcome.js'
+import { entityName } from '../../../model/entity/rows.js'
+import { encode } from '../../../model/entity/values.js'
+import type { ViewDefinition } from '../../../model/entity/view.js'
+import {
+  LONG_POLL_MS,
+  type Respond,
+  type ViewCursor,
+  type ViewStep,
+  type ViewUpdate,
+  viewUpdateBytes,
+  type WatchRequest,
+} from '../../base/messages.js'
+import { viewKeyOf } from '../../base/view-key.js'
+import type { ActiveEntity } from '../services.js'
+import { FeedTable } from './feed-table.js'
+import type { ViewFeed } from './view-feed.js'
+
+/** What differs between durable and live views, for one poll. */
+export interface PollRules {
+  /** Brings a feed up to date. Returns false if the whole poll must wait, because this watcher may not see it yet. */
+  prepare(feed: ViewFeed, cursor: ViewCursor): boolean
+  /** Returns the changes for a watcher that has no value of this feed. None makes it wait. */
+  firstSteps(feed: ViewFeed, cursor: ViewCursor): ViewStep[]
+}
+
+interface Poll {
+  readonly request: WatchRequest
+  readonly viewKey: string
+  readonly rules: PollRules
+  readonly respond: Respond
+  readonly startedMs: number
+}
+
+/** Answers long polls from the feeds of one entity. A poll stands for many watchers, and gets one reply (decision 0127). */
+export class ViewWatchers {
+  readonly feeds: FeedTable
+  readonly #entity: ActiveEntity
+  #polls: Poll[] = []
+
+  constructor(entity: ActiveEntity, views: ReadonlyMap<string, ViewDefinition>) {
+    this.#entity = entity
+    this.feeds = new FeedTable(entity.shard, views)
+  }
+
+  get isWatched(): boolean {
+    return this.#polls.length > 0 || this.feeds.size > 0
+  }
+
+  poll(request: WatchRequest, rules: PollRules, respond: Respond): void {
+    const startedMs = this.#entity.shard.host.ports.clock.monotonicMs()
+    const poll = { request, viewKey: viewKeyOf(request), rules, respond, startedMs }
+    if (!this.#maybeRespond(poll)) this.#polls.push(poll)
+  }
+
+  respondToPolls(): void {
+    if (this.#polls.length > 0) this.#polls = this.#polls.filter((poll) => !this.#maybeRespond(poll))
+  }
+
+  /** Ends old polls, and drops the feeds that no poll has named for as long. */
+  sweep(nowMs: number, retained: { bytes: number }): void {
+    const polls = this.#polls
+    this.#polls = []
+    for (const poll of polls) {
+      // This also marks its feeds as used.
+      if (this.#maybeRespond(poll)) continue
+      if (nowMs - poll.startedMs < LONG_POLL_MS) this.#polls.push(poll)
+      else poll.respond({ type: 'views', updates: [] })
+    }
+    this.feeds.sweep(nowMs, retained)
+  }
+
+  #maybeRespond(poll: Poll): boolean {
+    const { request, viewKey, rules, respond } = poll
+    const { view, args, cursors } = request
+    const feeds = cursors.map(([caller]) => this.feeds.use(viewKey, { view, caller, args }))
+    const readiness = feeds.map((feed, at) => feed === null || rules.prepare(feed, cursors[at]!))
+    if (readiness.includes(false)) return false
+    const updates = this.#updatesFor(poll, feeds)
+    if (updates.length === 0) return false
+    const reply = { type: 'views', updates } as const
+    // A new watcher may have seen a commit of a later owner, and must not be shown a state from before that.
+    const hasNewWatcher = cursors.some(([, name], at) => name !== feeds[at]?.name)
+    if (hasNewWatcher) this.#entity.shard.confirmOwnership(() => respond(reply))
+    else respond(reply)
+    return true
+  }
+
+  /** Watchers at the same position of a feed share an update. Those that do not fit into the reply poll again. */
+  #updatesFor({ request, rules }: Poll, feeds: readonly (ViewFeed | null)[]): ViewUpdate[] {
+    const { limits } = this.#entity.shard.host.ports
+    const updates = new Map<string, ViewUpdate>()
+    let bytes = 0
+    for (const [at, feed] of feeds.entries()) {
+      const cursor = request.cursors[at]!
+      const [, name, position] = cursor
+      if (feed !== null && feed.name === name && position >= feed.position) continue
+      const key = `${feed?.name} ${position} ${name}`
+      let update = updates.get(key)
+      if (update === undefined) {
+        if (limits.exceeds('messageBytesTarget', bytes)) continue
+        const steps = feed === null ? [this.#refusal()] : stepsFor(feed, cursor, rules)
+        if (steps.length === 0) continue
+        update = { cursors: [], feed: feed?.name ?? null, steps }
+        updates.set(key, update)
+        bytes += viewUpdateBytes(update)
+      }
+      update.cursors.push(at)
+    }
+    return [...updates.values()]
+  }
+
+  #refusal(): ViewStep {
+    const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers`
+    return failureStep({
+      code: 'OVERLOADED',
+      message: `${problem}; let most watchers share a view that is not perCaller`,
+    })
+  }
+}
+
+/** Returns a step that ends a watch. */
+export function failureStep({ code, message }: { code: ErrorCode; message: string }): ViewStep {
+  return { position: 0, outcome: encode({ failed: code, message } satisfies Outcome) }
+}
+
+function stepsFor(feed: ViewFeed, cursor: ViewCursor, rules: PollRules): ViewStep[] {
+  const [, name, position] = cursor
+  if (name !== feed.name) return rules.firstSteps(feed, cursor)
+  return feed.stepsAfter(position) ?? [{ position: feed.position, outcome: feed.encoded() }]
+}
