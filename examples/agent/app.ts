@@ -1,15 +1,12 @@
 // The agent as a deployed app: what browsers may call, and the page.
 import { defineApp, expose } from 'holdfast/app'
 import { Conversation, turn } from './agent.js'
+import { authenticate, isDevelopment, logIn } from './login.js'
 
 export { Conversation, turn }
 
-/** Visitors of a deployed agent must not be able to kill its hosts. */
-const mayKill = process.env.NODE_ENV === 'development'
-
 export default defineApp({
-  // Everybody is who they claim to be. A real app looks up a session cookie here.
-  authenticate: (request) => new URL(request.url).searchParams.get('user'),
+  authenticate,
   expose: [
     expose(Conversation, {
       commands: ['say', 'approve'],
@@ -19,9 +16,12 @@ export default defineApp({
     expose(turn, { operations: ['output'], authorize: ({ caller, id }) => caller === id?.split('/')[0] }),
   ],
   assets: new URL('page', import.meta.url),
-  // The page shows its button only if a GET succeeds.
-  fetch({ method, url }) {
-    if (!mayKill || new URL(url).pathname !== '/kill-host') return new Response('Not found', { status: 404 })
+  fetch(request) {
+    const { method } = request
+    const { pathname } = new URL(request.url)
+    if (method === 'POST' && pathname === '/login') return logIn(request)
+    // Visitors of a deployed agent must not be able to kill its hosts. The page shows its button only if a GET succeeds.
+    if (!isDevelopment || pathname !== '/kill-host') return new Response('Not found', { status: 404 })
     // The delay lets the response leave, or else the browser might repeat the request at the next host.
     if (method === 'POST') setTimeout(() => process.kill(process.pid, 'SIGKILL'), 100)
     return new Response(null, { status: 204 })

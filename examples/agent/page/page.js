@@ -1,9 +1,10 @@
 // The page keeps nothing that a reload could lose. It draws the conversation, and the output of the open turn.
 import { connect } from '/-/client.js'
 
-const user = new URLSearchParams(location.search).get('user') ?? 'ann@acme'
+const login = await fetch(`/login${location.search}`, { method: 'POST' })
+const { user } = await login.json()
 const $ = (id) => document.getElementById(id)
-const client = connect(`/?${new URLSearchParams({ user })}`, { timeout: '1m' })
+const client = connect(`/${location.search}`, { timeout: '1m' })
 const conversation = client.entity('conversation', user)
 
 let chat = { turns: [], runId: '', approvalId: '' }
