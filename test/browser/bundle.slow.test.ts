@@ -47,3 +47,15 @@ it("a page that imports the type of the app's configuration contains no code of 
   const others = modules.map((id) => relative(root, id)).filter((path) => !path.startsWith('dist/src/browser/'))
   expect(others.sort()).toEqual(SHARED)
 })
+
+it.each([
+  ['holdfast/app', "import { defineApp } from 'holdfast/app'; export default defineApp({ authenticate: () => 'key' })"],
+  ['all of holdfast/app', "import * as app from 'holdfast/app'; export default app.defineApp({})"],
+  ['holdfast', "import { connect } from 'holdfast'; export const db = connect({ password: 'key' })"],
+  ['holdfast/tables', "import { table } from 'holdfast/tables'; export const users = table('users', {})"],
+])('the build of a page fails if it imports a constant from a file that uses %s', async (_, code) => {
+  project.write('server.ts', `${code}\nexport const SEATS = 40`)
+  project.write('page.ts', "import { SEATS } from './server.js'; console.log(SEATS)")
+  const built = build({ root: project.path, configFile: false, logLevel: 'silent', build: { write: false } })
+  await expect(built).rejects.toThrow('a page imports server code')
+})

@@ -23,7 +23,10 @@ function entryPoints(spec) {
   // TypeScript's `node10` resolution ignores `exports`, and reads `types` and `typesVersions`.
   const subpathTypes = {}
   for (const [subpath, module] of Object.entries(spec.exports)) {
-    exports[subpath] = { types: `./dist/${module}.d.ts`, default: `./dist/${module}.js` }
+    const file = `./dist/${module}.js`
+    // `node` comes first for test runners that imitate a browser inside Node.
+    const guard = spec.serverOnly?.includes(subpath) ? { node: file, browser: './src/browser/server-only.js' } : {}
+    exports[subpath] = { types: `./dist/${module}.d.ts`, ...guard, default: file }
     if (subpath !== '.') subpathTypes[subpath.slice('./'.length)] = [exports[subpath].types]
   }
   if (spec === SDK) {

@@ -17,7 +17,9 @@ export const SDK = {
     './rate-limiter-flexible': 'src/adapters/rate-limiter-flexible',
   },
   programs: ['src/app/process/subprocess/main', 'src/app/process/watchdog-worker'],
-  files: ['proto/holdfast', 'src/app/raw.d.ts'],
+  files: ['proto/holdfast', 'src/app/raw.d.ts', 'src/browser/server-only.js'],
+  /** A build for browsers fails if it reaches one of these. */
+  serverOnly: ['.', './app', './tables'],
   /** Large packages that one option or function needs. It loads them on demand, and says what to install. */
   optionalPeers: ['prom-client'],
 }
