@@ -241,6 +241,7 @@ export async function startApp(
     readonly metrics: HostMetrics | undefined
     readonly advertisedHost: string
     readonly proxyKey: string
+    readonly runnerFd: number
   },
 ): Promise<StartedApp> {
   const hasTls = connectionOf(db).credentials.certs !== undefined
@@ -269,7 +270,7 @@ export async function startApp(
   const network = new GrpcHostNetwork({ ...listening, ...security, logger: throttledLogger })
   const watchdog = watchdogOptions(db, options)
   const isolation = await openSubprocessPool(db, { ...options, modules, hostMemoryMb: deployment?.memoryMb })
-  const userCode = new ProcessUserCodeRunner(watchdog, logger)
+  const userCode = new ProcessUserCodeRunner(watchdog && { ...watchdog, runnerFd: deployment?.runnerFd }, logger)
   const ports = {
     db,
     versions: connectionOf(db).core,

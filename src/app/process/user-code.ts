@@ -3,17 +3,20 @@ import { type EntityKey, entityName } from '../model/entity/rows.js'
 import { logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { HandlerScope, Invocation, UserCodeRunner } from '../runtime/base/ports.js'
 import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'
+import { handlesOneInput, reportInput } from './input-report.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
 
 /** The production `UserCodeRunner`. It adds listeners to the process only once user code has run. */
 export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly #watchdog: WatchdogThread | null
   readonly #logger: Logger
+  readonly #runnerFd: number | undefined
   readonly #scopes = new WeakSet<HandlerScope>()
   #stopContaining: (() => void) | null = null
 
   constructor(watchdog: WatchdogOptions | null, logger: Logger) {
     this.#watchdog = watchdog && new WatchdogThread(watchdog, logger, () => this.#currentScope())
+    this.#runnerFd = watchdog?.runnerFd
     this.#logger = logger
   }
 
@@ -57,6 +60,7 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
   readonly #onExit = (code: number): void => {
     const scope = this.#currentScope()
     if (scope === undefined) return
+    reportInput(this.#runnerFd, handlesOneInput(scope))
     this.#logger.log('error', `${scope.description} ended the process with exit code ${code}`)
   }
 }

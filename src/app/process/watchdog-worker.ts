@@ -12,6 +12,7 @@ import type { Holdfast } from '../../client/types.js'
 import { killProcess } from '../../common/process/kill-process.js'
 import type { EntityKey, QuarantinedInput, Suspension } from '../model/entity/rows.js'
 import type { Invocation } from '../runtime/base/ports.js'
+import { handlesOneInput, reportInput } from './input-report.js'
 import type { ProbeResult, WatchdogData } from './watchdog.js'
 
 type Verdict = 'slow' | 'stuck' | 'returned'
@@ -27,6 +28,7 @@ const {
   cluster,
   limitMs,
   handlerLimitMs,
+  runnerFd,
   running,
   invocationBytes,
   pulse,
@@ -46,6 +48,7 @@ const UNKNOWN_HANDLER: ProbeResult['handler'] = {
 }
 
 let pendingProbe: Promise<ProbeResult | null> | null = null
+const blockedByInput = { entity: false, handler: false }
 
 await Promise.all([watchEntities(), watchHandlers()])
 
@@ -54,7 +57,9 @@ async function watchEntities(): Promise<never> {
   for (;;) {
     const invocation = Atomics.load(running, 0)
     await sleep(POLL_MS)
-    if (invocation % 2 === 0 || !(await keepsRunning(invocation, limitMs / 20))) continue
+    const isRunning = invocation % 2 !== 0 && Atomics.load(running, 0) === invocation
+    reportBlocking('entity', isRunning && running[5] === 1)
+    if (!isRunning || !(await keepsRunning(invocation, limitMs / 20))) continue
     if (await isDebugged()) await keepsRunning(invocation, Number.POSITIVE_INFINITY)
     else await handleSlowInvocation(invocation)
   }
@@ -71,6 +76,7 @@ async function watchHandlers(): Promise<never> {
     await sleep(PROBE_INTERVAL_MS)
     const result = Atomics.load(pulse, 0) === before ? await probe() : null
     const handler = result === null && Atomics.load(pulse, 1) > 0 ? UNKNOWN_HANDLER : result?.handler
+    reportBlocking('handler', handlesOneInput(handler))
     if (Atomics.load(pulse, 0) !== before || result?.isDebugged) blockedMs.clear()
     else if (handler) {
       const { description, timeoutMs, job } = handler
@@ -80,6 +86,13 @@ async function watchHandlers(): Promise<never> {
       blockedMs.set(key, (blockedMs.get(key) ?? 0) + PROBE_INTERVAL_MS + (result === null ? PROBE_TIMEOUT_MS : 0))
     }
   }
+}
+
+/** The report cannot wait for the time limit, because the code may run out of memory first. */
+function reportBlocking(source: keyof typeof blockedByInput, isBlocked: boolean): void {
+  if (blockedByInput[source] === isBlocked) return
+  blockedByInput[source] = isBlocked
+  reportInput(runnerFd, blockedByInput.entity || blockedByInput.handler)
 }
 
 /**
@@ -162,7 +175,7 @@ async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
  * well before the limit. It is undone if the code returns in time, and expires if the process dies first.
  */
 async function handleSlowInvocation(invocation: number): Promise<void> {
-  const id = String.fromCharCode(...running.subarray(6, 6 + running[5]!))
+  const id = String.fromCharCode(...running.subarray(7, 7 + running[6]!))
   const entity: EntityKey = { shard: [app, entityTypes[running[1]!]!, running[2]!], id }
   const input = runningInput()
   const connected = connectToStore()

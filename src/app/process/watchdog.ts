@@ -16,6 +16,8 @@ export interface WatchdogOptions {
   readonly limitMs: number
   /** How long a task or consumer may block the event loop, unless its own timeout is shorter. */
   readonly handlerLimitMs: number
+  /** In a deployed host, the pipe for `reportInput`. */
+  readonly runnerFd?: number | undefined
 }
 
 /** What the main thread reports when the watchdog interrupts it. */
@@ -37,7 +39,8 @@ export interface WatchdogData extends WatchdogOptions {
    * - `[0]` counts entries into and exits from user code, so it is odd while user code runs.
    * - `[1]` is an index into `entityTypes`, and `[2]` is the shard number.
    * - `[3]` and `[4]` are where the handler and the input end in `invocationBytes`. `[3]` is 0 without an `Invocation`.
-   * - `[5]` is the length of the entity id, whose UTF-16 code units follow.
+   * - `[5]` is 1 if a client may have chosen the input.
+   * - `[6]` is the length of the entity id, whose UTF-16 code units follow.
    */
   readonly running: Int32Array
   /** Shared memory with the running `Invocation`. It is copied, because hashing every input would cost more. */
@@ -92,8 +95,9 @@ export class WatchdogThread {
     running[2] = shard[2]
     running[3] = 0
     if (invocation !== undefined) this.#share(invocation)
-    running[5] = id.length
-    for (let at = 0; at < id.length; at++) running[6 + at] = id.charCodeAt(at)
+    running[5] = Number(invocation !== undefined && !invocation.isScheduled)
+    running[6] = id.length
+    for (let at = 0; at < id.length; at++) running[7 + at] = id.charCodeAt(at)
     Atomics.add(running, 0, 1)
   }
 

@@ -208,6 +208,8 @@ export interface ProcessReport {
   readonly proxyKey?: string
   readonly load: HostLoad | null
   readonly exitReason: string | null
+  /** One call, task or request has ended the host, or was blocking it when it was killed. */
+  readonly isCausedByInput?: boolean
   /** For a ready host, the time since it last reported its load. */
   readonly silentMs?: number
 }

@@ -26,6 +26,11 @@ export function reportOn({ runner, id }: PlannedHost, runners: RunnerViews): Pro
   return runners.get(runner)?.processes.find((report) => report.id === id)
 }
 
+/** A crash that is traced to one input does not count, or a stranger could roll back a release (decision 0132). */
+export function isCrashOfRelease(report: ProcessReport | undefined): boolean {
+  return report?.phase === 'exited' && !report.isCausedByInput
+}
+
 /** Records which hosts have become ready, have drained or are gone. */
 export function observeHosts(
   plan: Plan,
@@ -43,7 +48,7 @@ export function observeHosts(
     else if (report?.phase === 'ready') hosts.push(advance(host, report))
     else if (report === undefined || report.phase === 'starting') hosts.push(host)
     else if (
-      report.phase === 'exited' &&
+      isCrashOfRelease(report) &&
       !runner.isDraining &&
       isActive(host) &&
       host.generation === generation &&

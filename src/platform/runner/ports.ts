@@ -35,7 +35,7 @@ export interface ProcessEvents {
   /** Called about once a second from then on, also while the host drains. */
   onLoad(load: HostLoad): void
   /** The process has ended, or could not be started. Called exactly once, and last. */
-  onExit(reason: string): void
+  onExit(reason: string, cause?: { readonly isCausedByInput: boolean }): void
 }
 
 export interface HostProcess {

@@ -7,7 +7,7 @@
 
 import type { HostLoad } from '../../app/runtime/base/load.js'
 import { type AppSpec, isActive, type Plan, type PlannedHost, type RolloutFailure } from '../deploy/rows.js'
-import { type RunnerViews, reportOn } from './plan.js'
+import { isCrashOfRelease, type RunnerViews, reportOn } from './plan.js'
 
 /** One crash after the canary phase may have any cause, but this many are blamed on the release. */
 const CRASHES_MAX = 3
@@ -122,7 +122,7 @@ function lastExitReason({ before, plan, runners }: Observation): string | undefi
   const exit = readyHosts({ ...before, generation: plan.generation })
     .filter(({ runner }) => runners.get(runner)?.isDraining === false)
     .map((host) => reportOn(host, runners))
-    .findLast((report) => report?.phase === 'exited')
+    .findLast(isCrashOfRelease)
   return exit && (exit.exitReason ?? '')
 }
 

@@ -138,7 +138,7 @@ class SupervisedHost {
         if (load.isDraining && !this.report.load?.isDraining) this.#update({ load })
         else this.report = { ...this.report, load }
       },
-      onExit: (reason) => this.#onExit(reason),
+      onExit: (reason, cause) => this.#onExit(reason, cause),
     })
   }
 
@@ -151,11 +151,12 @@ class SupervisedHost {
     this.#cancelTimeout = this.#ports.clock.setTimer(ms, () => this.kill(`it did not ${verb} within ${ms / 1_000} s`))
   }
 
-  #onExit(reason: string): void {
+  #onExit(reason: string, cause?: Pick<ProcessReport, 'isCausedByInput'>): void {
     const { app, id } = this.report
     this.#cancelTimeout()
     this.#ports.logger.log(this.#isStopping ? 'info' : 'warn', `host ${id} of ${app} has ended: ${reason}`)
-    this.#update({ phase: 'exited', load: null, exitReason: reason.slice(0, EXIT_REASON_LENGTH_MAX).toWellFormed() })
+    const exitReason = reason.slice(0, EXIT_REASON_LENGTH_MAX).toWellFormed()
+    this.#update({ phase: 'exited', load: null, exitReason, ...cause })
   }
 
   #update(change: Partial<ProcessReport>): void {

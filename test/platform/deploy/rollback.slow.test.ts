@@ -44,11 +44,11 @@ function untilOnly(platform: Platform, release: number, timeoutMs?: number): Pro
   return platform.until(`only release ${release} runs`, runsAlone, timeoutMs)
 }
 
-async function crashHosts(platform: Platform, times: number): Promise<void> {
+async function crashHosts(platform: Platform, times: number, isCausedByInput = false): Promise<void> {
   for (let crashes = 0; crashes < times; crashes++) {
     await platform.until('a host runs', () => platform.children()[0]?.host?.state === 'up')
     await platform.sleep(200)
-    platform.children()[0]!.kill('on purpose')
+    platform.children()[0]!.kill('on purpose', { isCausedByInput })
   }
 }
 
@@ -69,6 +69,19 @@ describe('an automatic rollback', () => {
       await repair(platform)
       await untilOnly(platform, release, 60_000)
       await touch(platform)
+    }),
+  )
+
+  it.each([
+    ['follows crashes without a known cause', false, 1],
+    ['does not follow crashes that are traced to an input', true, 2],
+  ])('%s', (_, isCausedByInput, release) =>
+    withRunner(async (platform) => {
+      for (const _ of [1, 2]) await platform.deploy(program())
+      await untilOnly(platform, 2)
+      await crashHosts(platform, 3, isCausedByInput)
+      await platform.sleep(20_000)
+      expect(await platform.status()).toMatchObject({ state: 'awake', release })
     }),
   )
 

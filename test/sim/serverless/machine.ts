@@ -188,8 +188,8 @@ export class Child implements HostProcess {
     this.#machine.process.clock.setTimer(HUNG_MS, () => this.kill('did not respond for 30 s and was killed'))
   }
 
-  kill(reason: string): void {
-    this.#emit(() => this.#events.onExit(reason))
+  kill(reason: string, cause?: { isCausedByInput: boolean }): void {
+    this.#emit(() => this.#events.onExit(reason, cause))
     this.#hasExited = true
     this.host?.crash()
     this.#machine.children.delete(this)

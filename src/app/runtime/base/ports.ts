@@ -57,6 +57,8 @@ export interface Invocation {
   readonly handler: string
   /** The encoded arguments, the full name of a timer, or the id of a rejected message. */
   readonly input: Uint8Array | string
+  /** Set for timers and ticks. No client has chosen their input, so if they hang, the release is at fault. */
+  readonly isScheduled?: true
 }
 
 /**

@@ -334,7 +334,7 @@ export class Activation implements ActiveEntity {
     const backpressure = this.#backpressure
     if (backpressure !== null && backpressure.timerReadyAtMs(machine, TICK_TIMER) > this.shard.nowMs()) return false
     const takeStep = () => machine.withGate(backpressure?.gateForTimer(machine, TICK_TIMER), tick)
-    const invocation = { handler: 'the tick', input: '' }
+    const invocation = { handler: 'the tick', input: '', isScheduled: true } as const
     const result = this.#unlessFull(machine, () => this.#tryStep(machine, takeStep, invocation, onError))
     if (result instanceof ReceiverFullError)
       backpressure!.onTimerRefused(machine, TICK_TIMER, result.receiver, this.shard.nowMs())
@@ -491,7 +491,7 @@ export class Activation implements ActiveEntity {
         this.#timerRetries.onFailure(name, dueMs, retryAtMs)
         this.shard.failures.onTimerFailed(this.key.id, name, dueMs, error)
       }
-      const invocation = { handler: `the timer ${name.split(':', 1)[0]}`, input: name }
+      const invocation = { handler: `the timer ${name.split(':', 1)[0]}`, input: name, isScheduled: true } as const
       const gate = this.#backpressure?.gateForTimer(machine, name)
       const fire = () => machine.withGate(gate, () => machine.fireTimer(name, nowMs))
       const hasFired = this.#unlessFull(machine, () => this.#tryStep(machine, fire, invocation, postpone))

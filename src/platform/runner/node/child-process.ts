@@ -4,7 +4,7 @@ import pidusage from 'pidusage'
 import { spawnNodeGroup } from '../../../app/process/process-group.js'
 import { serverRoot } from '../../../common/process/server-package.js'
 import type { LogCollector } from './log-collector.js'
-import type { FromChild, ToChild } from './protocol.js'
+import { type FromChild, type ToChild, WATCHDOG_FD } from './protocol.js'
 
 const SAMPLE_INTERVAL_MS = 250
 /** A subprocess that left the process group may keep the pipes open for ever. */
@@ -25,6 +25,8 @@ interface Assignment {
 export class Child {
   /** Resolves with the reason, after the process has ended and its output has been read. */
   readonly exited: Promise<string>
+  /** Whether one call, task or request is blocking the process, or has ended it. See `reportInput`. */
+  isInputAtFault = false
   readonly #process: ChildProcess
   #killReason: string | undefined
   #scrape: Promise<string> | undefined
@@ -33,7 +35,10 @@ export class Child {
   constructor(env: Readonly<Record<string, string>> = {}) {
     // V8 sizes its heap for the machine, and would let garbage grow to four times the live data before collecting it.
     const args = ['--heap-growing-percent=100', join(serverRoot, 'dist/src/platform/runner/node/child/main.js')]
-    const child = spawnNodeGroup(args, env)
+    const child = spawnNodeGroup(args, env, ['pipe'])
+    child.stdio.at(WATCHDOG_FD)?.on('data', (reports: Buffer) => {
+      this.isInputAtFault = reports.at(-1) === 1
+    })
     this.#process = child
     this.exited = new Promise((resolve) => {
       child.on('error', (error) => resolve(`could not be started: ${error.message}`))

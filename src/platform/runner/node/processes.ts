@@ -148,7 +148,7 @@ export class NodeProcesses implements Processes {
       },
     }
     const exited = this.#run(job).catch((error: unknown) => `could not be started: ${messageOf(error)}`)
-    void exited.then((reason) => events.onExit(reason))
+    void exited.then((reason) => events.onExit(reason, { isCausedByInput: readyChild?.isInputAtFault === true }))
     this.#track(job, exited, (reason) =>
       isStopping && reason === EXITED_NORMALLY
         ? { level: 'info', text: 'the host stopped' }

@@ -83,3 +83,6 @@ export interface OutputRecord {
   readonly task?: string
   readonly root?: string
 }
+
+/** The pipe from a host's watchdog to its runner. Unlike messages, it works while the main thread is blocked. */
+export const WATCHDOG_FD = 5

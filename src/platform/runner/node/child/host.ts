@@ -17,7 +17,7 @@ import type { Logger } from '../../../../common/base/ports.js'
 import { formatAddress, isLoopback } from '../../../../common/process/addresses.js'
 import { compileEarly } from '../../../../common/process/compile-early.js'
 import { PlanFollower } from '../../../deploy/assignment.js'
-import type { FromChild, HostRequest } from '../protocol.js'
+import { type FromChild, type HostRequest, WATCHDOG_FD } from '../protocol.js'
 import { HttpTraffic } from './http-traffic.js'
 import { runOnStop } from './on-stop.js'
 import { writeRecord } from './output.js'
@@ -69,6 +69,7 @@ export async function runHost(
       metrics,
       advertisedHost: advertise,
       proxyKey,
+      runnerFd: WATCHDOG_FD,
     },
   )
   const traffic = gateway && new HttpTraffic(gateway.server)
