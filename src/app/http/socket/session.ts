@@ -247,6 +247,8 @@ export class SocketSession implements SocketEvents, RequestHost {
     try {
       if (endpoint.isChange) await this.#order.awaitTurn(message)
       await access.admit()
+      // The request's own memory is counted by now.
+      this.ticket.admitWork()
       if (access.caller !== this.caller) throw new HoldfastError('UNAUTHENTICATED', 'the login has changed')
       signal.throwIfAborted()
       const reply = await endpoint.serve(request)

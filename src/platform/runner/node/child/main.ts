@@ -6,10 +6,12 @@
 import '../../../../app/index.js'
 import { inspect } from 'node:util'
 import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/masking.js'
+import { currentHandlerScope } from '../../../../app/process/async-context.js'
+import { handlesOneInput, reportInput } from '../../../../app/process/input-report.js'
 import { markReleaseProcess } from '../../../../app/process/release-process.js'
 import { packageRoot } from '../../../../common/process/package.js'
 import { serverRoot } from '../../../../common/process/server-package.js'
-import { type FromChild, TEXT_LENGTH_MAX, type ToChild } from '../protocol.js'
+import { type FromChild, TEXT_LENGTH_MAX, type ToChild, WATCHDOG_FD } from '../protocol.js'
 import { runHost } from './host.js'
 import { LazyHostMetrics } from './lazy-metrics.js'
 import { captureConsole } from './output.js'
@@ -29,7 +31,10 @@ process.on('message', (message: ToChild) => {
 })
 // Report a fatal error, so that the app's status shows more than an exit code.
 process.on('uncaughtExceptionMonitor', (error) => {
-  if (process.listenerCount('uncaughtException') === 0) send({ kind: 'failed', error: describeError(error) })
+  if (process.listenerCount('uncaughtException') > 0) return
+  // The runner kills the process as soon as it has the message.
+  reportInput(WATCHDOG_FD, handlesOneInput(currentHandlerScope()))
+  send({ kind: 'failed', error: describeError(error) })
 })
 
 async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Promise<void> {
