@@ -154,7 +154,8 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
     const api = app.httpHandler({
       ...OPTIONS,
       basePath: ['Express', 'Fastify'].includes(name) ? '' : '/api',
-      authenticate: (request, { user }: { user?: string }) => user ?? authenticate(request),
+      authenticate: (request, { user }: { user?: string }, { address }) =>
+        request.headers.has('from') ? address : (user ?? authenticate(request)),
     })
     server = await FRAMEWORKS[name]!(api, async (native, header) => {
       seen.push(header('cookie'))
@@ -180,6 +181,14 @@ describe.each(Object.keys(FRAMEWORKS))('a handler in %s', (name) => {
   ])("turns the middleware's status %i into the refusal %s", async (status, code) => {
     statuses.push(status)
     await expect(connectPage(url).whoAmI()).rejects.toMatchObject({ code })
+  })
+
+  it('answers a wrong method with 405', async () => {
+    expect((await fetch(`${url}/cart/a/add`, { method: 'DELETE' })).status).toBe(405)
+  })
+
+  it("tells authenticate the client's address", async () => {
+    expect(await connectPage(url, { headers: { from: 'address' } }).whoAmI()).toBe('127.0.0.1')
   })
 
   it('lets the page try again after a server error of the middleware', async () => {
@@ -238,6 +247,31 @@ describe('the cookies that middleware sets during a handshake', () => {
     }
     expect([await cookiesFor(url), await cookiesFor(FRIEND)]).toEqual([COOKIES, undefined])
   })
+})
+
+describe('middleware on a path', () => {
+  async function serveGuarded(path: string) {
+    const api = app.httpHandler({ ...OPTIONS, basePath: '/api' })
+    const guarded = express().use(path, (_, response) => response.sendStatus(403))
+    const server = createServer(guarded.use(api.node))
+    onTestFinished(() => server.close().closeAllConnections())
+    return { api, server, url: `${await listen(server)}/api` }
+  }
+
+  it('is not bypassed by a socket, unless attach lists the type', async () => {
+    const { api, server, url } = await serveGuarded('/api/cart')
+    expect(() => api.attach(server, undefined as never)).toThrow('bypassRouteMiddleware')
+    api.attach(server, { bypassRouteMiddleware: [] })
+    await expect(connectPage(url).whoAmI()).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  })
+
+  it.each(['cart/boss', 'cart/%62oss', '%63art/boss', '/cart/boss', 'cart//boss'])(
+    'is not bypassed by %s',
+    async (path) => {
+      const { url } = await serveGuarded('/api/cart/boss')
+      expect((await fetch(`${url}/${path}/count`)).ok).toBe(false)
+    },
+  )
 })
 
 describe('attach', () => {
