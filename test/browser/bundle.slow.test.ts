@@ -19,6 +19,7 @@ Object.assign(window, { client: connect<typeof config>('/'), useView })`
 const SHARED = [
   'dist/src/app/model/entity/patch/apply-edit.js',
   'dist/src/app/model/entity/patch/read-only.js',
+  'dist/src/common/base/backoff.js',
   'dist/src/common/base/parse-duration.js',
 ]
 

@@ -6,6 +6,8 @@ import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
+import { runNotFound } from '../model/workflow/commands.js'
+import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
 import type { Ticket } from './admission/ticket.js'
 import type { ServiceState } from './exchange.js'
@@ -14,7 +16,7 @@ import type { GatewayGuard } from './guard.js'
 import { callAccessHook } from './hooks.js'
 import type { Login } from './login.js'
 import type { HttpHandlerOptions } from './options.js'
-import { hasOwner, isOwnedBy } from './run-ids.js'
+import { isReservedFor, isReservedId } from './run-ids.js'
 import type { Transport } from './transport.js'
 
 /** Where a request comes from: an HTTP exchange, or a socket with its handshake. */
@@ -39,6 +41,12 @@ export interface AccessPolicy extends ExposeOptions, Pick<HttpHandlerOptions, 'a
 const FEED_BYTES_PER_CHARACTER = 16
 const CHANGED_INPUT = 'authorize changed its input, which is only a copy; check the input, and refuse a wrong one'
 
+/** Every other operation concerns one run, and is subject to its owner. */
+const OWNERLESS_OPERATIONS = ['command', 'view', 'input', 'list']
+
+/** Whose run a request concerns, from the caller's point of view. */
+type Ownership = 'own' | 'foreign' | 'none' | 'missing'
+
 export type Action = Omit<HttpAccess, 'caller' | 'address' | 'isOwner'>
 
 /**
@@ -49,6 +57,8 @@ export class Access {
   caller: string | null = null
   #expiresAtMs = Number.POSITIVE_INFINITY
   #principal: Principal | undefined
+  /** A run's owner never changes, so a stream reads it only once. */
+  #run: { readonly id: string; readonly owner: string | null } | undefined
   readonly #exchange: RequestSource
   readonly #policy: AccessPolicy
 
@@ -110,10 +120,25 @@ export class Access {
     return this.#policy.guard?.recheck(this.#principal!, permission, this.#policy.type)
   }
 
-  async authorize(action: Action): Promise<void> {
-    if (await this.#isAuthorized(action)) return
-    const who = this.caller ?? 'an anonymous caller'
-    throw new HoldfastError('PERMISSION_DENIED', `${who} is not authorized for ${action.name ?? action.operation}`)
+  /**
+   * A run that does not exist yet may get any owner, so a request for it is authorized only once it does.
+   *
+   * @throws HoldfastError `PERMISSION_DENIED`, or RejectedError `NOT_FOUND` if the run does not appear within `waitMs`.
+   */
+  authorize(action: Action, { waitMs }: { waitMs: number | null } = { waitMs: null }): Promise<void> {
+    return onceStarted(this.shared.clock, waitMs, async () => {
+      const ownership = await this.#ownershipOf(action)
+      if (!(await this.#isAuthorized(action, ownership))) {
+        const who = this.caller ?? 'an anonymous caller'
+        throw new HoldfastError('PERMISSION_DENIED', `${who} is not authorized for ${action.name ?? action.operation}`)
+      }
+      if (ownership === 'missing') throw runNotFound(action.id)
+    })
+  }
+
+  /** Treats a run as the caller's, because the request first starts it with that owner, which fails if it has another. */
+  claimRun(id: string): void {
+    this.#run = { id, owner: this.caller }
   }
 
   /** Repeats all checks, for a request that has been open for a while. */
@@ -168,16 +193,26 @@ export class Access {
     return { entity: `${this.#policy.type}/${id}`, view, bytes: FEED_BYTES_PER_CHARACTER * viewArguments.length }
   }
 
-  async #isAuthorized(action: Action): Promise<boolean> {
-    const { authenticate, authorize } = this.#policy
-    const { id, operation } = action
-    const isOwnedRun = !['command', 'view', 'input'].includes(operation) && hasOwner(id)
-    const isOwner = isOwnedRun && isOwnedBy(id, this.caller)
-    const isForeign = isOwnedRun && !isOwner
+  async #ownershipOf({ id, operation }: Action): Promise<Ownership> {
+    const { authenticate, authorize, guard, type } = this.#policy
+    if (OWNERLESS_OPERATIONS.includes(operation)) return 'none'
+    // Without hooks, the callers at a gateway with TLS are users of the cluster, whose permissions cover all runs.
+    if (guard && authenticate === undefined && authorize === undefined && operation !== 'start') return 'none'
+    if (isReservedId(id)) return isReservedFor(id, this.caller) ? 'own' : 'foreign'
+    const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(type, id)
+    if (owner === undefined) return 'missing'
+    this.#run = { id, owner }
+    if (owner === null) return 'none'
+    return owner === this.caller ? 'own' : 'foreign'
+  }
+
+  async #isAuthorized(action: Action, ownership: Ownership): Promise<boolean> {
+    const { authorize } = this.#policy
+    const isOwner = ownership === 'own'
+    const isForeign = ownership === 'foreign'
     // Starting the run would use up another caller's idempotency key.
-    if (isForeign && operation === 'start') return false
-    // Without `authenticate`, callers are users of the cluster, whose permissions cover all runs of a workflow.
-    if (authorize === undefined) return !isForeign || authenticate === undefined
+    if (isForeign && action.operation === 'start') return false
+    if (authorize === undefined) return !isForeign
     const verdict = await callAccessHook(this.shared, 'authorize', async () => {
       const hasChanged = watchForChanges(action.input)
       const result = await authorize({

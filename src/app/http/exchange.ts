@@ -15,6 +15,8 @@ export interface ServiceState extends AccessHookDeps {
   readonly streamMsMax: number
   readonly admission: Admission
   readonly proxies: TrustedProxies
+  /** Returns null if the run has no owner, and undefined if it does not exist. */
+  readRunOwner(workflow: string, id: string): Promise<string | null | undefined>
   newRunId(): string
   nowMs(): number
 }

@@ -55,7 +55,7 @@ export interface HttpAccess {
   readonly address: string | null
   /** The id of the entity or run. It is empty for `list`. */
   readonly id: string
-  /** Whether `id` is that of a run which this caller starts, or has started, with `POST`. False if it is anonymous. */
+  /** Whether `id` is that of a run which this caller is starting or owns. False if the caller is anonymous. */
   readonly isOwner: boolean
   /** The kind of request. A live view counts as a `view`, and `input` covers all the values of a caller's input. */
   readonly operation: 'command' | 'view' | 'input' | 'signal' | RunOperation
@@ -70,7 +70,7 @@ export interface ExposeOptions {
   /**
    * Decides whether a request may proceed. Any result but `true` responds with 403.
    * @defaultValue every client that `authenticate` accepts may use every id, except those of runs that another caller
-   * has started with `POST`
+   * owns
    */
   readonly authorize?: ((access: HttpAccess) => boolean | Promise<boolean>) | undefined
 }

@@ -54,8 +54,8 @@ export function callerHandle({ app, access: { caller } }: OperationContext, type
 }
 
 /**
- * Validates a run's input, and returns the run's id and a function that authorizes and starts it. If `id` is empty, the
- * run belongs to the caller, and `key` determines the rest of its id.
+ * Validates a run's input, and returns the run's id and a function that authorizes and starts it. The run belongs to the
+ * caller. If `id` is empty, `key` determines it.
  */
 export async function prepareStart(
   { app, access }: OperationContext,
@@ -66,7 +66,8 @@ export async function prepareStart(
   const { shared, caller } = access
   const input = await validateCopy(shared, body, (copy) => validate('the input', workflow.runSchemas.input, copy))
   const id = request.id || generatedRunId(caller, key ?? shared.newRunId())
-  const options = { id, fairnessKey: caller ?? undefined, priority }
+  access.claimRun(id)
+  const options = { id, fairnessKey: caller ?? undefined, priority, owner: caller }
   const start = () => access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, options))
   return { id, start }
 }

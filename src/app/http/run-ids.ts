@@ -1,6 +1,6 @@
 /**
  * The id that the server generates for a run names the caller who has started it. Such an id is no secret: anyone who
- * guesses the Idempotency-Key can compute it.
+ * guesses the Idempotency-Key can compute it. So it is reserved for that caller, even before the run has stored its owner.
  */
 import { createHash } from 'node:crypto'
 
@@ -8,11 +8,11 @@ export function generatedRunId(caller: string | null, unique: string): string {
   return caller === null ? unique : ownerPrefix(caller) + unique
 }
 
-export function hasOwner(id: string): boolean {
+export function isReservedId(id: string): boolean {
   return /^u[\da-f]{24}_/.test(id)
 }
 
-export function isOwnedBy(id: string, caller: string | null): boolean {
+export function isReservedFor(id: string, caller: string | null): boolean {
   return caller !== null && id.startsWith(ownerPrefix(caller))
 }
 

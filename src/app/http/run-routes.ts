@@ -175,9 +175,9 @@ async function serveStart(context: RunContext): Promise<void> {
 async function serveResult(context: RunContext): Promise<void> {
   const { app, exchange, access, workflow, id } = context
   await access.admit()
-  await access.authorize({ operation: 'result', id })
-  const run = app.getRun(workflow.type, id)
   const waitMs = waitMsOf(context)
+  await access.authorize({ operation: 'result', id }, { waitMs })
+  const run = app.getRun(workflow.type, id)
   if (waitMs > 0) return sendResult(context, run, waitMs)
   const status = await (run as RunHandle).readStatus()
   return status === 'running' ? exchange.sendJson(202, { id }) : sendResult(context, run)
@@ -200,7 +200,7 @@ async function serveRead(
   operation: 'graph' | 'history' | 'journal',
 ) {
   await access.admit()
-  await access.authorize({ operation, id })
+  await access.authorize({ operation, id }, { waitMs: 0 })
   const run = app.getRun(workflow.type, id)
   const body = operation === 'journal' ? journalToJson(await run.journal()) : valueToJson(await run[operation]())
   await exchange.sendJson(200, body)

@@ -96,6 +96,8 @@ export class HttpService {
       streamMsMax: durationMs('maxStreamDuration', maxStreamDuration, { minMs: 1_000, maxMs: 24 * 86_400_000 }),
       admission: new Admission(deps, options.clientLimits),
       proxies: new TrustedProxies(options.trustedProxies ?? [], deps.logger),
+      readRunOwner: (workflow, id) =>
+        deps.app.entity(workflow, id).query('owner') as Promise<string | null | undefined>,
       newRunId: deps.newRunId,
       nowMs: () => deps.app.nowMs(),
       logError: (error) => deps.logger.log('error', `an HTTP request failed: ${messageOf(error)}`, { error }),

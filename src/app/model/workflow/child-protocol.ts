@@ -87,6 +87,7 @@ export interface ChildOptions {
   /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
   readonly keyOrigin?: KeyOrigin | undefined
   readonly priority?: Priority
+  readonly owner?: string
   /** The ids of the limits that the child's ancestors hold while they wait for it. The child must not wait for those. */
   readonly ancestorLimits?: readonly string[]
   /** See `ValueOwner`. A child without it is the root of its own large values. */

@@ -49,6 +49,7 @@ export interface BuiltGraph {
   readonly versions: RunState['versions']
   readonly keyOrigin?: RunState['keyOrigin']
   readonly priority?: RunState['priority']
+  readonly owner?: string | null | undefined
   readonly ancestorLimits?: RunState['ancestorLimits']
   readonly parentScope?: RunState['parentScope']
 }
@@ -82,7 +83,7 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const { graph, versions, keyOrigin, parentScope, priority, ancestorLimits } = build()
+  const { graph, versions, keyOrigin, parentScope, priority, owner, ancestorLimits } = build()
   expectPriority(priority)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
   if (blocked !== undefined) throw rejection('LIMIT_DEADLOCK', selfDeadlock('the child run', blocked.id).message)
@@ -100,6 +101,7 @@ export function start(
     ...(versions && { versions }),
     ...(keyOrigin && { keyOrigin }),
     ...(priority && { priority }),
+    ...(owner && { owner }),
     ...(ancestorLimits && { ancestorLimits }),
     ...(parentScope && { parentScope }),
     ...(parent && { parent }),

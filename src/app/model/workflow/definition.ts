@@ -27,6 +27,7 @@ import { checkGraph, type Graph, invalid, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
 import { LargeStarts } from './large-start.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
+import { expectSameOwner, ownerOf } from './owner.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
 import { listingOf, type RunEntityState } from './run.js'
@@ -195,7 +196,11 @@ function runEntity(name: string, shards: number, handlers: Record<string, Handle
       initialState: (): RunEntityState => ({}),
       events: reducers,
     },
-    { commands: handlers, timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) } },
+    {
+      commands: handlers,
+      views: { owner: ownerOf },
+      timers: { due: (ctx) => withEffects(ctx, () => fireDueTimers(ctx), null) },
+    },
   )
 }
 
@@ -234,9 +239,10 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
     start(ctx, given: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
-      const { fairnessKey = '', priority } = schedulingOf(scheduling)
+      const { fairnessKey = '', priority, owner } = schedulingOf(scheduling)
+      expectSameOwner(ctx, owner)
       const { input, built } = largeStarts.resolve(ctx, given, 'root')
-      start(ctx, input, fairnessKey, () => ({ ...(built ?? buildRoot(input, graph)), priority }))
+      start(ctx, input, fairnessKey, () => ({ ...(built ?? buildRoot(input, graph)), priority, owner }))
     },
     startChild(ctx, given: unknown, key: string, depth: number, tag: unknown, options: ChildOptions = {}) {
       const { pins = {}, ...inherited } = options
@@ -278,10 +284,14 @@ function chosenLimits(choose: (input: unknown) => unknown, input: unknown): read
   throw invalid('the limit function returned a promise; it must choose the limits from the input alone')
 }
 
-/** Interprets the second argument of `start`, which is a plain fairness key unless the run has a priority. */
+/** Interprets the second argument of `start`, which is a plain fairness key unless there are other options. */
 export function schedulingOf(argument: string | SchedulingOptions | undefined): SchedulingOptions {
   if (typeof argument !== 'object') return { fairnessKey: argument }
-  expectOptions(argument, { fairnessKey: 'a string or undefined', priority: 'a number or undefined' })
+  expectOptions(argument, {
+    fairnessKey: 'a string or undefined',
+    priority: 'a number or undefined',
+    owner: 'a string or null or undefined',
+  })
   return argument
 }
 

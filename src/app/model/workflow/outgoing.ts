@@ -175,10 +175,14 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, index
   return true
 }
 
-function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'ancestorLimits'> {
-  const { priority } = run
+function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'owner' | 'ancestorLimits'> {
+  const { priority, owner } = run
   const ancestorLimits = heldLimitsOf(run)
-  return { ...(priority && { priority }), ...(ancestorLimits.length > 0 && { ancestorLimits }) }
+  return {
+    ...(priority && { priority }),
+    ...(owner && { owner }),
+    ...(ancestorLimits.length > 0 && { ancestorLimits }),
+  }
 }
 
 function pinsOf(run: RunState, { spec, children }: NodeState): VersionPins {

@@ -81,7 +81,7 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 interface StartEvent
   extends SizedValue,
     Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
-    Pick<RunState, 'priority' | 'ancestorLimits' | 'parentScope'> {
+    Pick<RunState, 'priority' | 'owner' | 'ancestorLimits' | 'parentScope'> {
   readonly at: number
   readonly graph: Graph
 }
@@ -112,6 +112,7 @@ export const reducers = {
       ...(e.parentScope && { parentScope: e.parentScope }),
       ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
       ...(e.priority && { priority: e.priority }),
+      ...(e.owner && { owner: e.owner }),
       ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
       ...(graph.limits && { limits: graph.limits, isWaiting: true }),
       ...(e.parent && { parent: e.parent }),

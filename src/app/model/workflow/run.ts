@@ -270,6 +270,8 @@ export interface RunState {
   readonly parentScope?: ValueKey
   stop?: Stop
   readonly priority?: Priority
+  /** See `SchedulingOptions.owner`. */
+  readonly owner?: string
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */
   readonly limits?: readonly LimitSpec[]
   isWaiting?: true

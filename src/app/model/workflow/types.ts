@@ -76,6 +76,13 @@ export interface SchedulingOptions {
    * @defaultValue 3
    */
   readonly priority?: Priority | undefined
+  /**
+   * The caller to whom the run and its children belong. By default, no other client of HTTP or a socket may use them. If
+   * the run exists with another owner, the start is rejected with `ALREADY_STARTED`. Null stands for no owner.
+   *
+   * @defaultValue a new run has no owner, and an existing one may have any
+   */
+  readonly owner?: string | null | undefined
 }
 
 /** The messages that entities and consumers can `send` to a run. */

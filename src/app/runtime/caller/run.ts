@@ -51,8 +51,9 @@ export async function startRun(
     id: 'a string or undefined',
     fairnessKey: 'a string or undefined',
     priority: 'a number or undefined',
+    owner: 'a string or null or undefined',
   })
-  const { id = context.newCallId(), fairnessKey = '', priority } = options
+  const { id = context.newCallId(), fairnessKey = '', priority, owner } = options
   expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
@@ -60,7 +61,7 @@ export async function startRun(
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
-  const scheduling = priority === undefined ? fairnessKey : { fairnessKey, priority }
+  const scheduling = priority === undefined && owner === undefined ? fairnessKey : { fairnessKey, priority, owner }
   const args = encodeChecked('the graph and input', [sentInput, scheduling, graph], context.limits)
   await callBuiltIn(
     context,
