@@ -47,7 +47,10 @@ const OWNERLESS_OPERATIONS = ['command', 'view', 'input', 'list']
 /** Whose run a request concerns, from the caller's point of view. */
 type Ownership = 'own' | 'foreign' | 'none' | 'missing'
 
-export type Action = Omit<HttpAccess, 'caller' | 'address' | 'isOwner'>
+export interface Action extends Omit<HttpAccess, 'caller' | 'address' | 'isOwner'> {
+  /** The action reads a view that is computed for each caller. */
+  readonly isPerCaller?: boolean
+}
 
 /**
  * Admits one request, whichever transport it has come by. It applies the cluster's permissions, the caller's limits and
@@ -186,10 +189,11 @@ export class Access {
     return guard?.audited(this.#principal!, { type, id: action.id, name, permission }, call) ?? call()
   }
 
-  #feedOf({ id, name }: Action): Feed | null {
+  #feedOf({ id, name, isPerCaller }: Action): Feed | null {
     const { viewArguments } = this.#exchange
-    if (viewArguments === '' || viewArguments === '[]') return null
-    const view = createHash('sha256').update(`${name} ${viewArguments}`).digest('base64')
+    if (!isPerCaller && ['', '[]'].includes(viewArguments)) return null
+    const key = JSON.stringify([name, isPerCaller ? this.caller : null, viewArguments])
+    const view = createHash('sha256').update(key).digest('base64')
     return { entity: `${this.#policy.type}/${id}`, view, bytes: FEED_BYTES_PER_CHARACTER * viewArguments.length }
   }
 
@@ -206,7 +210,7 @@ export class Access {
     return owner === this.caller ? 'own' : 'foreign'
   }
 
-  async #isAuthorized(action: Action, ownership: Ownership): Promise<boolean> {
+  async #isAuthorized({ isPerCaller: _internal, ...action }: Action, ownership: Ownership): Promise<boolean> {
     const { authorize } = this.#policy
     const isOwner = ownership === 'own'
     const isForeign = ownership === 'foreign'

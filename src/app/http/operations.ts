@@ -40,11 +40,11 @@ export async function prepareCommand(
 /** Validates the arguments of a durable or live view, and returns what to authorize. A view without schemas takes none. */
 export async function prepareView(
   { access }: OperationContext,
-  { name, schemas = [] }: ViewDefinition,
+  { name, schemas = [], isPerCaller }: ViewDefinition,
   { id, args }: { id: string; args: unknown[] },
 ): Promise<Action> {
   const input = await validateCopy(access.shared, args, (copy) => validateArguments(name, schemas, copy))
-  return { operation: 'view', id, name, input }
+  return { operation: 'view', id, name, input, isPerCaller }
 }
 
 /** Returns a handle that acts in the name of the request's caller. */

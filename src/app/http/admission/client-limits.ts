@@ -13,7 +13,7 @@ export interface ClientQuota {
    */
   readonly watches?: number | undefined
   /**
-   * The different arguments with which the views of one entity are watched. The entity computes each after every change.
+   * The different arguments with which the views of one entity are watched. A view per caller counts for each caller.
    * @defaultValue 300 per caller, and 600 per address
    */
   readonly feedsPerEntity?: number | undefined
