@@ -1,9 +1,8 @@
 import { expectCaller } from '../entity/definition.js'
 import { type RunContext, rejection } from './commands.js'
-import type { RunEntityState } from './run.js'
 
 /** The view that HTTP services read before they authorize a client. It is undefined if the run does not exist. */
-export function ownerOf({ run }: RunEntityState): string | null | undefined {
+export function ownerOf({ run }: RunContext['state']): string | null | undefined {
   return run === undefined ? undefined : (run.owner ?? null)
 }
 
