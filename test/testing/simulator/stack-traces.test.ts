@@ -1,6 +1,6 @@
 import { runInThisContext } from 'node:vm'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { task, workflow } from '../../../src/app/index.js'
+import { graph, task } from '../../../src/app/index.js'
 import { simulate } from '../../../src/testing/index.js'
 
 afterEach(() => void vi.restoreAllMocks())
@@ -10,7 +10,7 @@ async function failIn(directory: string, file: string): Promise<{ hash: string; 
   vi.spyOn(process, 'cwd').mockReturnValue(directory)
   const fail: () => never = runInThisContext('() => { throw new Error("on purpose") }', { filename: file })
   const charge = task('charge', { maxAttempts: 1 }, () => fail())
-  const payment = workflow('payment', { shards: 1, onFailure: 'fail' }, (w) => w.run(charge))
+  const payment = graph('payment', { shards: 1, onFailure: 'fail' }, (w) => w.run(charge))
   const cluster = simulate({ seed: 1, nodes: 1 })
   const stack = await cluster.run(async () => {
     const host = await cluster.host({ name: 'shop', workflows: [payment], tasks: [charge] })
