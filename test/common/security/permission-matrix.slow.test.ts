@@ -177,7 +177,7 @@ function hostRows(): Row[] {
     events: [['watch events', 'inspect', { after: 0, isFirst: true }]],
     leases: [['make callers present', 'call', { server: 'a', sequence: 1, renewed: [], lapsed: [], released: [] }]],
     state: [['the state', 'inspect', { revision: null }]],
-    result: [['the result of a run', 'view', { type: 'waiting' }]],
+    result: [['the result of a run', 'view', { type: 'waiting', offset: 0 }]],
     output: [['the output of a run', 'view', { type: 'waiting', startedAt: null, after: [0, 0], isFirst: true }]],
     resume: [['resume', 'repair', {}]],
     delete: [['delete an entity', 'repair', { revision: 0 }]],

@@ -257,7 +257,6 @@ export interface HostRow {
   readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]
-  readonly hashesKeys?: true
   /** For a host that a runner has started, its id in the plan and its generation. */
   readonly planned?: { readonly id: number; readonly generation: number }
   /** How long the host may be silent before its tasks are restarted elsewhere. 0 without tasks or consumers. */

@@ -421,7 +421,6 @@ class AppImpl implements App {
         protocols: [HOST_PROTOCOL_VERSION],
         entityTypes,
         taskIds,
-        hashesKeys: true,
         livenessTimeoutMs,
         silentSinceMs: null,
         ...(assignment && { planned: { id: assignment.id, generation } }),

@@ -57,10 +57,9 @@ export class Dispatcher {
    */
   findWorkers(): WorkerLink[] {
     for (const [name, { isDisconnected }] of this.#workers) if (isDisconnected()) this.#workers.delete(name)
-    for (const [name, { taskIds, hashesKeys }] of this.#router.directory.workers) {
+    for (const [name, { taskIds }] of this.#router.directory.workers) {
       const link = this.#workers.has(name) ? null : this.#router.responsiveLink(name)
-      // A worker that is too old gets no new jobs, but the jobs that it has are still followed.
-      if (link !== null) this.#add(name, link, new Set(hashesKeys ? taskIds : []))
+      if (link !== null) this.#add(name, link, new Set(taskIds))
     }
     return [...this.#workers.values()]
   }
