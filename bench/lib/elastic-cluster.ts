@@ -5,7 +5,7 @@ import { NodeProcess, type ProcessCluster } from '../../jepsen-like-tests/cluste
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
-import { NodeMetrics, type SnapshotCounters } from './node-metrics.js'
+import { NodeMetrics } from './node-metrics.js'
 
 type Placement = Awaited<ReturnType<Holdfast['cluster']['placement']>>
 
@@ -50,24 +50,18 @@ export class ElasticCluster {
     scope.defer(`node ${id}`, () => node.close())
     node.start()
     this.#receivedBytes.set(node, 0)
-    await this.waitUntilLive(id)
+    await this.#waitUntilLive(id)
     return id
   }
 
-  waitUntilLive(id: number): Promise<void> {
+  #waitUntilLive(id: number): Promise<void> {
     return this.#waitUntil(`node ${id} joins`, ({ nodes }) => nodes.some((each) => each.id === id && isLive(each)))
   }
 
-  waitUntilDecommissioned(id: number): Promise<void> {
+  #waitUntilDecommissioned(id: number): Promise<void> {
     return this.#waitUntil(`node ${id} leaves`, ({ nodes }) =>
       nodes.some((each) => each.id === id && each.membership === 'decommissioned'),
     )
-  }
-
-  /** Returns a function that fetches the node's counters of received snapshots. */
-  async snapshotCountersOf(id: number): Promise<() => Promise<SnapshotCounters>> {
-    const { httpAddress } = await this.#processOf(id)
-    return async () => (await NodeMetrics.scrape(httpAddress)).snapshotsReceived
   }
 
   /** Decommissions and stops a node. Resolves to the bytes that it stored before. */
@@ -75,7 +69,7 @@ export class ElasticCluster {
     const node = await this.#processOf(id)
     const bytes = await this.bytesOn([id])
     await this.#deps.db.cluster.decommission(id)
-    await this.waitUntilDecommissioned(id)
+    await this.#waitUntilDecommissioned(id)
     await this.#refreshCounters()
     await node.kill('SIGTERM')
     await this.waitUntilBalanced()
@@ -109,7 +103,7 @@ export class ElasticCluster {
   /** Must also run before a node stops, because its counters are lost with the process. */
   async #refreshCounters(): Promise<void> {
     for (const node of this.#running)
-      this.#receivedBytes.set(node, (await NodeMetrics.scrape(node.httpAddress)).snapshotsReceived.bytes)
+      this.#receivedBytes.set(node, (await NodeMetrics.scrape(node.httpAddress)).snapshotBytesReceived)
   }
 
   async #processOf(id: number): Promise<NodeProcess> {

@@ -2,7 +2,7 @@ import { type NodeProcess, type ProcessCluster, waitUntil } from '../../jepsen-l
 import type { Holdfast } from '../../src/client/index.js'
 
 /** Range 1 is the meta range. Until the first split, range 2 holds all data. */
-export const FIRST_DATA_RANGE = 2
+const FIRST_DATA_RANGE = 2
 
 /** Waits until a running node leads the first data range, and returns its process. */
 export function findDataLeader(cluster: ProcessCluster, db: Holdfast): Promise<NodeProcess> {

@@ -1,9 +1,3 @@
-/** The snapshots that a node has received since it started. */
-export interface SnapshotCounters {
-  readonly done: number
-  readonly bytes: number
-}
-
 /** One scrape of a node's Prometheus metrics. */
 export class NodeMetrics {
   readonly #values = new Map<string, number>()
@@ -36,10 +30,7 @@ export class NodeMetrics {
     return sum
   }
 
-  get snapshotsReceived(): SnapshotCounters {
-    return {
-      done: this.#values.get('holdfast_snapshots_total{direction="in",outcome="done"}') ?? 0,
-      bytes: this.#values.get('holdfast_snapshot_bytes_total{direction="in"}') ?? 0,
-    }
+  get snapshotBytesReceived(): number {
+    return this.#values.get('holdfast_snapshot_bytes_total{direction="in"}') ?? 0
   }
 }
