@@ -10,6 +10,8 @@ COPY assets assets
 COPY proto proto
 COPY src src
 COPY cli cli
+# The templates of `holdfast new`.
+COPY examples examples
 RUN npm run package
 # Keep only the dependencies of the two packages, and add the AWS SDK for backups to S3. All versions come from the lock file.
 RUN npm pkg delete devDependencies peerDependencies peerDependenciesMeta \

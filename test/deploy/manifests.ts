@@ -22,7 +22,13 @@ interface Spec {
   readonly template: { spec: { terminationGracePeriodSeconds: number; containers: Container[] } }
 }
 
-interface Service {
+export interface Service {
+  readonly entrypoint?: readonly string[]
+  readonly command?: readonly string[]
+  readonly healthcheck?: { readonly test: readonly string[] }
+  readonly volumes: readonly string[]
+  readonly read_only: boolean
+  readonly cap_drop: readonly string[]
   readonly environment: Environment
   readonly stop_grace_period: string
 }

@@ -1,0 +1,66 @@
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { root } from '../../conventions/project.js'
+import { canUsePidNamespace } from '../../support/pid-namespace.js'
+import { installBase, outputOf } from './base.js'
+
+const SYSTEM_CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt'
+
+/** Building and running the image needs root and these programs, but no container engine. */
+export const canBuildImage = canUsePidNamespace && spawnSync('which', ['buildah', 'debootstrap', 'ip']).status === 0
+
+export interface Image {
+  readonly rootfs: string
+  readonly entrypoint: readonly string[]
+  readonly command: readonly string[]
+  /** The options of `buildah run` with which npm reaches this machine's registry. */
+  readonly npmOptions: readonly string[]
+  /** Returns the arguments with which `buildah` runs a program with the image's user, environment and directory. */
+  runArguments(options: readonly string[], program: readonly string[]): string[]
+}
+
+/** Builds deploy/Dockerfile, and keeps all images and containers in `folder`. */
+export async function buildImage(folder: string): Promise<Image> {
+  // The vfs driver and chroot isolation also work where the tests themselves run in a container.
+  const storage = ['--storage-driver=vfs', `--root=${folder}/storage`, `--runroot=${folder}/run`]
+  const buildah = (...args: string[]) => outputOf('buildah', ...storage, ...args)
+
+  const base = await buildah('from', 'scratch')
+  await installBase(await buildah('mount', base))
+  await buildah('config', '--env=PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin', base)
+  await buildah('commit', '--rm', base, 'base')
+
+  const npmOptions = await mountNpmSettings(folder)
+  const buildOptions = ['--isolation=chroot', '--pull-never', '--build-arg=BASE=localhost/base', '--tag=holdfast']
+  await buildah('bud', ...buildOptions, ...npmOptions, `--file=${root}/deploy/Dockerfile`, root)
+
+  // All programs share one container, because vfs copies the whole image for each.
+  const container = await buildah('from', '--pull-never', 'localhost/holdfast')
+  const { config } = JSON.parse(await buildah('inspect', container)).OCIv1
+  return {
+    rootfs: await buildah('mount', container),
+    entrypoint: config.Entrypoint,
+    command: config.Cmd,
+    npmOptions,
+    runArguments: (options, program) => [
+      ...storage,
+      'run',
+      '--isolation=chroot',
+      ...options,
+      container,
+      '--',
+      ...program,
+    ],
+  }
+}
+
+async function mountNpmSettings(folder: string): Promise<string[]> {
+  const { registry, cafile } = JSON.parse(await outputOf('npm', 'config', 'list', '--json'))
+  const npmrc = join(folder, 'npmrc')
+  writeFileSync(npmrc, `registry=${registry}\ncafile=${SYSTEM_CERTIFICATES}\n`)
+  return [
+    `--volume=${npmrc}:/usr/local/etc/npmrc:ro`,
+    `--volume=${cafile ?? SYSTEM_CERTIFICATES}:${SYSTEM_CERTIFICATES}:ro`,
+  ]
+}
