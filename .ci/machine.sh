@@ -30,6 +30,12 @@ prepare_machine() {
   command -v nft >/dev/null || missing+=(nftables)
   command -v promtool >/dev/null || missing+=(prometheus)
   compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1' >/dev/null || missing+=(libfaketime)
+  # Only the full tier builds the container image.
+  if [ "${0##*/}" = full ]; then
+    command -v buildah >/dev/null || missing+=(buildah)
+    command -v debootstrap >/dev/null || missing+=(debootstrap)
+    [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || missing+=(debian-archive-keyring)
+  fi
   if [ "${#missing[@]}" -gt 0 ]; then
     echo "installing ${missing[*]}" >&2
     as_root apt-get update -qq && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
