@@ -92,6 +92,7 @@ export type {
 export { graph } from './model/workflow/definition.js'
 export { toMermaid } from './model/workflow/diagram.js'
 export { type Fn, type FnOptions, fn } from './model/workflow/fn.js'
+export { CancelledError } from './model/workflow/functions/cancelled-error.js'
 export { StepFailedError } from './model/workflow/functions/step-failed-error.js'
 export type {
   Step,
@@ -110,12 +111,16 @@ export type {
   RunFilter,
   RunList,
   RunSummary,
+  SignalOptions,
   StartOptions,
+  UpdateOptions,
   WorkflowClient,
 } from './model/workflow/run-types.js'
 export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflow/task.js'
 export type { Task, TaskContext, TaskOptions } from './model/workflow/task-types.js'
 export type {
+  AnyPublished,
+  AnyUpdates,
   ChildRuns,
   GraphNode,
   GraphOptions,
@@ -130,6 +135,7 @@ export type {
   StuckCause,
   TaskFailure,
   TaskStatus,
+  UpdateSchemas,
   Workflow,
 } from './model/workflow/types.js'
 export { type CreateAppOptions, createApp, type RunningApp } from './process/create-app.js'

@@ -22,6 +22,7 @@ const STATE_PER_COPY = {
   ],
   "only the host's copy runs reducers": ['UNCHANGED'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
+  "only the host's copy makes a workflow's ctx": ['scopeStorage'],
   "only the host's copy trims output": ['lastTrims'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': [

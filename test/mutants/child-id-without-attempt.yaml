@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/step-keys
   title: is the same when a retry repeats a child whose effect is unknown
 edits:
-  - file: src/app/model/workflow/children.ts
+  - file: src/app/model/workflow/steps/children.ts
     text: |-
       return `${childIdFrom(`${startedAt}.${node}.${attempt}.${parent}`)}.${item}`
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/failures
   title: wait for an inline step that is running, after which no further step starts
 edits:
-  - file: src/app/model/workflow/advance.ts
+  - file: src/app/model/workflow/stop.ts
     text: |-
       const awaitsTasks = run.parent !== undefined || compensationsOf(run).length > 0
     replacement: |-

@@ -6,11 +6,11 @@ killedBy:
 edits:
   - file: src/app/model/workflow/functions/reports.ts
     text: |-
-      report.sequence > job.sequence ? 'new' : 'repeated'
+      report.sequence > job.sequence
     replacement: |-
-      report.sequence >= job.sequence ? 'new' : 'repeated'
-  - file: src/app/model/workflow/functions/reports.ts
+      report.sequence >= job.sequence
+  - file: src/app/model/workflow/functions/turns.ts
     text: |-
-      turn.node === undefined ? needsFirstTurn(state) : delivered?.delivery === 'ready'
+      return needsFirstTurn(run.function)
     replacement: |-
-      turn.node === undefined ? needsFirstTurn(state) || report.sequence === 1 : delivered?.delivery === 'ready'
+      return needsFirstTurn(run.function) || run.function.job?.sequence === 1

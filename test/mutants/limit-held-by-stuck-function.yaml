@@ -4,8 +4,8 @@ killedBy:
   test: test/app/runtime/limits/functions
   title: is not held by a function that is stuck, and is acquired again after the repair
 edits:
-  - file: src/app/model/workflow/functions/state.ts
+  - file: src/app/model/workflow/functions/advance.ts
     text: |-
-      !(hasFailed(own) || own.hasNoWorker)
+      if (isBroken(run)) holdBack
     replacement: |-
-      !(hasFailed(own) && own.hasNoWorker)
+      if (isBroken(run) && at < 0) holdBack

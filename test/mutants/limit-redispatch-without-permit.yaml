@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/tasks
   title: counts an attempt that is restarted after a crash toward the rate
 edits:
-  - file: src/app/model/workflow/reducers.ts
+  - file: src/app/model/workflow/steps/job.ts
     text: |-
       if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
     replacement: |-

@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/limits/functions
   title: is held by a cancelled run until its body has ended
 edits:
-  - file: src/app/model/workflow/advance.ts
+  - file: src/app/model/workflow/stop.ts
     text: |-
       Boolean(run.permits?.length)
     replacement: |-

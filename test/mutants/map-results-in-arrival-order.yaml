@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/graphs/large-values
   title: can be the list of a map
 edits:
-  - file: src/app/model/workflow/children.ts
+  - file: src/app/model/workflow/steps/children.ts
     text: |-
       children.results[item] = result.value
     replacement: |-

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/execution.ts
     text: |-
-      open?.promise.settle('fulfilled', cloneRunValue(value))
+      cloneRunValue(outcome.value)
     replacement: |-
-      open?.promise.settle('fulfilled', value)
+      outcome.value

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/divergence.ts
     text: |-
-      if (missing.length + added.length === 0 && recorded.ending === replayed.ending) return null
+      missing.length + added.length === 0 && recorded
     replacement: |-
-      if (recorded.ending === replayed.ending) return null
+      recorded

@@ -4,10 +4,9 @@ killedBy:
   test: test/app/runtime/workflows/signals
   title: stay unread if their wait has ended, but the function returns before it receives them
 edits:
-  - file: src/app/model/workflow/functions/state.ts
+  - file: src/app/model/workflow/functions/advance.ts
     text: |-
-      if (node.delivery === 'ready') abandon(run, node)
+      if (node.status === 'pending' || takesSignals(node))
     replacement: |-
-      const matched = state.signals.findIndex(({ name }) => name === node.spec.target)
-      if (node.delivery === 'ready' && matched >= 0) state.signals.splice(matched, 1)
-      if (node.delivery === 'ready') abandon(run, node)
+      if (node.status === 'triggered' && takesSignals(node)) run.function.signals.shift()
+      if (node.status === 'pending' || takesSignals(node))

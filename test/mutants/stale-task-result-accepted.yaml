@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/jobs.ts
     text: |-
-      run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
+      'running' && node.jobNumber === jobId
     replacement: |-
-      run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber >= jobNumber
+      'running' && node.jobNumber >= jobId

@@ -6,12 +6,12 @@ killedBy:
 edits:
   - file: src/app/model/workflow/functions/reports.ts
     text: |-
-      if (report.state === 'idle' && hasMoreWork) return refusal
+      !hasWork(run)
     replacement: |-
-      if (report.state === 'idle' && hasMoreWork && run.function!.ready.length === 0) return refusal
+      !hasWork(run) || run.function.ready.length > 0
   - file: src/app/model/workflow/functions/reducers.ts
     text: |-
-      setStatus(run.nodes[FUNCTION_NODE]!, 'pending', at)
+      setStatus(functionNodeOf(run), 'pending', at)
           advance(run, at)
     replacement: |-
-      setStatus(run.nodes[FUNCTION_NODE]!, 'pending', at)
+      setStatus(functionNodeOf(run), 'pending', at)

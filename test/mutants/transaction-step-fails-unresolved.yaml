@@ -4,6 +4,6 @@ killedBy:
   test: test/app/runtime/workflows/transactions
   title: writes the rows and indexes of a table, or none if a unique index refuses
 edits:
-  - file: src/app/model/workflow/reducers.ts
+  - file: src/app/model/workflow/steps/action.ts
     text: if (e.isDeferral)
-    replacement: delete node.isInDoubt; if (e.isDeferral)
+    replacement: if (node.kind === 'transaction') node.isInDoubt = false; if (e.isDeferral)

@@ -6,11 +6,11 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/replay.ts
     text: |-
-      if (delivery!.steps.length > 0) return null
+      delivery.steps.length > 0 || delivery
     replacement: |-
-      if (delivery === undefined) return null
-  - file: src/app/model/workflow/functions/reducers.ts
+      delivery
+  - file: src/app/model/workflow/functions/turn-reducer.ts
     text: |-
-      node.status !== 'completed' && askedForNothing &&
+      && askedForNothing &&
     replacement: |-
-      node.status !== 'completed' && (askedForNothing || node.count > 0) &&
+      && (askedForNothing || isActionNode(node)) &&

@@ -6,8 +6,10 @@
 import { RejectedError } from '../../app/model/entity/outcome.js'
 import { shardNumber } from '../../app/model/entity/rows.js'
 import { RunFormatError } from '../../app/model/entity/run-format.js'
-import { hasChildren, type NodeSpec } from '../../app/model/workflow/graph.js'
-import { isSettled, type NodeState, nodesOf, type RunState } from '../../app/model/workflow/run.js'
+import type { NodeSpec } from '../../app/model/workflow/graph.js'
+import { nodesOf, type RunState } from '../../app/model/workflow/run.js'
+import type { NodeState } from '../../app/model/workflow/steps/node.js'
+import { isSettled } from '../../app/model/workflow/steps/status.js'
 import { workflowKey } from '../../app/model/workflow/versions.js'
 import { readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { readRun, searchRuns } from '../../app/runtime/storage/inspect/runs.js'
@@ -66,9 +68,7 @@ function mayStart(run: RunState, childId: string, { workflow, next }: { workflow
 }
 
 function mayStartChildren(node: NodeState): boolean {
-  const { spec, children } = node
-  const hasStartedAll = children !== undefined && children.next >= children.total
-  return hasChildren(spec) && !isSettled(node) && !hasStartedAll
+  return node.kind === 'children' && !isSettled(node) && node.children.next < node.children.total
 }
 
 /** Stops as soon as it has found more runs than are checked. */

@@ -7,7 +7,7 @@ import { maskSecrets } from '../../app/model/entity/masking.js'
 import { RejectedError } from '../../app/model/entity/outcome.js'
 import { shardNumber } from '../../app/model/entity/rows.js'
 import { skipOtherFormat } from '../../app/model/entity/run-format.js'
-import { FUNCTION_NODE, isFinished } from '../../app/model/workflow/run.js'
+import { functionNodeOf, isFinished } from '../../app/model/workflow/run.js'
 import { type TaskDefinition, tasksIn } from '../../app/model/workflow/task.js'
 import type { JournalOutcome } from '../../app/model/workflow/types.js'
 import { sampleOpenRuns } from '../../app/runtime/diagnostics/run-sample.js'
@@ -112,7 +112,7 @@ class ReplayCheck {
     const key = { shard: [app, type, shardNumber(id, shards)] as const, id }
     const run = await readRun(db, key).catch(skipOtherFormat)
     if (run === undefined) return false
-    const own = run.function && run.nodes[FUNCTION_NODE]!
+    const own = run.function && functionNodeOf(run)
     const task = own && this.#tasks.get(own.spec.target)
     // The function of a stopping run takes no further turn.
     if (task === undefined || run.stop !== undefined || isFinished(run.status)) return false

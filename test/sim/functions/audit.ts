@@ -58,7 +58,7 @@ export class Audit {
       ...rounds.flatMap((round, at) => [...this.#balanceProblems(graph, at, round)]),
       ...endingProblems(graph, rounds.at(-1)!, requested),
       ...signalProblems(graph, rounds, requested),
-      ...historyProblems(history),
+      ...historyProblems(graph, history),
       ...(await outputProblems(run, rounds)),
     ]
     world.report(problems.map((problem) => `in the ${graph.status} run ${run.workflow}/${run.id}, ${problem}`))
@@ -117,7 +117,7 @@ export class Audit {
     for (const { request, outcome } of work) {
       const receipt = outcome?.value as Receipt | undefined
       const isSource = (attempt: Attempt) => attempt.request.site === request.site && attempt.number === receipt?.number
-      if (outcome !== undefined && outcome.error === undefined && !attempts.some(isSource))
+      if (outcome !== undefined && (outcome.error ?? outcome.cancelled) === undefined && !attempts.some(isSource))
         yield `no attempt of ${request.site} has returned ${receipt?.number}`
     }
   }
@@ -174,10 +174,13 @@ function* signalProblems(graph: RunGraph, rounds: readonly Round[], requested?: 
   }
 }
 
-function* historyProblems(history: readonly HistoryEvent[]): Generator<string> {
-  const types = history.map(({ type }) => type)
-  const stop = types.indexOf('cancelRequested')
-  if (stop >= 0 && types.includes('resumed', stop)) yield 'the function took a turn after the cancellation'
+function* historyProblems({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
+  const stop = history.findIndex(({ type }) => type === 'cancelRequested')
+  const turns = stop < 0 ? [] : history.slice(stop).filter(({ type }) => type === 'resumed')
+  const started = turns.flatMap(({ changes }) => Object.keys(changes).filter((step) => changes[step] === 'running'))
+  const compensations = new Set(nodes.filter(({ compensates }) => compensates).map(({ name }) => name))
+  // The last turn may start a compensation.
+  for (const step of started.filter((name) => !compensations.has(name))) yield `${step} started after the cancellation`
 }
 
 /** After its last reset, the output of a step must be that of the attempt whose result the function has received. */

@@ -1,5 +1,5 @@
 /** Executes a random program as ordinary async code. Both the workflow function and its oracle call it. */
-import { StepFailedError } from '../../../src/app/index.js'
+import { CancelledError, StepFailedError } from '../../../src/app/index.js'
 import { type Compound, type Program, SIGNALS, type Statement, type Wait, type Work } from './programs.js'
 
 /** The input of a round. */
@@ -160,7 +160,8 @@ export class Interpreter {
 
   #watched<T>(step: Promise<T>): Promise<T> {
     return step.catch((error) => {
-      if (!(error instanceof StepFailedError)) this.#steps.report(`a step was rejected with ${error}`)
+      if (!(error instanceof StepFailedError || error instanceof CancelledError))
+        this.#steps.report(`a step was rejected with ${error}`)
       throw error
     })
   }

@@ -2,7 +2,9 @@
  * The oracle calls a program once, on plain promises, and settles them in the order of the journal. It has no crashes,
  * no replay and no cache, and shares no code with the host's `Execution`.
  */
+
 import { isDeepStrictEqual } from 'node:util'
+import { CancelledError } from '../../../src/app/index.js'
 import type { StoredOutcome } from '../../../src/app/model/workflow/functions/journal.js'
 import { rejectionOf } from '../../../src/app/model/workflow/functions/step-failed-error.js'
 import { isLargeValue } from '../../../src/app/model/workflow/large-values.js'
@@ -64,7 +66,8 @@ class PlainSteps implements Steps {
 
   async takeTurn(turn: IndexedTurn, program: (steps: Steps) => Promise<Receipt>): Promise<void> {
     const { expected } = this
-    if (expected.ending !== undefined) this.report('the function has a turn after its end')
+    // A function that has ended still receives the outcomes of its other branches while its run stops.
+    const hadEnded = expected.ending !== undefined
     this.#turn = turn
     this.#asked = []
     if (turn.outcome !== undefined) this.#deliver(turn.outcome)
@@ -77,7 +80,7 @@ class PlainSteps implements Steps {
     const recorded = turn.steps.filter(({ compensates }) => compensates === undefined).map(({ name }) => name)
     if (!isDeepStrictEqual(recorded.sort(), this.#asked.sort()))
       this.report(`the journal has the steps [${recorded}], but a plain call asks for [${this.#asked}]`)
-    const { ending } = expected
+    const ending = hadEnded ? undefined : expected.ending
     const type = ending && ('result' in ending ? 'returned' : 'next' in ending ? 'continued' : 'failed')
     if (type !== turn.ending) this.report(`the journal has the ending ${turn.ending}, but a plain call has ${type}`)
   }
@@ -135,7 +138,8 @@ class PlainSteps implements Steps {
     if (work !== undefined) work.outcome = { ...outcome, value }
     if (signal !== undefined && value !== undefined)
       this.expected.signals.push({ name: signal, value: Number(value), node: outcome.node })
-    if (outcome.error === undefined) open.resolve(structuredClone(value))
+    if (outcome.cancelled !== undefined) open.reject(new CancelledError(outcome.step, outcome.cancelled))
+    else if (outcome.error === undefined) open.resolve(structuredClone(value))
     else open.reject(rejectionOf(outcome.error))
   }
 }

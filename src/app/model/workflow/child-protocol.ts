@@ -69,7 +69,7 @@ export interface StuckReport {
 export interface LateResultNotice {
   /** The run that has the task, as `workflow/id`. */
   readonly run: string
-  /** See `NodeState.resultIds`. */
+  /** See `ActionNode.resultIds`. */
   readonly resultId: string
   /** A compensation below the parent is responsible for the effect, so the parent must not undo it too. */
   readonly isHandled: boolean

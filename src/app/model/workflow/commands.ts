@@ -6,14 +6,11 @@
  */
 
 import { expectArgument, formatArgument } from '../../../common/base/arguments.js'
-import { HoldfastError } from '../../../common/base/errors.js'
 import { HandlerContext } from '../entity/context.js'
 import { expectId, INTERNAL_CALLER } from '../entity/definition.js'
 import { isEqualValue } from '../entity/equality.js'
-import { appLimits } from '../entity/limits.js'
 import { RejectedError } from '../entity/outcome.js'
 import type { Context } from '../entity/types.js'
-import { encode, encodeChecked } from '../entity/values.js'
 import { expectPriority } from '../limit/priority.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
@@ -22,23 +19,33 @@ import { resetOf } from './output-events.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
 import {
+  actionAt,
+  actionsOf,
+  asKind,
   dependentsOf,
   downstreamOf,
-  FUNCTION_NODE,
-  hasCompensation,
-  hasFailed,
+  hasResult,
   isFinished,
-  isRefused,
-  isSafeToRetry,
-  type NodeState,
+  isFunctionNode,
   nodesOf,
-  numberOf,
   type RunEntityState,
   type RunState,
-  retryWarningOf,
-  type SizedValue,
+  stopOf,
   VALUES_BYTES_MAX,
 } from './run.js'
+import { sizeLimitError, sizeOf, tooLarge } from './sizes.js'
+import type { NodeState, SizedValue } from './steps/node.js'
+import {
+  childrenOf,
+  hasCompensation,
+  hasFailed,
+  isInDoubt,
+  isOverdue,
+  isRefused,
+  isSafeToRetry,
+  retryWarningOf,
+  runsOnWorker,
+} from './steps/status.js'
 import { descendantCauseOf, retryableItems, stuckChildren } from './stuck.js'
 
 export type RunContext = Context<RunEntityState, typeof reducers>
@@ -165,11 +172,13 @@ export const commands = {
         `overriding ${name} would have no effect: no pending or failed task depends on it`,
       )
     }
-    const map = nodesOf(run).find(
-      ({ spec, children }) =>
-        spec.type === 'map' && children?.next && (spec.inputs[0] as Edge | undefined)?.node === baseEvent.node,
+    const map = dependents.find(
+      (each) =>
+        each.spec.type === 'map' &&
+        childrenOf(each)?.next &&
+        (each.spec.inputs[0] as Edge | undefined)?.node === node.number,
     )
-    if (map !== undefined && !(Array.isArray(value) && value.length === map.children!.total))
+    if (map !== undefined && !(Array.isArray(value) && value.length === childrenOf(map)?.total))
       throw rejection(
         'INVALID_STATE',
         `${map.name} has started on the items of ${name}; give a list of the same length`,
@@ -194,9 +203,9 @@ export const commands = {
         `${task.name} is ${task.status}; only a completed, retrying or stuck task can be restarted`,
       )
     }
-    if (node.count === RESTARTS_MAX)
+    if (asKind('wait', node).restarts === RESTARTS_MAX)
       throw rejection('TOO_MANY_RESTARTS', `${name} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
-    for (const each of downstreamOf(run, baseEvent.node)) expectRestartable(run, each)
+    for (const each of downstreamOf(run, baseEvent.node)) expectRestartable(each)
     ctx.emit('restartedFromInput', { ...baseEvent, ...checkedValue(run, node, value) })
   },
 
@@ -210,7 +219,7 @@ export const commands = {
       if (count === 0) for (const node of nodesOf(run)) expectNoDecisionBelow(ctx, run, node)
       return count
     }
-    const { node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+    const { node, baseEvent } = findAction(ctx, name)
     if (isRefused(node)) {
       ctx.emit('unpinned', baseEvent)
       return 1
@@ -218,7 +227,7 @@ export const commands = {
     const children = retryStuckChildren(ctx, run, node)
     if (children > 0) return children
     expectNoStuckDescendant(ctx, run, node)
-    if (!hasFailed(node) && node.overdueOn === undefined) {
+    if (!hasFailed(node) && !isOverdue(node)) {
       expectOpen(ctx, run, 'its steps cannot be retried')
       throw rejection('INVALID_STATE', `${name} is ${node.status}; only a retrying or stuck task can be retried`)
     }
@@ -231,24 +240,24 @@ export const commands = {
   },
 
   complete(ctx: RunContext, name: string, value: unknown): void {
-    const { run, node, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+    const { run, node, baseEvent } = findAction(ctx, name)
     expectNoStuckDescendant(ctx, run, node)
-    if (node.number === FUNCTION_NODE)
+    if (isFunctionNode(run, node))
       throw rejection(
         'INVALID_STATE',
         'a function cannot be completed manually; fix its code and retry it, restart it, or cancel it',
       )
-    if (!hasFailed(node) && node.overdueOn === undefined && !(node.hasNoWorker && node.spec.type === 'task')) {
+    if (!hasFailed(node) && !isOverdue(node) && !(node.hasNoWorker && node.spec.type === 'task')) {
       expectOpen(ctx, run, 'its steps cannot be completed')
       throw rejection(
         'INVALID_STATE',
         `${name} is ${node.status}; only a task that has failed or has no worker can be completed manually`,
       )
     }
-    if (node.isInDoubt)
+    if (isInDoubt(node))
       throw rejection('INVALID_STATE', `the run is finding out whether ${name} has committed; try again in a moment`)
     const result = checkedValue(run, node, value)
-    if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
+    if (runsOnWorker(node) && node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
     ctx.emit('completed', { ...baseEvent, ...result })
   },
 
@@ -256,7 +265,9 @@ export const commands = {
     const run = requireRun(ctx)
     if (run.status === 'cancelled') return
     expectOpen(ctx, run, 'it cannot be cancelled')
-    if (run.stop === undefined) ctx.emit('cancelRequested', { at: ctx.nowMs })
+    if (stopOf(run) !== undefined) return
+    expectActive(ctx, run, 'it cannot be cancelled')
+    ctx.emit('cancelRequested', { at: ctx.nowMs })
   },
 
   terminate(ctx: RunContext): void {
@@ -269,8 +280,8 @@ export const commands = {
 
 /** Retries the failed steps and stuck children that need no decision, and returns their number. */
 export function retrySafeSteps(ctx: RunContext, run: RunState): number {
-  const failed = nodesOf(run).filter(isSafeToRetry)
-  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: numberOf(run, node) })
+  const failed = actionsOf(run).filter(isSafeToRetry)
+  for (const node of failed) ctx.emit('retried', { at: ctx.nowMs, node: node.number })
   let count = failed.length
   for (const node of nodesOf(run)) count += retryStuckChildren(ctx, run, node)
   return count
@@ -278,7 +289,7 @@ export function retrySafeSteps(ctx: RunContext, run: RunState): number {
 
 function retryStuckChildren(ctx: RunContext, run: RunState, node: NodeState): number {
   const { length } = retryableItems(run, node)
-  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: numberOf(run, node), inChildren: true })
+  if (length > 0) ctx.emit('retried', { at: ctx.nowMs, node: node.number, inChildren: true })
   return length
 }
 
@@ -312,61 +323,11 @@ function expectNoRepeatedEffect(node: NodeState): void {
 }
 
 /** A restart forgets a step's earlier execution, so the run must have nothing left to await or undo for it. */
-function expectRestartable(run: RunState, node: NodeState): void {
+function expectRestartable(node: NodeState): void {
   if (node.status === 'running' && node.spec.type !== 'task')
     throw rejection('INVALID_STATE', `${node.name} is running; wait until it has ended, or cancel its child runs`)
-  const index = numberOf(run, node)
-  if (node.startedAt !== undefined && nodesOf(run).some(({ spec }) => spec.compensates === index))
+  if (node.startedAt !== undefined && hasCompensation(node))
     throw rejection('INVALID_STATE', `${node.name} would run twice, but be compensated only once; start a new run`)
-}
-
-/**
- * Returns how many bytes a value counts toward the run's size limit. The value must already be known to be storable.
- *
- * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
- */
-export function sizeOf(what: string, value: unknown): number {
-  // Nest the value as deeply as any row will, so that a depth error surfaces here and not when the row is encoded.
-  const { length } = encodeChecked(what, [[[[[[value]]]]]], UNBOUNDED, encode)
-  if (length > VALUES_BYTES_MAX) throw tooLarge(what, length, VALUES_BYTES_MAX)
-  return length
-}
-
-const UNBOUNDED = { ...appLimits, rowBytesMax: Number.POSITIVE_INFINITY }
-
-/**
- * Returns a `TOO_LARGE` error if giving `node` a value of this size would exceed the run's size limit, otherwise null.
- * The value replaces all that the node holds.
- */
-export function sizeLimitError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
-  // A function's run can move a result to a row, unless it is still being collected or a compensation needs it.
-  const canSpill = run.function !== undefined && node.spec.type !== 'map' && !hasCompensation(run, node)
-  return canSpill ? null : roomError(run, node, bytes)
-}
-
-/** Like `sizeLimitError`, for a value that must stay in the run's state. */
-export function roomError(run: RunState, node: NodeState, bytes: number): HoldfastError | null {
-  // The run does not keep the results of compensations, and only one of them has a checkpoint at a time.
-  if (node.spec.compensates !== undefined) return null
-  const availableBytes = availableBytesOf(run) + bytesOf(node)
-  return bytes > availableBytes ? tooLarge(`the value of ${node.name}`, bytes, availableBytes) : null
-}
-
-export function availableBytesOf(run: RunState): number {
-  const fixedBytes = run.bytes + (run.function?.ending?.bytes ?? 0)
-  return nodesOf(run).reduce((sum, node) => sum - bytesOf(node) - (node.specBytes ?? 0), VALUES_BYTES_MAX - fixedBytes)
-}
-
-function bytesOf({ bytes, progress, children }: NodeState): number {
-  return bytes + (progress?.bytes ?? 0) + (children?.bytes ?? 0)
-}
-
-export function tooLarge(what: string, bytes: number, availableBytes: number): HoldfastError {
-  const advice = 'keep large data in the store or elsewhere, and pass its key'
-  return new HoldfastError(
-    'TOO_LARGE',
-    `${what} takes ${bytes} bytes, but only ${availableBytes} are available in this run; ${advice}`,
-  )
 }
 
 function checkedValue(run: RunState, node: NodeState, value: unknown): SizedValue {
@@ -393,7 +354,7 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   const run = requireRun(ctx)
   const candidates = nodesOf(run).filter(({ spec }) => types.includes(spec.type))
   const node = candidates.find((each) => each.name === name)
-  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: numberOf(run, node) } }
+  if (node !== undefined) return { run, node, baseEvent: { at: ctx.nowMs, node: node.number } }
   const names = candidates.slice(0, NAMES_SHOWN).map((each) => each.name)
   const what = types.length > 1 ? 'step' : types[0]!.replace('restartInput', 'restart input')
   throw rejection(
@@ -402,12 +363,19 @@ function findNode(ctx: RunContext, name: string, types: readonly NodeState['spec
   )
 }
 
+function findAction(ctx: RunContext, name: string) {
+  const { run, baseEvent } = findNode(ctx, name, ACTION_TYPES)
+  return { run, node: actionAt(run, baseEvent.node), baseEvent }
+}
+
 function expectOpen(ctx: RunContext, { status }: RunState, consequence: string): void {
   if (isFinished(status)) throw rejection('FINISHED', `${ctx.id} is ${status}, so ${consequence}`)
 }
 
-/** Like `expectOpen`, but also rejects a run that is stopping. */
+/** Like `expectOpen`, but also rejects a run that is stopping, or whose function has returned. */
 export function expectActive(ctx: RunContext, run: RunState, consequence: string): void {
   expectOpen(ctx, run, consequence)
-  if (run.stop !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${run.stop.status}, so ${consequence}`)
+  if (hasResult(run)) throw rejection('FINISHED', `${ctx.id} has returned, so ${consequence}`)
+  const reason = stopOf(run)
+  if (reason !== undefined) throw rejection('FINISHED', `${ctx.id} will end as ${reason.status}, so ${consequence}`)
 }

@@ -1,27 +1,23 @@
 /** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
 import { isEqualValue } from '../entity/equality.js'
-import { completedItems } from './children.js'
-import { isAction, isEdge } from './graph.js'
-import {
-  FUNCTION_NODE,
-  hasFailed,
-  isSettled,
-  type NodeState,
-  nodesOf,
-  numberOf,
-  type RunState,
-  stepErrorOf,
-} from './run.js'
+import { isEdge } from './graph.js'
+import { actionAt, actionsOf, isFunctionNode, nodeAt, type RunState, stopOf, undoneBy } from './run.js'
+import { completedItems } from './steps/children.js'
+import { stepErrorOf } from './steps/errors.js'
+import type { ActionNode } from './steps/node.js'
+import { childrenOf, hasCompensation, hasFailed, isSettled } from './steps/status.js'
 import type { StepOutcome } from './types.js'
 
 /** Describes the effect of a step that has started and ended. */
-export function outcomeOf(node: NodeState): StepOutcome<unknown> {
-  const { status, spec, children, value } = node
+export function outcomeOf(node: ActionNode): StepOutcome<unknown> {
+  const { status, spec, value } = node
+  const children = childrenOf(node)
   // An operator who completes a rejected command or a failed transaction may have applied it by hand, or waived it.
-  if (spec.type === 'command' && status === 'completed' && node.count > 0) return { status: 'unknown' }
+  if (spec.type === 'command' && status === 'completed' && node.failures > 0) return { status: 'unknown' }
   if (spec.isTransaction && status === 'completed' && node.isUncertain) return { status: 'unknown' }
   // The work of a step can succeed without leaving a value in the run.
-  const hasSucceeded = spec.type === 'child' ? children!.completed > 0 : spec.type === 'command' && node.isResultLost
+  const hasSucceeded =
+    spec.type === 'child' ? Boolean(children?.completed) : spec.type === 'command' && node.isResultLost
   if (status === 'completed' || hasSucceeded) return { status: 'completed', value }
   const error = node.error === null ? {} : { error: stepErrorOf(node) }
   if (!node.isUncertain && !children?.completed) return { status: 'failed', ...error }
@@ -29,20 +25,22 @@ export function outcomeOf(node: NodeState): StepOutcome<unknown> {
 }
 
 /** Returns the compensations in the order in which they run: those of the last step first. */
-export function compensationsOf(run: RunState): NodeState[] {
-  const compensations = nodesOf(run).filter(({ spec }) => spec.compensates !== undefined)
+export function compensationsOf(run: RunState): ActionNode[] {
+  const compensations = actionsOf(run).filter(({ spec }) => spec.compensates !== undefined)
   return compensations.reverse().sort((a, b) => b.spec.compensates! - a.spec.compensates!)
 }
 
 /** A task is told the outcome and decides for itself. Other compensations cannot, so the run decides for them. */
-export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }: NodeState): 'run' | 'skip' | 'wait' {
-  const step = nodes[spec.compensates!]!
+export function decide(run: RunState, node: ActionNode): 'run' | 'skip' | 'wait' {
+  const { spec, jobNumber, awaitsDecision } = node
+  const step = undoneBy(run, node)
+  const children = childrenOf(step)
   if (step.startedAt === undefined) return 'skip'
   if (spec.type === 'task') return 'run'
   // An operator has retried the compensation.
   if (awaitsDecision || jobNumber > 0) return 'run'
   // The unfinished children have run their own compensations, so undoing them here would undo them twice.
-  const isUndoneByChildren = step.children?.completed === 0 && !step.children.uncertain?.length
+  const isUndoneByChildren = children?.completed === 0 && !children.uncertain?.length
   if (spec.type === 'map') return isUndoneByChildren ? 'skip' : 'run'
   const { status } = outcomeOf(step)
   if (status === 'completed') return 'run'
@@ -54,38 +52,39 @@ export function decide({ nodes }: RunState, { spec, jobNumber, awaitsDecision }:
  * Returns whether there are any. If the handler ran in a child, `item` is the child's item.
  */
 export function noteLateResult(run: RunState, step: number, item?: number): boolean {
-  run.nodes[step]!.isUncertain = true
+  actionAt(run, step).isUncertain = true
   if (run.status === 'terminated') return false
-  const overtaken = nodesOf(run).filter((node) => node.spec.compensates === step && isDecided(node))
+  const overtaken = actionsOf(run).filter((node) => node.spec.compensates === step && isDecided(node))
   for (const node of overtaken) node.missedLateResult = true
-  for (const node of overtaken.filter(({ spec }) => spec.type === 'map'))
-    node.lateItems = [...new Set(node.lateItems).add(item!)]
+  for (const node of overtaken)
+    if (node.kind === 'children' && node.spec.type === 'map' && item !== undefined)
+      node.lateItems = [...new Set(node.lateItems).add(item)]
   return overtaken.length > 0
 }
 
 /** Whether a run's parent need not undo a late success of this step, because the run does, or the step undoes another. */
 export function handlesLateResult(run: RunState, step: number): boolean {
-  const { stop, status, nodes } = run
-  if (nodes[step]!.spec.compensates !== undefined) return true
-  return stop !== undefined && status !== 'terminated' && nodesOf(run).some(({ spec }) => spec.compensates === step)
+  const node = nodeAt(run, step)
+  if (node.spec.compensates !== undefined) return true
+  return stopOf(run) !== undefined && run.status !== 'terminated' && hasCompensation(node)
 }
 
 /** Whether a compensation has been started or skipped. */
-function isDecided({ status, startedAt }: NodeState): boolean {
+function isDecided({ status, startedAt }: ActionNode): boolean {
   return startedAt !== undefined || status === 'skipped'
 }
 
 /** Returns a compensation that would no longer mirror what its step has done, if node `source` had this value. */
-export function compensationChangedBy(run: RunState, source: number, value: unknown): NodeState | undefined {
-  const before = run.nodes[source]!.value
-  const takesValue = ({ spec }: NodeState) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
+export function compensationChangedBy(run: RunState, source: number, value: unknown): ActionNode | undefined {
+  const before = nodeAt(run, source).value
+  const takesValue = ({ spec }: ActionNode) => spec.inputs.some((it) => isEdge(it) && it.node === source && !it.after)
   const changesItem = (item: number) => !isEqualValue(Object(before)[item], Object(value)[item])
   return compensationsOf(run).find((node) => {
-    const step = run.nodes[node.spec.compensates!]!
+    const step = undoneBy(run, node)
     // Overriding the input of a compensation that has failed is a deliberate repair.
     if (isSettled(node) || hasFailed(node) || step.startedAt === undefined || !takesValue(step)) return false
-    if (step.spec.type === 'map')
-      return (node.spec.type === 'map' || takesValue(node)) && completedItems(step.children!).some(changesItem)
+    if (step.kind === 'children' && step.spec.type === 'map')
+      return (node.spec.type === 'map' || takesValue(node)) && completedItems(step.children).some(changesItem)
     return takesValue(node) && outcomeOf(step).status === 'completed' && !isEqualValue(before, value)
   })
 }
@@ -96,16 +95,14 @@ export function isUndone(run: RunState): boolean {
 }
 
 /** Returns the steps of a finished run that may have had an effect, and have not been compensated. */
-export function stepsNotUndone(run: RunState): NodeState[] {
-  const compensated = new Set(nodesOf(run).map(({ status, spec }) => status === 'completed' && spec.compensates))
-  return nodesOf(run).filter((node) => {
-    if (node.number === FUNCTION_NODE) return false
-    const hasRun = isAction(node.spec) && node.spec.compensates === undefined && node.startedAt !== undefined
+export function stepsNotUndone(run: RunState): ActionNode[] {
+  const compensated = new Set(actionsOf(run).map(({ status, spec }) => status === 'completed' && spec.compensates))
+  return actionsOf(run).filter((node) => {
+    if (isFunctionNode(run, node)) return false
+    const hasRun = node.spec.compensates === undefined && node.startedAt !== undefined
     // A run that is terminated does not wait for the outcomes of its steps.
     return (
-      hasRun &&
-      !compensated.has(numberOf(run, node)) &&
-      (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
+      hasRun && !compensated.has(node.number) && (run.status === 'terminated' || outcomeOf(node).status !== 'failed')
     )
   })
 }

@@ -1,6 +1,5 @@
-import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../../common/base/arguments.js'
+import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
-import { expectSchema, type Schema } from '../../../common/base/schema.js'
 import {
   builtInEntity,
   definitionOf,
@@ -19,18 +18,20 @@ import type { LimitSpec } from '../limit/protocol.js'
 import { ASYNC_ADVICE, buildGraph, copyIntoRun } from './builder.js'
 import type { GraphBuilder, Ref } from './builder-types.js'
 import type { ChildOptions } from './child-protocol.js'
-import { type BuiltGraph, commands, parentLink, type RunContext, rejection, start } from './commands.js'
+import { type BuiltGraph, commands, parentLink, type RunContext, rejection, requireRun, start } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
 import { restart } from './functions/restart.js'
-import { queueSignal } from './functions/signals.js'
+import { queueSignal, queueUpdate } from './functions/signals.js'
 import { checkGraph, type Graph, invalid, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
 import { LargeStarts } from './large-start.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
+import { listingOf } from './listing.js'
 import { expectSameOwner, ownerOf } from './owner.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
-import { listingOf, type RunEntityState } from './run.js'
+import type { RunEntityState } from './run.js'
+import { expectDeclared, type FunctionSchemas, type RunSchemas, runSchemasOf } from './run-schemas.js'
 import { warningOf } from './run-views.js'
 import { optionsAndFunction, tasksIn } from './task.js'
 import type { AnySignals, GraphOptions, SchedulingOptions, Workflow } from './types.js'
@@ -50,11 +51,7 @@ const SHARDS_DEFAULT = 16
 /** The user's part of one version of a workflow. */
 interface WorkflowCode {
   readonly workflowVersion: number
-  readonly runSchemas: {
-    readonly input: Schema | undefined
-    readonly output: Schema | undefined
-    readonly signals: ReadonlyMap<string, Schema>
-  }
+  readonly runSchemas: RunSchemas
   /** Calls the user's function. The caller must validate the result with `checkGraph`. */
   graphOf(input: unknown): Graph
 }
@@ -110,8 +107,9 @@ export function defineWorkflow(
   name: string,
   options: GraphOptions,
   graphFrom: (settings: RunSettings, input: unknown) => Graph,
+  functionSchemas: FunctionSchemas = {},
 ): WorkflowDefinition {
-  const { input: inputSchema, output, limit, ...others } = options
+  const { input: inputSchema, output: _output, limit, ...others } = options
   expectOptions(others, {
     signals: 'an object or undefined',
     version: 'a positive integer or undefined',
@@ -127,17 +125,14 @@ export function defineWorkflow(
     ...(onFailure === 'fail' && { onFailure }),
     ...(runTimeout !== undefined && { timeoutMs: durationMs('runTimeout', runTimeout, { minMs: 1 }) }),
   }
-  const signals = new Map(Object.entries(options.signals ?? {}))
-  expectSchema('input', inputSchema)
-  expectSchema('output', output)
-  for (const [signal, schema] of signals) expectSchema(`signals.${signal}`, schema)
+  const runSchemas = runSchemasOf(options, functionSchemas)
   const runLimits = typeof limit === 'function' ? undefined : limitSpecsOf(limit)
   const graphOf = (given: unknown): Graph => {
     const input = validate('the input', inputSchema, copyOf('the input', given))
     const limits = typeof limit === 'function' ? chosenLimits(limit, input) : runLimits
     return graphFrom(limits ? { ...settings, limits } : settings, input)
   }
-  const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas: { input: inputSchema, output, signals } }
+  const code: WorkflowCode = { workflowVersion: version, graphOf, runSchemas }
   const { handlers, largeStarts } = commandsOf(name, code, { codes: [code], versions: () => ({}) })
   const definition: WorkflowDefinition = {
     ...runEntity(name, shards, handlers),
@@ -231,11 +226,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     const schema = (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
     return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
   }
-  const expectDeclared = (ctx: RunContext, signal: string) => {
-    const declared = [...(codeOf(ctx.state.run?.version)?.runSchemas.signals.keys() ?? [])]
-    if (declared.length === 0 || declared.includes(signal)) return
-    throw rejection('UNKNOWN_NAME', `${name} has no signal ${formatArgument(signal)}; it has ${declared.join(', ')}`)
-  }
+  const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
     start(ctx, given: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
@@ -262,11 +253,23 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     childWrote,
     retryForParent,
     restart,
-    signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string) {
+    signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string, question?: string) {
       const value = parseSignal(ctx, signal, data)
+      if (question !== undefined && requireRun(ctx).function === undefined)
+        throw rejection(
+          'NOT_WAITING',
+          `${ctx.id} is a run of a graph, which asks no questions; omit the option question`,
+        )
       if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)
-      expectDeclared(ctx, signal)
-      queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey })
+      expectDeclared(name, schemasOf(ctx), 'signals', signal)
+      queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey, question })
+    },
+    update(ctx, update: string, data: unknown, idempotencyKey: string) {
+      expectDeclared(name, schemasOf(ctx), 'updates', update)
+      const schema = (schemasOf(ctx) ?? newest.runSchemas).updates.get(update)?.input
+      const value =
+        schema === undefined ? data : copyIntoRun('the data', validate(`the update ${update}`, schema, data))
+      return queueUpdate(ctx, { name: update, data, value, idempotencyKey })
     },
     override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
   }

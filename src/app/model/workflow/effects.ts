@@ -2,14 +2,17 @@
 
 import { type RunContext, requireRun } from './commands.js'
 import { applyFunctionEffects } from './functions/effects.js'
+import { indexOf } from './node-index.js'
 import { maybeReportStuck, reportToParent, sendDueMessages } from './outgoing.js'
 import { resetRestartedSteps } from './output.js'
 import { maybeResolveWaiter, syncPermits } from './permits.js'
-import { findNumber, isFinished, nodesOf, type RunEntityState } from './run.js'
+import { hasOutcome, hasResult, isFinished, isFunctionRun, type RunEntityState, type RunState } from './run.js'
 
 /** Every handler of a run goes through this. `beforeMs` is the time for which the run's timer is set. */
 export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nextDueMs(ctx)): T {
-  const wasFinished = isFinished(ctx.state.run?.status ?? 'running')
+  const before = (ctx.state as RunEntityState).run
+  const wasFinished = before !== undefined && isFinished(before.status)
+  const hadOutcome = before !== undefined && hasOutcome(before)
   const result = handler()
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return result
@@ -17,11 +20,11 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   let needsCommit: boolean
   do needsCommit = sendDueMessages(ctx, run)
   while (maybeResolveWaiter(ctx, run))
-  if (run.function !== undefined) applyFunctionEffects(ctx, run, run.function, wasFinished)
+  if (isFunctionRun(run)) applyFunctionEffects(ctx, run, wasFinished)
   syncPermits(ctx, run)
   resetRestartedSteps(ctx, run)
   if (maybeReportStuck(ctx, run)) needsCommit = true
-  if (run.parent !== undefined && !wasFinished && isFinished(run.status)) reportToParent(ctx, run, run.parent)
+  if (run.parent !== undefined && !hadOutcome && hasOutcome(run)) reportToParent(ctx, run, run.parent)
   const dueMs = needsCommit ? ctx.nowMs : nextDueMs(ctx)
   if (dueMs === beforeMs) return result
   if (dueMs === null) ctx.cancelTimer('due')
@@ -33,16 +36,22 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
 export function fireDueTimers(ctx: RunContext): void {
   const run = requireRun(ctx)
   for (let dueMs = nextDueMs(ctx); dueMs !== null && dueMs <= ctx.nowMs; dueMs = nextDueMs(ctx)) {
-    const node = findNumber(run, ({ dueAt }) => dueAt === dueMs)
-    if (node < 0) ctx.emit('timedOut', { at: ctx.nowMs })
-    else ctx.emit('timerFired', { at: ctx.nowMs, node })
+    const node = indexOf(run).nextDue()
+    if (node?.dueAt === dueMs) ctx.emit('timerFired', { at: ctx.nowMs, node: node.number })
+    else ctx.emit(run.function?.phase.name === 'cleanup' ? 'cleanupTimedOut' : 'timedOut', { at: ctx.nowMs })
   }
 }
 
 function nextDueMs(ctx: RunContext): number | null {
   const { run } = ctx.state as RunEntityState
   if (run === undefined || isFinished(run.status)) return null
-  let first = run.stop === undefined ? (run.deadline ?? null) : null
-  for (const { dueAt } of nodesOf(run)) if (dueAt !== null && (first === null || dueAt < first)) first = dueAt
-  return first
+  const deadline = deadlineOf(run)
+  const dueAt = indexOf(run).nextDue()?.dueAt ?? null
+  return deadline === undefined ? dueAt : Math.min(deadline, dueAt ?? deadline)
+}
+
+function deadlineOf(run: RunState): number | undefined {
+  if (run.stop !== undefined) return undefined
+  if (run.function?.phase.name === 'cleanup') return run.function.phase.deadline
+  return hasResult(run) ? undefined : run.deadline
 }

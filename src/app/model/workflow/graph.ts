@@ -43,6 +43,12 @@ export interface NodeSpec {
   /** See `Deadline`. */
   readonly notBefore?: number
   readonly onTimeout?: 'skip' | 'fail'
+  /** The wait takes only the answer to this question. */
+  readonly question?: string
+  /** The handler takes updates, and not signals. */
+  readonly isUpdate?: true
+  /** The step belongs to `ctx.nonCancellable`, and goes on while its function unwinds. */
+  readonly isNonCancellable?: true
   readonly command?: string
   /** The inline step is that of `ctx.transaction`. */
   readonly isTransaction?: true
@@ -61,6 +67,7 @@ export interface RunSettings {
   readonly version: number
   readonly onFailure?: 'fail'
   readonly timeoutMs?: number
+  readonly cleanupTimeoutMs?: number
   readonly limits?: readonly LimitSpec[]
 }
 

@@ -7,22 +7,18 @@ import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
 import type { PendingMessage } from '../entity/rows.js'
 import { LIMITER } from '../limit/protocol.js'
 import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
-import { type ChildResult, childId, largeBytesOf } from './children.js'
-import { type RunContext, requireRun, retrySafeSteps, sizeLimitError, sizeOf } from './commands.js'
+import { type RunContext, requireRun, retrySafeSteps } from './commands.js'
 import { describeFailure, fromStepError } from './failure.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from './large-values.js'
 import { checked, definiteFailure, reportLateResult, reportStuck } from './outgoing.js'
 import { linkChildOutput } from './output.js'
 import { onLimiterResponse } from './permits.js'
-import {
-  FUNCTION_NODE,
-  feedsCommand,
-  isRefused,
-  isStopping,
-  type NodeState,
-  type RunEntityState,
-  type RunState,
-} from './run.js'
+import { placeValue } from './results.js'
+import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from './run.js'
+import { sizeLimitError, sizeOf } from './sizes.js'
+import { type ChildResult, childId, largeBytesOf } from './steps/children.js'
+import { type ActionNode, type ChildrenNode, FUNCTION_NODE } from './steps/node.js'
+import { childrenOf, isActionNode, isRefused } from './steps/status.js'
 import { VERSION_CHANGED } from './versions.js'
 
 /** A run no longer knows how often a step was retried once that has left its state. */
@@ -31,11 +27,11 @@ const FORGOTTEN_ATTEMPTS_MAX = 100
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
   const run = requireRun(ctx)
-  const { node } = message
-  const step = run.nodes[node ?? -1]
+  const { node = -1 } = message
+  const step = run.nodes[node]
   const endsRefusal =
     step !== undefined && isRefused(step) && message.name === 'startChild' && failureOf(outcome) === null
-  if (step?.hasNoWorker || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node: node! })
+  if ((isActionNode(step) && step.hasNoWorker) || endsRefusal) ctx.emit('delivered', { at: ctx.nowMs, node })
   if (message.receipt === 'keep') return onCommandSettled(ctx, run, message, outcome)
   const failure = failureOf(outcome)
   if (failure === null) return
@@ -44,21 +40,21 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
   // All other messages are idempotent, and a rejection means that their receiver has ended.
   if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
-  const event = openChildEvent(ctx, node!, `${message.type}/${message.to}`)
+  const event = openChildEvent(ctx, node, `${message.type}/${message.to}`)
   if (event === null) return
   if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
   // The child does not exist (see child-protocol.ts). A start that is resent would arrive after its cancellation.
-  if (isUnknown && !isStopping(run, run.nodes[node!]!)) resend(ctx, message)
+  if (isUnknown && !isStopping(run, nodeAt(run, node))) resend(ctx, message)
   else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
 }
 
 /** The command with which a child reports its outcome. Its tag is the index of its node. */
 export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number): void {
-  const event = openChildEvent(ctx, index, ctx.caller!)
+  const event = openChildEvent(ctx, index, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
-  const node = run.nodes[index]!
+  const node = asKind('children', run.nodes[index])
   if (outcome.status === 'completed' && node.spec.collect === false)
     return ctx.emit('childCompleted', { ...event, value: undefined, bytes: 0 })
   if ('error' in outcome) {
@@ -81,7 +77,7 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
   }
   const result = checked(() => childResultOf(run, node, outcome))
   if (result instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(result) })
-  else ctx.emit('childCompleted', { ...event, ...result })
+  else ctx.emit('childCompleted', { ...event, ...result, ...placeValue(ctx, node, result) })
 }
 
 /** The command with which a child reports that it has begun to write output. */
@@ -94,7 +90,7 @@ export function childWrote(ctx: RunContext, index: number): void {
 export function childStuck(ctx: RunContext, report: StuckReport | null, index: number): void {
   const event = openChildEvent(ctx, index, ctx.caller ?? '')
   if (event === null) return
-  const { stuck } = requireRun(ctx).nodes[index]!.children!
+  const { stuck } = asKind('children', requireRun(ctx).nodes[index]).children
   if (report !== null) ctx.emit('childStuck', { ...event, report })
   else if (stuck?.some(([item]) => item === event.item)) ctx.emit('childResumed', event)
 }
@@ -112,35 +108,35 @@ export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, in
   const event = anyChildEvent(ctx, index, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
-  const { execution, resultIds } = run.nodes[event.node]!
+  const { execution, resultIds } = actionAt(run, event.node)
   const { resultId } = notice
   // The message is repeated if its outcome is unknown.
   if (resultIds?.includes(resultId)) return
   // The outcome of a child that is still open will account for the effect.
-  const isHandled = notice.isHandled || openChildEvent(ctx, index, ctx.caller!) !== null
+  const isHandled = notice.isHandled || openChildEvent(ctx, index, ctx.caller ?? '') !== null
   const error = `its result was not used by the child run ${notice.run}`
   ctx.emit('discarded', { ...event, execution, error, resultId, ...(isHandled && { isHandled }) })
   reportLateResult(ctx, run, event.node, { ...notice, isHandled })
 }
 
 function onCommandSettled(ctx: RunContext, run: RunState, message: PendingMessage, outcome: Outcome): void {
-  const node = run.nodes[message.node!]!
+  const node = asKind('command', run.nodes[message.node ?? -1])
   const isExpired = 'rejected' in outcome && outcome.rejected === MESSAGE_EXPIRED
   if (!isExpired) HandlerContext.senderOf(ctx).send(releaseOf(message))
   if (run.status === 'terminated') return
   if (isExpired) return resend(ctx, message)
-  const event = { at: ctx.nowMs, node: message.node! }
+  const event = { at: ctx.nowMs, node: node.number }
   const failure = failureOf(outcome)
   if (failure !== null) return ctx.emit('failed', { ...event, ...failure, dueAt: null })
   const value = unwrapOutcome(outcome)
   const bytes = checked(() => resultBytes(run, node, value))
   if (bytes instanceof HoldfastError) ctx.emit('resultLost', { ...event, ...definiteFailure(bytes) })
-  else ctx.emit('completed', { ...event, value, bytes })
+  else ctx.emit('completed', { ...event, ...placeValue(ctx, node, { value, bytes }) })
 }
 
 function childResultOf(
   run: RunState,
-  node: NodeState,
+  node: ChildrenNode,
   { value, isSkipped }: { value: unknown; isSkipped?: true },
 ): ChildResult {
   const sized = (kept: unknown) => ({ value: kept, bytes: resultBytes(run, node, kept) })
@@ -149,8 +145,8 @@ function childResultOf(
 }
 
 /** @throws HoldfastError if the results of the map would be too large together. */
-function mapResultOf(run: RunState, node: NodeState, result: ChildResult): ChildResult {
-  const { bytes: heldBytes, largeBytes = 0 } = node.children!
+function mapResultOf(run: RunState, node: ChildrenNode, result: ChildResult): ChildResult {
+  const { bytes: heldBytes, largeBytes = 0 } = node.children
   const bytes = largeBytes + heldBytes + result.bytes + largeBytesOf(result.value)
   if (bytes > COLLECTED_BYTES_MAX) {
     const advice = 'return less from each child, or pass collect: false'
@@ -164,10 +160,10 @@ function mapResultOf(run: RunState, node: NodeState, result: ChildResult): Child
 }
 
 /** @throws HoldfastError if the run has no room for the value. */
-function resultBytes(run: RunState, node: NodeState, value: unknown): number {
+function resultBytes(run: RunState, node: ActionNode, value: unknown): number {
   // The results of a map are nested one level deeper than other values.
   const bytes = sizeOf(`the result of ${node.name}`, [value])
-  const error = sizeLimitError(run, node, bytes + (node.spec.type === 'map' ? node.children!.bytes : 0))
+  const error = sizeLimitError(run, node, bytes + (childrenOf(node)?.bytes ?? 0))
   if (error !== null) throw error
   return bytes
 }
@@ -177,10 +173,11 @@ function openChildEvent(ctx: RunContext, index: number, name: string) {
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
   const item = itemOf(name)
-  const open = node?.status === 'running' ? node.children?.open.find(([each]) => each === item) : undefined
+  if (run === undefined || node?.kind !== 'children' || node.status !== 'running') return null
+  const open = node.children.open.find(([each]) => each === item)
   if (open === undefined) return null
-  const child = childId(HandlerContext.senderOf(ctx).name, run!, index, open)
-  return name === `${node!.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
+  const child = childId(HandlerContext.senderOf(ctx).name, run, index, open)
+  return name === `${node.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
 }
 
 /**
@@ -191,10 +188,12 @@ function anyChildEvent(ctx: RunContext, index: number, name: string) {
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
   const item = itemOf(name)
-  const hasLeft = node === undefined && run?.function !== undefined
+  if (run === undefined) return null
+  const hasLeft = node === undefined && run.function !== undefined
   const workflow = node?.spec.target ?? name.slice(0, name.indexOf('/'))
-  for (let attempt = hasLeft ? FORGOTTEN_ATTEMPTS_MAX : (node?.jobNumber ?? 0); attempt > 0; attempt--) {
-    const child = childId(HandlerContext.senderOf(ctx).name, run!, index, [item, attempt])
+  const lastAttempt = isActionNode(node) ? node.jobNumber : 0
+  for (let attempt = hasLeft ? FORGOTTEN_ATTEMPTS_MAX : lastAttempt; attempt > 0; attempt--) {
+    const child = childId(HandlerContext.senderOf(ctx).name, run, index, [item, attempt])
     if (name === `${workflow}/${child}`) return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
   }
   return null

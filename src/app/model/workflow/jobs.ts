@@ -6,23 +6,20 @@
 import { assertNever } from '../../../common/base/assert.js'
 import { nominalBackoffMs } from '../../../common/base/backoff.js'
 import { HandlerContext } from '../entity/context.js'
-import { type RunContext, requireRun, roomError, sizeLimitError } from './commands.js'
+import { type RunContext, requireRun } from './commands.js'
 import { outcomeOf } from './compensation.js'
 import { withEffects } from './effects.js'
 import { reportLateResult } from './outgoing.js'
 import { hasCompleteOutput, isWriter, maybeResetOutput } from './output.js'
 import type { ChunkBatch } from './output-rows.js'
 import { recordStart, unreportedStarts } from './permits.js'
-import {
-  type AttemptFailure,
-  inputValues,
-  LOSSES_UNTIL_SUSPECT,
-  type NodeState,
-  type Progress,
-  type RunState,
-  type SizedValue,
-} from './run.js'
+import { decodeResult, type EncodedResult, placeResult } from './results.js'
+import { actionAt, inputValues, LOSSES_UNTIL_SUSPECT, type RunState, undoneBy, workerNodeAt } from './run.js'
+import { roomError, sizeLimitError } from './sizes.js'
 import { noWorkerMessage } from './step-problems.js'
+import type { AttemptFailure } from './steps/errors.js'
+import type { Progress, WorkerNode } from './steps/node.js'
+import { runsOnWorker } from './steps/status.js'
 import { BACKOFF_DEFAULT } from './task.js'
 
 /** A task is stuck once it has been lost with its host this many times while running as a suspect. */
@@ -43,7 +40,7 @@ export interface LateResult {
 }
 
 export type JobOutcome = (
-  | ({ readonly type: 'completed' } & SizedValue)
+  | ({ readonly type: 'completed' } & EncodedResult)
   /** The handler returned after the run had stopped waiting for it. */
   | ({ readonly type: 'late' } & LateResult)
   /** `delayMs` is the wait before the next attempt. It is missing if the worker has died. */
@@ -52,7 +49,7 @@ export type JobOutcome = (
   | { readonly type: 'suspected' }
   /** See `Job.reportsStart`. */
   | { readonly type: 'started' }
-  /** See `NodeState.overdueOn`. */
+  /** See `WorkerNode.overdueOn`. */
   | { readonly type: 'overdue' }
   | { readonly type: 'progressed' }
   | { readonly type: 'interrupted' }
@@ -87,26 +84,30 @@ function isResult({ type }: JobOutcome): boolean {
 }
 
 /** Whether the run is still waiting for this job. */
-export function isCurrentJob(run: RunState | undefined, { startedAt, node, jobNumber }: JobId): boolean {
-  return (
-    run?.startedAt === startedAt && run.nodes[node]?.status === 'running' && run.nodes[node].jobNumber === jobNumber
-  )
+export function isCurrentJob(run: RunState | undefined, jobId: JobId): boolean {
+  const node = nodeOfJob(run, jobId)
+  return node?.status === 'running' && node.jobNumber === jobId.jobNumber
+}
+
+export function nodeOfJob(run: RunState | undefined, jobId: Pick<JobId, 'startedAt' | 'node'>): WorkerNode | undefined {
+  const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
+  return runsOnWorker(node) ? node : undefined
 }
 
 /** Whether a task was lost so often that it may be crashing its hosts. */
-export function isSuspect({ losses }: NodeState): boolean {
+export function isSuspect({ losses }: WorkerNode): boolean {
   return losses >= LOSSES_UNTIL_SUSPECT
 }
 
 /** Whether a suspect may run beside others. It may not once it was lost while alone, or twice more among others. */
-export function mayJoinSuspects(node: NodeState): boolean {
+export function mayJoinSuspects(node: WorkerNode): boolean {
   return isSuspect(node) && node.crashes === 0 && node.losses < 2 * LOSSES_UNTIL_SUSPECT
 }
 
-export function argumentsOf(run: RunState, node: NodeState): unknown[] {
+export function argumentsOf(run: RunState, node: WorkerNode): unknown[] {
   const { compensates } = node.spec
   const values = inputValues(run, node)
-  return compensates === undefined ? values : [...values, outcomeOf(run.nodes[compensates]!)]
+  return compensates === undefined ? values : [...values, outcomeOf(undoneBy(run, node))]
 }
 
 /**
@@ -115,14 +116,14 @@ export function argumentsOf(run: RunState, node: NodeState): unknown[] {
  */
 export function reportToRecord(run: RunState | undefined, report: JobReport, isSuperseded: boolean): JobReport | null {
   const { jobId, outcome } = report
-  const node = run?.startedAt === jobId.startedAt ? run.nodes[jobId.node] : undefined
-  if (node === undefined || node.notice === outcome.type) return null
+  const node = nodeOfJob(run, jobId)
+  if (run === undefined || node === undefined || node.notice === outcome.type) return null
   // A worker repeats its report if the reply is lost.
   if (node.resultIds?.includes(resultIdOf(report))) return null
   // A transaction has no late results. If it has committed, the run finds that out from its result row.
   if (node.spec.isTransaction && !isCurrentJob(run, jobId)) return null
   if (outcome.type === 'late') return node.spec.isTransaction ? null : report
-  if (outcome.type === 'started' && unreportedStarts(run!, jobId.node).length === 0) return null
+  if (outcome.type === 'started' && unreportedStarts(run, jobId.node).length === 0) return null
   // A failure or notice from a worker that was presumed lost must not affect the copy of the job that replaced it.
   const isUsable = isResult(outcome) ? hasCompleteOutput(node, report, outcome.output) : !isSuperseded
   if (isCurrentJob(run, jobId) && isUsable) return report
@@ -130,14 +131,17 @@ export function reportToRecord(run: RunState | undefined, report: JobReport, isS
   if (outcome.type !== 'completed') return null
   // A job that was never reassigned has had one handler, so this repeats the report that completed it.
   if (node.jobNumber === jobId.jobNumber && node.status === 'completed' && !node.isUncertain) return null
-  return { ...report, outcome: { type: 'late', value: outcome.value, error: 'the result is no longer needed' } }
+  return {
+    ...report,
+    outcome: { type: 'late', value: decodeResult(outcome.encoded), error: 'the result is no longer needed' },
+  }
 }
 
 /** Emits the events for a report from `reportToRecord`, and schedules a retry if the task has attempts left. */
 export function recordReport(ctx: RunContext, report: JobReport): void {
   const { jobId, host, durationMs, outcome, progress } = report
   const run = requireRun(ctx)
-  const node = run.nodes[jobId.node]!
+  const node = workerNodeAt(run, jobId.node)
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   withEffects(ctx, () => {
     // Reports are retried independently, so an older checkpoint can arrive after a newer one.
@@ -157,7 +161,7 @@ export function recordReport(ctx: RunContext, report: JobReport): void {
   })
 }
 
-function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): void {
+function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): void {
   const { jobId, host, durationMs, outcome } = report
   const baseEvent = { at: ctx.nowMs, node: jobId.node, host, durationMs }
   switch (outcome.type) {
@@ -176,8 +180,8 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
     case 'skipped':
       return ctx.emit('skipped', { ...baseEvent, ...(outcome.error && { error: outcome.error }) })
     case 'failed': {
-      const { delayMs = nominalBackoffMs(node.count, BACKOFF_DEFAULT) } = outcome
-      const dueAt = node.count + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
+      const { delayMs = nominalBackoffMs(node.failures, BACKOFF_DEFAULT) } = outcome
+      const dueAt = node.failures + 1 < outcome.maxAttempts ? ctx.nowMs + delayMs : null
       const { error, failure, killedHost, isDeferral, isDefinite, isResultLost } = outcome
       return ctx.emit('failed', {
         ...baseEvent,
@@ -191,11 +195,14 @@ function recordOutcome(ctx: RunContext, node: NodeState, report: JobReport): voi
       })
     }
     case 'completed': {
-      const { value, bytes } = outcome
       const resultId = resultIdOf(report)
-      const sizeError = sizeLimitError(requireRun(ctx), node, bytes)
+      const sizeError = sizeLimitError(requireRun(ctx), node, outcome.bytes)
       if (sizeError === null)
-        return ctx.emit('completed', { value, bytes, ...baseEvent, ...(node.isUncertain && { resultId }) })
+        return ctx.emit('completed', {
+          ...baseEvent,
+          ...placeResult(ctx, node, outcome),
+          ...(node.isUncertain && { resultId }),
+        })
       const error = `${sizeError.code}: ${sizeError.message}`
       return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId, isResultLost: true })
     }
@@ -214,7 +221,7 @@ function resultIdOf({ host, serial }: JobReport): string {
  */
 export function reassign(ctx: RunContext, node: number, reason: string, wasLost: boolean): void {
   const baseEvent = { at: ctx.nowMs, node }
-  const { notice, crashes } = requireRun(ctx).nodes[node]!
+  const { notice, crashes } = workerNodeAt(requireRun(ctx), node)
   if (!wasLost || notice !== 'suspected' || crashes + 1 < CRASHES_MAX)
     return withEffects(ctx, () => ctx.emit('reassigned', { ...baseEvent, error: reason, wasLost }))
   const error = `the task was lost with its host ${CRASHES_MAX} times while it was the only suspect; check whether it crashes or blocks the process`
@@ -231,7 +238,7 @@ export function markNoWorker(
   node: number,
   { reason, mayHaveStarted = true }: { reason?: string; mayHaveStarted?: boolean },
 ): void {
-  const error = reason ?? noWorkerMessage(requireRun(ctx).nodes[node]!)
+  const error = reason ?? noWorkerMessage(actionAt(requireRun(ctx), node))
   withEffects(ctx, () =>
     ctx.emit('noWorker', { at: ctx.nowMs, node, error, ...(!mayHaveStarted && { isDefinite: true }) }),
   )

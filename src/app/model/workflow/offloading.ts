@@ -3,20 +3,15 @@
  * cannot add up to more than a run holds. Like the tasks to dispatch, this follows from the state alone.
  */
 import { isEqualValue } from '../entity/equality.js'
-import { type RunContext, requireRun, sizeOf } from './commands.js'
+import { type RunContext, requireRun } from './commands.js'
 import { withEffects } from './effects.js'
 import { isAction, isEdge } from './graph.js'
 import { INLINE_BYTES_MAX, isLargeValue, type LargeValue, type ResultPage, STORED_BYTES_MIN } from './large-values.js'
-import {
-  awaitsLastPage,
-  feedsCommand,
-  isFinished,
-  type NodeState,
-  nodesOf,
-  numberOf,
-  type RunState,
-  VALUES_BYTES_MAX,
-} from './run.js'
+import { indexOf } from './node-index.js'
+import { asKind, feedsCommand, isFinished, nodeAt, nodesOf, type RunState, VALUES_BYTES_MAX } from './run.js'
+import { sizeOf } from './sizes.js'
+import type { NodeState } from './steps/node.js'
+import { childrenOf } from './steps/status.js'
 
 /** A run that holds no more than this has room for the largest result that is not stored apart. */
 const HELD_BYTES_TARGET = VALUES_BYTES_MAX - INLINE_BYTES_MAX - 64 * 1024
@@ -34,24 +29,21 @@ export interface Offload {
 /** Returns the node whose value should be stored next, if any. */
 export function nodeToOffload(run: RunState): NodeState | undefined {
   if (isFinished(run.status)) return undefined
-  const nodes = nodesOf(run)
-  let heldBytes = run.bytes
-  for (const node of nodes) {
-    if (awaitsLastPage(node)) return node
-    heldBytes += movableBytesOf(node) + (node.specBytes ?? 0)
-  }
-  if (heldBytes <= HELD_BYTES_TARGET) return undefined
-  const candidates = nodes.filter((node) => movableBytesOf(node) >= STORED_BYTES_MIN)
+  const index = indexOf(run)
+  const map = index.find('awaitingLastPage')
+  if (map !== undefined || run.bytes + index.total('bytes') <= HELD_BYTES_TARGET) return map
+  const candidates = nodesOf(run).filter((node) => movableBytesOf(node) >= STORED_BYTES_MIN)
   return candidates.sort((a, b) => movableBytesOf(b) - movableBytesOf(a)).find((node) => mayOffload(run, node))
 }
 
 export function offloadOf(run: RunState, node: NodeState): Offload {
-  const { children, execution } = node
-  const place = { startedAt: run.startedAt, node: numberOf(run, node), execution }
+  const { execution } = node
+  const place = { startedAt: run.startedAt, node: node.number, execution }
   if (node.status === 'completed') return { ...place, value: node.value }
-  const results = [...children!.results.entries()].filter(([, value]) => value !== undefined)
-  const page: ResultPage = { previous: children!.lastPage ?? null, results }
-  return { ...place, value: page, pageBytes: children!.bytes }
+  const { children } = asKind('children', node)
+  const results = [...children.results.entries()].filter(([, value]) => value !== undefined)
+  const page: ResultPage = { previous: children.lastPage ?? null, results }
+  return { ...place, value: page, pageBytes: children.bytes }
 }
 
 /** Whether the run still holds what was stored. An operator may have replaced it meanwhile, or restarted its step. */
@@ -60,7 +52,7 @@ export function isStillHeld(run: RunState | undefined, offload: Offload): boolea
   if (node?.execution !== offload.execution || isFinished(run!.status)) return false
   if (offload.pageBytes === undefined) return node.status === 'completed' && isEqualValue(node.value, offload.value)
   const { previous } = offload.value as ResultPage
-  const { children } = node
+  const children = childrenOf(node)
   return (
     children !== undefined && children.bytes >= offload.pageBytes && isEqualValue(children.lastPage ?? null, previous)
   )
@@ -70,7 +62,7 @@ export function recordOffload(ctx: RunContext, { node, value, pageBytes }: Offlo
   const event = { at: ctx.nowMs, node }
   withEffects(ctx, () => {
     if (pageBytes === undefined) {
-      const { name } = requireRun(ctx).nodes[node]!
+      const { name } = nodeAt(requireRun(ctx), node)
       return ctx.emit('offloaded', { ...event, value: stored, bytes: sizeOf(name, stored) })
     }
     const items = (value as ResultPage).results.map(([item]) => item)
@@ -78,13 +70,13 @@ export function recordOffload(ctx: RunContext, { node, value, pageBytes }: Offlo
   })
 }
 
-function movableBytesOf({ bytes, children }: NodeState): number {
-  return bytes + (children?.bytes ?? 0)
+function movableBytesOf(node: NodeState): number {
+  return node.bytes + (childrenOf(node)?.bytes ?? 0)
 }
 
 function mayOffload(run: RunState, node: NodeState): boolean {
   if (node.status !== 'completed')
-    return node.spec.type === 'map' && (node.children!.largeBytes !== undefined || !feedsCommand(run, node))
+    return node.spec.type === 'map' && (childrenOf(node)?.largeBytes !== undefined || !feedsCommand(run, node))
   // A parent may have to look into the result of its child.
   const isForParent = run.parent !== undefined && isEdge(run.result) && run.nodes[run.result.node] === node
   return isAction(node.spec) && !isLargeValue(node.value) && !isForParent && !feedsCommand(run, node)

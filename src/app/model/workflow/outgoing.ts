@@ -16,22 +16,17 @@ import {
   type ParentLink,
   startChildMessage,
 } from './child-protocol.js'
-import { childId, childInput, nextItem } from './children.js'
-import { type RunContext, sizeOf, tooLarge } from './commands.js'
+import type { RunContext } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
 import { isLargeValue, scopeOf } from './large-values.js'
+import { hasOrders } from './node-groups.js'
+import { indexOf } from './node-index.js'
 import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 import { heldLimitsOf } from './permit-state.js'
-import {
-  type Children,
-  findNumber,
-  inputValue,
-  inputValues,
-  isFinished,
-  missingResultOf,
-  type NodeState,
-  type RunState,
-} from './run.js'
+import { hasOutcome, hasResult, inputValues, missingResultOf, type RunState, resultOf } from './run.js'
+import { sizeOf, tooLarge } from './sizes.js'
+import { childId, childInput, nextItem } from './steps/children.js'
+import type { ActionNode, ChildrenNode } from './steps/node.js'
 import { stuckReportOf } from './stuck.js'
 import type { TaskFailure } from './types.js'
 import type { VersionPins } from './versions.js'
@@ -41,15 +36,14 @@ const STEP_NAMES_LENGTH_MAX = 100
 
 /** Returns whether messages are left that only need another commit. */
 export function sendDueMessages(ctx: RunContext, run: RunState): boolean {
-  if (nextSender(run) < 0) return false
+  if (nextSender(run) === undefined) return false
   const room = new OutboxRoom(HandlerContext.senderOf(ctx))
-  const waiting = new Set<NodeState>()
-  // Search from the start each time, because a message that cannot be sent fails its step, which may stop the run.
-  for (let index = nextSender(run); index >= 0; index = nextSender(run, waiting)) {
-    const node = run.nodes[index]!
-    const { children } = node
-    const send = children === undefined ? maybeSendCommand : hasOrders(children) ? maybeSendOrders : maybeStartChild
-    if (!send(ctx, room, run, index)) waiting.add(node)
+  // A message that cannot be sent fails its step, which may give other steps something to send.
+  for (let hasSent = true; hasSent; ) {
+    hasSent = false
+    for (const node of indexOf(run).members('maySend')) {
+      while (hasMessageToSend(run, node) && maybeSend(ctx, room, run, node)) hasSent = true
+    }
   }
   return room.needsCommit
 }
@@ -61,21 +55,21 @@ export function reportToParent(ctx: RunContext, run: RunState, { type, id, tag }
 
 /** Whether the parent of a run has an outdated idea of whether and why the run is stuck. */
 function isReportDue(name: string, run: RunState): boolean {
-  if (run.parent === undefined || isFinished(run.status)) return false
+  if (run.parent === undefined || hasOutcome(run)) return false
   return !isEqualValue(run.reported ?? null, stuckReportOf(name, run))
 }
 
 /** Returns whether a report is left that only needs another commit. */
 export function maybeReportStuck(ctx: RunContext, run: RunState): boolean {
-  if (run.status !== 'stuck' && run.reported === undefined) return false
+  if (run.parent === undefined || (run.status !== 'stuck' && run.reported === undefined)) return false
   const room = new OutboxRoom(HandlerContext.senderOf(ctx))
-  if (isReportDue(room.sender.name, run) && room.fits(0, run.parent!.type, run.parent!.id)) reportStuck(ctx, run)
+  if (isReportDue(room.sender.name, run) && room.fits(0, run.parent.type, run.parent.id)) reportStuck(ctx, run)
   return room.needsCommit
 }
 
 /** Tells the parent whether the run is stuck now. */
 export function reportStuck(ctx: RunContext, run: RunState): void {
-  if (run.parent === undefined || isFinished(run.status)) return
+  if (run.parent === undefined || hasOutcome(run)) return
   const { type, id, tag } = run.parent
   const sender = HandlerContext.senderOf(ctx)
   const report = stuckReportOf(sender.name, run)
@@ -108,26 +102,25 @@ export function checked<T>(check: () => T): T | HoldfastError {
   }
 }
 
-/** Returns the index of the first node that has a message to send, or -1. */
-export function nextSender(run: RunState, except?: ReadonlySet<NodeState>): number {
-  return findNumber(run, (node) => !except?.has(node) && hasMessageToSend(run, node))
+/** Returns the first node that has a message to send. */
+export function nextSender(run: RunState): ActionNode | undefined {
+  return indexOf(run).find('maySend', (node) => hasMessageToSend(run, node))
 }
 
-function hasMessageToSend(run: RunState, node: NodeState): boolean {
-  const { status, spec, children, isSent } = node
-  if (children === undefined) return status === 'running' && spec.type === 'command' && !isSent
-  return hasOrders(children) || (status === 'running' && nextItem(run, node) !== null)
+function hasMessageToSend(run: RunState, node: ActionNode): boolean {
+  if (node.kind !== 'children') return node.kind === 'command' && node.status === 'running' && !node.isSent
+  return hasOrders(node.children) || (node.status === 'running' && nextItem(run, node) !== null)
 }
 
-function hasOrders({ toStop, toRetry = [] }: Children): boolean {
-  return toStop.length > 0 || toRetry.length > 0
+function maybeSend(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
+  if (node.kind !== 'children') return maybeSendCommand(ctx, room, run, node)
+  return hasOrders(node.children) ? maybeSendOrders(ctx, room, run, node) : maybeStartChild(ctx, room, run, node)
 }
 
-function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, index: number): boolean {
+function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, node: ActionNode): boolean {
   const { sender } = room
-  const node = run.nodes[index]!
   const [to, ...args] = inputValues(run, node)
-  const event = { at: ctx.nowMs, node: index }
+  const event = { at: ctx.nowMs, node: node.number }
   const bytes = checked(() => {
     expectId(`the id of the ${node.spec.target}`, to)
     const large = args.find(isLargeValue)
@@ -143,34 +136,41 @@ function maybeSendCommand(ctx: RunContext, room: OutboxRoom, run: RunState, inde
       name: node.spec.command!,
       args,
       receipt: 'keep',
-      node: index,
+      node: node.number,
     })
     ctx.emit('sent', event)
   }
   return true
 }
 
-function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, index: number): boolean {
+function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
   const { sender } = room
-  const node = run.nodes[index]!
   const item = nextItem(run, node)!
   const input = childInput(run, node, item)
   const bytes = checked(() => payloadBytes(`the input of ${node.name}`, input))
   if (typeof bytes === 'number' && !room.fits(bytes, node.spec.target)) return false
-  const id = childId(sender.name, run, index, [item, node.jobNumber])
-  const event = { at: ctx.nowMs, node: index, item, child: id }
+  const id = childId(sender.name, run, node.number, [item, node.jobNumber])
+  const event = { at: ctx.nowMs, node: node.number, item, child: id }
   ctx.emit('childStarted', event)
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
     const depth = (run.parent?.depth ?? 0) + 1
     const options = {
       pins: pinsOf(run, node),
-      keyOrigin: keyOriginOf(sender.name, run, index, item),
+      keyOrigin: keyOriginOf(sender.name, run, node, item),
       ...inheritedFrom(run),
       parentScope: scopeOf(sender.name, run),
     }
-    const start = { workflow: node.spec.target, id, input, fairnessKey: run.fairnessKey, depth, tag: index, ...options }
-    sender.send({ node: index, ...startChildMessage(start) })
+    const start = {
+      workflow: node.spec.target,
+      id,
+      input,
+      fairnessKey: run.fairnessKey,
+      depth,
+      tag: node.number,
+      ...options,
+    }
+    sender.send({ node: node.number, ...startChildMessage(start) })
   }
   return true
 }
@@ -185,37 +185,43 @@ function inheritedFrom(run: RunState): Pick<ChildOptions, 'priority' | 'owner' |
   }
 }
 
-function pinsOf(run: RunState, { spec, children }: NodeState): VersionPins {
-  return children!.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
+function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
+  return children.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
 }
 
-function keyOriginOf(parent: string, run: RunState, index: number, item: number): KeyOrigin | undefined {
-  const origin = run.nodes[index]!.children!.keyOrigins?.find(([each]) => each === item)
+function keyOriginOf(parent: string, run: RunState, node: ChildrenNode, item: number): KeyOrigin | undefined {
+  const origin = node.children.keyOrigins?.find(([each]) => each === item)
   if (origin === undefined) return undefined
   const [, attempt, startedAt] = origin
-  return { id: childId(parent, run, index, [item, attempt]), startedAt }
+  return { id: childId(parent, run, node.number, [item, attempt]), startedAt }
 }
 
 /** Tells open children to retry or to stop. A retry that is still unsent goes first, as the operator gave it first. */
-function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, index: number): boolean {
+function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
   const { sender } = room
-  const { spec, children } = run.nodes[index]!
-  const { toStop, toRetry = [] } = children!
+  const { spec, children } = node
+  const { toStop, toRetry = [] } = children
   const isRetry = toRetry.length > 0
   const stopName = run.status === 'terminated' ? 'terminate' : 'cancel'
   const name = isRetry ? 'retryForParent' : stopName
   let count = 0
   for (const child of isRetry ? toRetry : toStop) {
     if (!room.fits(0, spec.target)) break
-    sender.send({ type: spec.target, to: childId(sender.name, run, index, child), name, args: [], node: index })
+    sender.send({
+      type: spec.target,
+      to: childId(sender.name, run, node.number, child),
+      name,
+      args: [],
+      node: node.number,
+    })
     count++
   }
-  if (count > 0) ctx.emit(isRetry ? 'childrenRetried' : 'childrenStopped', { at: ctx.nowMs, node: index, count })
+  if (count > 0) ctx.emit(isRetry ? 'childrenRetried' : 'childrenStopped', { at: ctx.nowMs, node: node.number, count })
   return count > 0
 }
 
 function childOutcomeOf(name: string, run: RunState): ChildOutcome {
-  if (run.status !== 'completed') {
+  if (!hasResult(run)) {
     const status = run.status === 'terminated' ? run.status : run.stop!.status
     const ended = { step: '', name: 'RejectedError', code: status.toUpperCase(), message: `${name} was ${status}` }
     const error = status === 'failed' && run.stop?.status === status ? run.stop.error : ended
@@ -236,8 +242,9 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
       ...(names.length > 0 && { repeatedSteps: listOf(names) }),
     }
   }
-  if (missingResultOf(run) !== null) return { status: 'completed', value: undefined, isSkipped: true }
-  const value = inputValue(run, run.result)
+  if (run.function === undefined && missingResultOf(run) !== null)
+    return { status: 'completed', value: undefined, isSkipped: true }
+  const value = resultOf(run)
   const bytes = checked(() => payloadBytes(`the result of ${name}`, value))
   if (bytes instanceof HoldfastError)
     return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }

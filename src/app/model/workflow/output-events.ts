@@ -1,21 +1,23 @@
 /** The events of a run that concern its output stream. See output.ts. */
 import type { OutputContent } from './output-rows.js'
-import { type NodeState, numberOf, type OutputWriter, type RunEntityState, type RunState } from './run.js'
+import { type RunEntityState, type RunState, startedRun, workerNodeAt } from './run.js'
+import type { NodeState, OutputWriter } from './steps/node.js'
+import { touch } from './steps/status.js'
 
 type ChildOutput = Omit<Extract<OutputContent, { type: 'child' }>, 'type'>
 
 /** These events change no step, so the history omits them. */
 export const outputReducers = {
-  outputOpened({ run }: RunEntityState, { node, writer }: { node: number; writer: OutputWriter }): void {
-    run!.nodes[node]!.writer = writer
-    run!.hasOutput = true
+  outputOpened(state: RunEntityState, { node, writer }: { node: number; writer: OutputWriter }): void {
+    setWriter(state, node, writer)
+    startedRun(state).hasOutput = true
   },
   /** `node` is missing if the step leaves the run's state, or has left it. */
-  outputReset({ run }: RunEntityState, { node }: { node?: number; step: string }): void {
-    if (node !== undefined) delete run!.nodes[node]!.writer
+  outputReset(state: RunEntityState, { node }: { node?: number; step: string }): void {
+    if (node !== undefined) setWriter(state, node, undefined)
   },
-  childWrote({ run }: RunEntityState, _: ChildOutput): void {
-    run!.hasOutput = true
+  childWrote(state: RunEntityState, _: ChildOutput): void {
+    startedRun(state).hasOutput = true
   },
 }
 
@@ -37,5 +39,12 @@ export function outputNameOf(run: RunState, { name }: Pick<NodeState, 'name'>): 
 
 /** Returns the data of the event `outputReset`. */
 export function resetOf(run: RunState, node: NodeState) {
-  return { node: numberOf(run, node), step: outputNameOf(run, node) }
+  return { node: node.number, step: outputNameOf(run, node) }
+}
+
+function setWriter(state: RunEntityState, number: number, writer: OutputWriter | undefined): void {
+  const node = workerNodeAt(startedRun(state), number)
+  if (writer === undefined) delete node.writer
+  else node.writer = writer
+  touch(node)
 }

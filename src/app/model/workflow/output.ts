@@ -7,8 +7,10 @@
  */
 import { HandlerContext } from '../entity/context.js'
 import type { RunContext } from './commands.js'
+import { indexOf } from './node-index.js'
 import { outputNameOf, resetOf } from './output-events.js'
-import { type NodeState, nodesOf, type OutputWriter, type RunState } from './run.js'
+import { nodeAt, type RunState, workerNodeAt } from './run.js'
+import type { OutputWriter, WorkerNode } from './steps/node.js'
 
 /** The fields of a `JobReport` that identify a call of a handler. */
 interface Reporter {
@@ -16,19 +18,19 @@ interface Reporter {
   readonly serial?: number
 }
 
-export function isWriter({ writer }: NodeState, { host, serial }: Reporter): boolean {
+export function isWriter({ writer }: WorkerNode, { host, serial }: Reporter): boolean {
   return writer?.host === host && writer.serial === serial
 }
 
 /** Whether the stream has all that a handler has written. Otherwise its step must not use its result. */
-export function hasCompleteOutput(node: NodeState, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
+export function hasCompleteOutput(node: WorkerNode, reporter: Reporter, output?: 'stored' | 'refused'): boolean {
   return output === undefined || (output === 'stored' && isWriter(node, reporter))
 }
 
 /** Makes a handler the writer of its step. */
 export function openOutput(ctx: RunContext, node: number, writer: OutputWriter): void {
   const run = ctx.state.run as RunState
-  maybeResetOutput(ctx, run, run.nodes[node]!)
+  maybeResetOutput(ctx, run, workerNodeAt(run, node))
   maybeTellParent(ctx, run)
   ctx.emit('outputOpened', { node, writer })
 }
@@ -36,25 +38,20 @@ export function openOutput(ctx: RunContext, node: number, writer: OutputWriter):
 /** Adds a link to a child's stream. */
 export function linkChildOutput(ctx: RunContext, child: { node: number; item: number; child: string }): void {
   const run = ctx.state.run as RunState
-  const node = run.nodes[child.node]!
+  const node = nodeAt(run, child.node)
   const item = node.spec.type === 'child' ? {} : { item: child.item }
   maybeTellParent(ctx, run)
   ctx.emit('childWrote', { step: outputNameOf(run, node), workflow: node.spec.target, id: child.child, ...item })
 }
 
 /** Tells readers to discard what a step has written, if it has written anything. */
-export function maybeResetOutput(ctx: RunContext, run: RunState, node: NodeState): void {
+export function maybeResetOutput(ctx: RunContext, run: RunState, node: WorkerNode): void {
   if (node.writer !== undefined) ctx.emit('outputReset', resetOf(run, node))
 }
 
 /** Resets the output of the steps that have started again, or that a restart has made pending or skipped. */
 export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
-  if (!run.hasOutput) return
-  for (const node of nodesOf(run)) {
-    if (node.writer === undefined) continue
-    if (node.writer.jobNumber !== node.jobNumber || node.status === 'pending' || node.startedAt === undefined)
-      maybeResetOutput(ctx, run, node)
-  }
+  for (const node of indexOf(run).members('withStaleOutput')) maybeResetOutput(ctx, run, node)
 }
 
 /** Precedes a run's first output. The message is delivered before the run's outcome, because messages keep their order. */

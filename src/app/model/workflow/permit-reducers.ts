@@ -1,8 +1,9 @@
 /** The events that track the permits of a run. See permits.ts. */
 import type { Grant, Position } from '../limit/protocol.js'
-import { advance, beginAttempt } from './advance.js'
+import { advance } from './advance.js'
 import { setMayHaveStarted } from './permit-state.js'
-import type { Permit, RunEntityState } from './run.js'
+import { actionAt, type Permit, type RunEntityState, startedRun } from './run.js'
+import { beginAttempt } from './steps/action.js'
 
 export interface WaiterEvent {
   readonly at: number
@@ -16,14 +17,15 @@ export interface PermitEvent {
 }
 
 export const permitReducers = {
-  permitRequested({ run }: RunEntityState, { node, limit }: WaiterEvent & { limit: string }): void {
-    const serial = (run!.permitSerial ?? 0) + 1
-    run!.permitSerial = serial
-    run!.permits ??= []
-    run!.permits.push({
+  permitRequested(state: RunEntityState, { node, limit }: WaiterEvent & { limit: string }): void {
+    const run = startedRun(state)
+    const serial = (run.permitSerial ?? 0) + 1
+    run.permitSerial = serial
+    run.permits ??= []
+    run.permits.push({
       serial,
       limit,
-      ...(node !== undefined && { node, jobNumber: run!.nodes[node]!.jobNumber + 1 }),
+      ...(node !== undefined && { node, jobNumber: actionAt(run, node).jobNumber + 1 }),
     })
   },
   permitQueued(state: RunEntityState, e: PermitEvent & { position: Position }): void {
@@ -33,17 +35,19 @@ export const permitReducers = {
     permitOf(state, e).grant = e.grant
   },
   /** A step or the run has all its permits. */
-  admitted({ run }: RunEntityState, { at, node }: WaiterEvent): void {
-    setMayHaveStarted(run!, node, true)
-    if (node === undefined) delete run!.isWaiting
-    else beginAttempt(run!, run!.nodes[node]!, at)
-    advance(run!, at)
+  admitted(state: RunEntityState, { at, node }: WaiterEvent): void {
+    const run = startedRun(state)
+    setMayHaveStarted(run, node, true)
+    if (node === undefined) delete run.isWaiting
+    else beginAttempt(run, actionAt(run, node), at)
+    advance(run, at)
   },
   permitUsed(state: RunEntityState, e: PermitEvent): void {
     permitOf(state, e).hasStarted = true
   },
-  permitReleased({ run }: RunEntityState, { serial }: PermitEvent): void {
-    run!.permits = run!.permits!.filter((permit) => permit.serial !== serial)
+  permitReleased(state: RunEntityState, { serial }: PermitEvent): void {
+    const run = startedRun(state)
+    run.permits = (run.permits ?? []).filter((permit) => permit.serial !== serial)
   },
 }
 
@@ -52,6 +56,7 @@ export function isPermitBookkeeping(type: string): type is `permit${'Queued' | '
   return type in permitReducers && type !== 'permitRequested' && type !== 'admitted'
 }
 
-function permitOf({ run }: RunEntityState, { serial }: PermitEvent): Permit {
-  return run!.permits!.find((permit) => permit.serial === serial)!
+function permitOf(state: RunEntityState, { serial }: PermitEvent): Permit {
+  const run = startedRun(state)
+  return run.permits!.find((permit) => permit.serial === serial)!
 }

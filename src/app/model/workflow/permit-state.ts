@@ -2,7 +2,9 @@
 import { encode } from '../entity/values.js'
 import { type LimitSpec, limiterIdOf } from '../limit/protocol.js'
 import type { NodeSpec } from './graph.js'
-import { isFinished, nodesOf, type Permit, type RunState } from './run.js'
+import { indexOf } from './node-index.js'
+import { isFinished, nodeAt, type Permit, type RunState } from './run.js'
+import { isActionNode } from './steps/status.js'
 
 /** The encoded size of a `Permit`, without the id of its limiter. */
 const PERMIT_BYTES = 128
@@ -24,7 +26,7 @@ export function inAcquisitionOrder(specs: readonly LimitSpec[] = [], fairnessKey
 }
 
 export function limitsOf(run: RunState, node: number | undefined): NeededLimit[] {
-  return inAcquisitionOrder(node === undefined ? run.limits : run.nodes[node]!.spec.limits, run.fairnessKey)
+  return inAcquisitionOrder(node === undefined ? run.limits : nodeAt(run, node).spec.limits, run.fairnessKey)
 }
 
 /** Returns the first limit that a waiter with these permits has not been granted. */
@@ -39,7 +41,7 @@ export function nextLimitOf(
 /** Returns the id of the limit that a step or the run is waiting for, if it is waiting. */
 export function awaitedLimitOf(run: RunState, node: number | undefined): string | undefined {
   const isWaiting =
-    node === undefined ? run.isWaiting && !isFinished(run.status) : run.nodes[node]!.status === 'waiting'
+    node === undefined ? run.isWaiting && !isFinished(run.status) : nodeAt(run, node).status === 'waiting'
   if (!isWaiting) return undefined
   const permits = run.permits?.filter((permit) => permit.node === node && isNeeded(run, permit))
   return nextLimitOf(run, node, permits)?.id
@@ -48,10 +50,9 @@ export function awaitedLimitOf(run: RunState, node: number | undefined): string 
 /** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
 export function waitersOf(run: RunState): (number | undefined)[] {
   if (run.isWaiting) return isFinished(run.status) ? [] : [undefined]
-  const numbers: number[] = []
-  for (const [position, { status, number = position }] of nodesOf(run).entries())
-    if (status === 'waiting') numbers.push(number)
-  return numbers
+  return indexOf(run)
+    .members('waitingForPermit')
+    .map(({ number }) => number)
 }
 
 /** Returns the ids of all limits that a run or its steps are waiting for. */
@@ -74,12 +75,13 @@ export function heldLimitsOf(run: RunState): string[] {
 }
 
 export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasStarted }: Permit): boolean {
-  if (hasStarted && !grant!.hasConcurrency) return false
+  if (hasStarted && !grant?.hasConcurrency) return false
   if (number === undefined) return !isFinished(run.status)
   const node = run.nodes[number]
-  if (node?.status === 'waiting') return jobNumber === node.jobNumber + 1
+  if (!isActionNode(node)) return false
+  if (node.status === 'waiting') return jobNumber === node.jobNumber + 1
   // A task without a worker would keep the permit from others for as long as it is stuck.
-  return node?.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
+  return node.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
 }
 
 /** Groups the permits that are still needed by their node. */

@@ -23,7 +23,7 @@ import {
   tagOf,
   waitersOf,
 } from './permit-state.js'
-import type { Permit, RunEntityState, RunState } from './run.js'
+import { nodeAt, type Permit, type RunEntityState, type RunState } from './run.js'
 
 type WaitFailure = Parameters<typeof definiteFailure>[0]
 
@@ -42,7 +42,7 @@ export function recordStart(ctx: RunContext, run: RunState, node: number | undef
   for (const permit of unreportedStarts(run, node)) {
     ctx.emit('permitUsed', { at: ctx.nowMs, serial: permit.serial })
     // A permit that is only for a rate is now obsolete, and its release reports the start.
-    if (permit.grant!.hasConcurrency) send(ctx, permit.limit, 'start', [tagOf(run, permit)])
+    if (permit.grant?.hasConcurrency) send(ctx, permit.limit, 'start', [tagOf(run, permit)])
   }
 }
 
@@ -122,7 +122,7 @@ function hasAllGrants(permits: readonly Permit[] = []): boolean {
 function request(ctx: RunContext, run: RunState, node: number | undefined, { id, spec }: NeededLimit): void {
   const { priority = PRIORITY_DEFAULT, fairnessKey, startedAt } = run
   ctx.emit('permitRequested', { at: ctx.nowMs, limit: id, ...(node !== undefined && { node }) })
-  const declaredAt = (node === undefined ? undefined : run.nodes[node]!.askedAt) ?? startedAt
+  const declaredAt = (node === undefined ? undefined : nodeAt(run, node).asked?.at) ?? startedAt
   const details: PermitRequest = { priority, fairnessKey, settings: spec.settings, declaredAt }
   send(ctx, id, 'acquire', [tagOf(run, run.permits!.at(-1)!), details])
 }

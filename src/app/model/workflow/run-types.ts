@@ -1,5 +1,16 @@
 import type { Duration } from '../../../common/base/duration.js'
-import type { AnySignals, HistoryEvent, Journal, RunGraph, RunStatus, SchedulingOptions, Workflow } from './types.js'
+import type {
+  AnyPublished,
+  AnySignals,
+  AnyUpdates,
+  HistoryEvent,
+  Journal,
+  RunGraph,
+  RunStatus,
+  SchedulingOptions,
+  UpdatePart,
+  Workflow,
+} from './types.js'
 
 /** The options of `app.start`. */
 export interface StartOptions extends SchedulingOptions {
@@ -29,7 +40,7 @@ export interface InvokeOptions extends StartOptions {
  * stopping). Since a start that was sent with `ctx.send` may still be on its way, `result`, `signal`, `cancel` and
  * `terminate` wait up to five seconds for the run to appear.
  */
-export interface Run<Result = unknown, Signals = AnySignals> {
+export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished> {
   /** The name of the workflow. */
   readonly workflow: string
   /** The run id. */
@@ -57,7 +68,7 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   output(options?: OutputOptions): AsyncIterable<OutputEvent>
   /**
-   * Sends the signal that `waitForSignal(name)` waits for.
+   * Sends a signal to `waitForSignal(name)` or `ctx.onSignal(name)`.
    *
    * A workflow function queues its signals, so equal data is a second signal unless it has the same `idempotencyKey`. The
    * run remembers its last 1,000 keys. A graph takes each signal once, and sending the same data again does nothing.
@@ -70,11 +81,41 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * @throws RejectedError `ALREADY_SIGNALED` if it was sent with different data, `EXPIRED` after the signal's
    * timeout in a graph, or `TOO_MANY_SIGNALS` if a function would have over 1,000 or 128 KiB of unread signals.
    */
-  signal<Name extends keyof Signals & string>(
+  signal<Name extends keyof Signals & string>(name: Name, data?: Signals[Name], options?: SignalOptions): Promise<void>
+  /**
+   * Sends an update to the function's `ctx.onUpdate` handler, and returns its answer. It is queued with the signals.
+   *
+   * @example
+   * ```ts
+   * const total = await app.getRun('tab', 't-1').update('add', 250)
+   * ```
+   * @throws RejectedError as the handler threw it, `FAILED` with a `StepError` as its `details` for any other error,
+   * `CANCELLED` if the handler was, `FINISHED` if the run has ended without answering, or any rejection of `signal`.
+   * @throws HoldfastError `OUTCOME_UNKNOWN` on timeout. The update stays queued, or its handler goes on.
+   */
+  update<Name extends keyof Updates & string>(
     name: Name,
-    data?: Signals[Name],
-    options?: { readonly at?: number | Date | undefined; readonly idempotencyKey?: string | undefined },
-  ): Promise<void>
+    data?: UpdatePart<Updates[Name], 'input'>,
+    options?: UpdateOptions,
+  ): Promise<UpdatePart<Updates[Name], 'output'>>
+  /**
+   * Returns a value of `ctx.publish`, or undefined if there is none yet. Unless the function is failing, this first lets
+   * it start, and receive the earlier signals for which it has a wait or a handler. Also works after the run has ended.
+   */
+  query<Name extends keyof Published & string>(name: Name): Promise<Published[Name] | undefined>
+  /**
+   * Yields a value of `ctx.publish` as soon as there is one, and again when it changes. A slow reader skips to the
+   * newest. The iteration ends when the run does, when `signal` aborts, or when the app closes.
+   *
+   * @example
+   * ```ts
+   * for await (const days of app.getRun('count', 'c-1').watch('days')) console.log(days)
+   * ```
+   */
+  watch<Name extends keyof Published & string>(
+    name: Name,
+    options?: { readonly signal?: AbortSignal | undefined },
+  ): AsyncIterable<Published[Name]>
   /**
    * Replaces the data of a signal or the result of a task, and retries the tasks that failed with the old value.
    *
@@ -118,11 +159,11 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    */
   complete(step: string, result?: unknown): Promise<void>
   /**
-   * Stops the run's steps and cancels its children, waits for them, and runs the compensations. Resolves once the
+   * Cancels the run's steps and children, lets its function unwind, and runs the compensations. Resolves once the
    * request is stored; `result()` rejects with `CANCELLED` once all that is done, or with `FAILED` if the run was
    * already failing.
    *
-   * @throws RejectedError `FINISHED` if the run has completed, failed or been terminated.
+   * @throws RejectedError `FINISHED` if the run has its result, has failed or was terminated.
    */
   cancel(): Promise<void>
   /** Ends the run and its children at once, without compensating. Running tasks are aborted, and their results discarded. */
@@ -137,6 +178,27 @@ export interface Run<Result = unknown, Signals = AnySignals> {
    * @throws RejectedError `INVALID_STATE` if the run is that of a graph.
    */
   journal(): Promise<Journal>
+}
+
+/** The options of `run.signal`. */
+export interface SignalOptions {
+  /** When a graph gets the signal, in cluster time. A workflow function takes no scheduled signals. */
+  readonly at?: number | Date | undefined
+  /** Makes the call safe to repeat. */
+  readonly idempotencyKey?: string | undefined
+  /** The `question` of the wait that this answers. Unless that is open and unanswered, the rejection is `NOT_WAITING`. */
+  readonly question?: string | undefined
+}
+
+/** The options of `run.update`. */
+export interface UpdateOptions {
+  /** Makes the call safe to repeat: it then returns the same answer. A run keeps its last 1,000 answers. */
+  readonly idempotencyKey?: string | undefined
+  /**
+   * How long to wait for the answer, or `Infinity`.
+   * @defaultValue the app's timeout
+   */
+  readonly timeout?: Duration | undefined
 }
 
 /** The options of `run.output`. */
@@ -279,13 +341,15 @@ export interface WorkflowClient {
    * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if the input exceeds 32 MiB, or the
    * graph 512 KiB apart from a large input.
    */
-  start<Input, Result, Signals = AnySignals>(
-    workflow: Workflow<Input, Result, Signals>,
+  start<Input, Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
+    workflow: Workflow<Input, Result, Signals, Updates, Published>,
     input: NoInfer<Input>,
     options?: StartOptions,
-  ): Promise<Run<Result, Signals>>
+  ): Promise<Run<Result, Signals, Updates, Published>>
   /** Starts a run of a workflow that takes no input. To give options, pass `undefined` as the input. */
-  start<Result, Signals = AnySignals>(workflow: Workflow<void, Result, Signals>): Promise<Run<Result, Signals>>
+  start<Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
+    workflow: Workflow<void, Result, Signals, Updates, Published>,
+  ): Promise<Run<Result, Signals, Updates, Published>>
   /** Starts a run by workflow name. A host builds the graph; an error in doing so is thrown as `COMMAND_FAILED`. */
   start(workflow: string, input?: unknown, options?: StartOptions): Promise<Run>
   /**
@@ -307,10 +371,10 @@ export interface WorkflowClient {
   /** Invokes a function or workflow by name. */
   invoke(workflow: string, input?: unknown, options?: InvokeOptions): Promise<unknown>
   /** Returns a handle to a run. Makes no request, and does not check that the run exists. */
-  getRun<Result, Signals = AnySignals>(
-    workflow: Workflow<never, Result, Signals> | string,
+  getRun<Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
+    workflow: Workflow<never, Result, Signals, Updates, Published> | string,
     id: string,
-  ): Run<Result, Signals>
+  ): Run<Result, Signals, Updates, Published>
   /**
    * Selects runs to iterate over, count, retry or terminate. Iterating and counting need no host.
    *

@@ -3,27 +3,32 @@ import type { Handler } from '../entity/definition.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
 import type { StuckReport } from './child-protocol.js'
-import { childId, uncertainItemsToUndo } from './children.js'
 import { rejection, runNotFound } from './commands.js'
 import { isEdge } from './graph.js'
+import { indexOf } from './node-index.js'
 import { isOutputEvent } from './output-events.js'
 import { isPermitBookkeeping } from './permit-reducers.js'
 import { awaitedLimitOf } from './permit-state.js'
 import { reducers } from './reducers.js'
 import {
-  type Child,
-  FUNCTION_NODE,
-  inputValue,
-  isRefused,
+  asFunctionRun,
+  hasResult,
+  inputValues,
+  isFunctionNode,
   missingResultOf,
-  type NodeState,
+  nodeAt,
   nodesOf,
-  numberOf,
   type RunEntityState,
   type RunState,
-  retryWarningOf,
+  resultOf,
+  startedRun,
+  stopOf,
+  undoneBy,
 } from './run.js'
 import { problemOf } from './step-problems.js'
+import { childId, uncertainItemsToUndo, undoneMapOf } from './steps/children.js'
+import type { ActionNode, Child, ChildrenNode, NodeState, WaitNode } from './steps/node.js'
+import { isActionNode, isInDoubt, isOverdue, isRefused, retryWarningOf, runsOnWorker } from './steps/status.js'
 import { descendantCauseOf, describeCause, stuckChildren, stuckReportOf } from './stuck.js'
 import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from './types.js'
 
@@ -31,27 +36,34 @@ import type { ChildRuns, GraphNode, HistoryEvent, RunGraph } from './types.js'
 export function runOutcome(workflow: string, id: string, { run }: RunEntityState): Outcome | null {
   const reject = (code: string, message: string) => rejectionOutcome(rejection(code, message))
   if (run === undefined) return rejectionOutcome(runNotFound(id))
-  if (run.status === 'running') return null
-  if (run.status === 'terminated') return reject('TERMINATED', `run ${id} was terminated`)
-  if (run.status === 'cancelled') return reject('CANCELLED', `run ${id} was cancelled`)
-  if (run.status === 'failed' && run.stop?.status === 'failed') return { rejected: 'FAILED', details: run.stop.error }
-  if (run.status === 'stuck') {
-    const node = nodesOf(run).find(({ status }) => status === 'stuck')
-    if (node?.number === FUNCTION_NODE)
-      return reject('STUCK', `the function of ${id} is stuck until you retry or restart the run: ${node.error}`)
-    if (node !== undefined) return reject('STUCK', `${node.name} of ${id} is stuck: ${node.error}`)
-    const overdue = nodesOf(run).find(({ overdueOn }) => overdueOn !== undefined)
-    if (overdue !== undefined) return reject('STUCK', `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`)
-    const report = stuckReportOf(`${workflow}/${id}`, run)
-    if (report === null || report.repair === 'host') return null
-    return reject('STUCK', `${id} waits for a descendant: ${describeCause(report.cause)}`)
-  }
-  const source = missingResultOf(run)
-  if (source !== null) {
+  if (hasResult(run)) {
+    const source = run.function === undefined ? missingResultOf(run) : null
+    if (source === null) return { reply: resultOf(run) }
     const what = source.status === 'failed' ? 'has failed' : 'was skipped'
     return reject('SKIPPED', `run ${id} has no result because ${source.name} ${what}`)
   }
-  return { reply: inputValue(run, run.result) }
+  if (run.status === 'running') return null
+  if (run.status === 'terminated') return reject('TERMINATED', `run ${id} was terminated`)
+  if (run.status === 'stuck') {
+    const reason = stuckReasonOf(workflow, id, run)
+    return reason === null ? null : reject('STUCK', reason)
+  }
+  const withWarnings = (message: string) => [message, ...(run.function?.warnings ?? [])].join('. Note: ')
+  if (run.stop?.status !== 'failed') return reject('CANCELLED', withWarnings(`run ${id} was cancelled`))
+  return { rejected: 'FAILED', details: { ...run.stop.error, message: withWarnings(run.stop.error.message) } }
+}
+
+/** Returns null if the run only lacks a host, and so will go on by itself. */
+function stuckReasonOf(workflow: string, id: string, run: RunState): string | null {
+  const node = indexOf(run).find('mayNeedRepair', ({ status }) => status === 'stuck')
+  if (node !== undefined && isFunctionNode(run, node))
+    return `the function of ${id} is stuck until you retry or restart the run: ${node.error}`
+  if (node !== undefined) return `${node.name} of ${id} is stuck: ${node.error}`
+  const overdue = indexOf(run).find('mayNeedRepair', isOverdue)
+  if (overdue !== undefined) return `${overdue.name} of ${id} is overdue: ${problemOf(overdue)}`
+  const report = stuckReportOf(`${workflow}/${id}`, run)
+  if (report === null || report.repair === 'host') return null
+  return `${id} waits for a descendant: ${describeCause(report.cause)}`
 }
 
 /** Returns what the owner of a run logs for an event, because nobody may be watching that run. */
@@ -59,16 +71,19 @@ export function warningOf(runName: string, event: string, data: unknown): string
   const { error } = Object(data) as { error?: string }
   const advice = `see holdfast workflow history ${runName}`
   if (event === 'discarded') return `a task of ${runName} succeeded, but ${error}; check its effect, and ${advice}`
-  if (event === 'signalsDiscarded') return `${runName}: ${error}; see holdfast workflow describe ${runName}`
+  if (event === 'signalsDiscarded' || event === 'warned')
+    return `${runName}: ${error}; see holdfast workflow describe ${runName}`
   if (event === 'childRefused')
     return `${runName} is stuck, because a child cannot start: ${error}; see holdfast workflow describe ${runName}`
   return undefined
 }
 
 export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
-  const { version, status, updatedAt, startedAt, input, fairnessKey, stop, deadline, parent } = run
-  const result = status === 'completed' ? inputValue(run, run.result) : undefined
-  const nodes = nodesOf(run).map((node) => nodeOf(`${workflow}/${id}`, run, numberOf(run, node)))
+  const { version, status, updatedAt, startedAt, input, fairnessKey, deadline, parent } = run
+  const stop = stopOf(run)
+  const { warnings = [], published = [] } = run.function ?? {}
+  const result = hasResult(run) ? resultOf(run) : undefined
+  const nodes = nodesOf(run).map((node) => nodeOf(`${workflow}/${id}`, run, node))
   return {
     workflow,
     id,
@@ -86,6 +101,9 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       waitingFor: awaitedLimitOf(run, undefined),
       round: run.function?.round,
       unreadSignals: run.function?.signals.map(({ name, value }) => ({ name, value })),
+      warnings: warnings.length > 0 ? warnings : undefined,
+      published:
+        published.length > 0 ? Object.fromEntries(published.map(({ name, value }) => [name, value])) : undefined,
       parent: parent && { type: parent.type, id: parent.id },
       error: stop?.status === 'failed' ? stop.error : undefined,
       endingAs: status === 'running' || status === 'stuck' ? stop?.status : undefined,
@@ -94,45 +112,56 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   }
 }
 
-export function nodeOf(runName: string, run: RunState, index: number): GraphNode {
-  const { nodes } = run
-  const node = nodes[index]!
-  const { name, spec, updatedAt, execution, value, progress } = node
-  const { type, compensates } = spec
-  // Unused compensations stay pending in the state, because a restart can reopen the run.
-  const isUnused = compensates !== undefined && run.status === 'completed'
-  const status = isUnused ? 'skipped' : node.isInDoubt ? 'running' : node.status
-  const entityId = type === 'command' ? inputValue(run, spec.inputs[0]!) : undefined
+export function nodeOf(runName: string, run: RunState, node: NodeState): GraphNode {
+  const { name, spec, updatedAt, execution, startedAt, value, asked } = node
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
-    return { from: nodes[from]!.name, isOptional: optional || nodes[from]!.spec.type === 'restartInput' }
+    const source = nodeAt(run, from)
+    return { from: source.name, isOptional: optional || source.spec.type === 'restartInput' }
   })
+  if (asked?.after) inputs.push({ from: asked.after, isOptional: false })
+  return {
+    name,
+    type: isFunctionNode(run, node) ? 'function' : spec.type,
+    status: shownStatusOf(run, node),
+    updatedAt,
+    inputs,
+    execution,
+    failures: node.kind === 'wait' ? 0 : node.failures,
+    ...omitUndefined({ startedAt, value, dueAt: node.dueAt ?? undefined }),
+    ...(node.kind === 'wait' ? waitFieldsOf(node) : actionFieldsOf(runName, run, node)),
+  }
+}
+
+function waitFieldsOf({ spec, status, bytes }: WaitNode): Partial<GraphNode> {
+  return omitUndefined({ question: spec.question, isScheduled: (status === 'pending' && bytes > 0) || undefined })
+}
+
+function actionFieldsOf(runName: string, run: RunState, node: ActionNode): Partial<GraphNode> {
+  const { spec } = node
+  const entityId = node.kind === 'command' ? inputValues(run, node)[0] : undefined
+  const progress = runsOnWorker(node) ? node.progress : undefined
   const cause = descendantCauseOf(runName, run, node)
-  if (node.askedAfter !== undefined) inputs.push({ from: node.askedAfter, isOptional: false })
-  const optional = omitUndefined({
-    task: type === 'task' ? spec.target : undefined,
+  return omitUndefined({
+    task: spec.type === 'task' ? spec.target : undefined,
     entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
-    children: node.children && childRunsOf(runName, run, index),
-    compensates: compensates === undefined ? undefined : nodes[compensates]!.name,
-    startedAt: node.startedAt,
-    waitingFor: awaitedLimitOf(run, index),
+    children: node.kind === 'children' && node.startedAt !== undefined ? childRunsOf(runName, run, node) : undefined,
+    compensates: spec.compensates === undefined ? undefined : undoneBy(run, node).name,
+    waitingFor: awaitedLimitOf(run, node.number),
     progress: progress && { value: progress.value, updatedAt: progress.at },
-    value,
     error: cause === undefined ? problemOf(node) : describeCause(cause),
     failure: node.failure,
-    isScheduled: (status === 'pending' && node.bytes > 0) || undefined,
     hasNoWorker: node.hasNoWorker || isRefused(node) || undefined,
-    isOverdue: node.overdueOn !== undefined || undefined,
+    isOverdue: isOverdue(node) || undefined,
     hasLateResult: node.hasLateResult,
     retryWarning: retryWarningOf(node),
-    dueAt: node.dueAt ?? undefined,
   })
-  if (node.number === FUNCTION_NODE) {
-    const shown = { status: functionStatusOf(run, node), failures: node.count }
-    return { name, type: 'function', updatedAt, inputs, execution, ...shown, ...optional }
-  }
-  if (type === 'restartInput')
-    return { name, type: 'restartInput', status, updatedAt, inputs, execution, failures: 0, ...optional }
-  return { name, type, status, updatedAt, inputs, execution, failures: node.count, ...optional }
+}
+
+function shownStatusOf(run: RunState, node: NodeState): GraphNode['status'] {
+  if (isFunctionNode(run, node)) return functionStatusOf(run, node)
+  // Unused compensations stay pending in the state, because a restart can reopen the run.
+  if (node.spec.compensates !== undefined && hasResult(run)) return 'skipped'
+  return isInDoubt(node) ? 'running' : node.status
 }
 
 /** A function that waits for its steps is running, although it has no job. */
@@ -141,17 +170,15 @@ function functionStatusOf({ stop, isWaiting }: RunState, { status }: NodeState):
   return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
 }
 
-function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
-  const { spec, children } = run.nodes[index]!
-  const { total, completed, open, failed, lastCompleted } = children!
-  const idOf = (child: Child) => childId(runName, run, index, child)
+function childRunsOf(runName: string, run: RunState, node: ChildrenNode): ChildRuns {
+  const { spec, children } = node
+  const { total, completed, open, failed, lastCompleted } = children
+  const idOf = (child: Child) => childId(runName, run, node.number, child)
   const undoesMap = spec.type === 'map' && spec.compensates !== undefined
-  const stuckItems = new Set(stuckChildren(run, run.nodes[index]!).map(([item]) => item))
+  const stuckItems = new Set(stuckChildren(run, node).map(([item]) => item))
   return {
     workflow: spec.target,
-    total: undoesMap
-      ? run.nodes[spec.compensates]!.children!.completed + uncertainItemsToUndo(run, run.nodes[index]!).length
-      : total,
+    total: undoesMap ? undoneMapOf(run, node).completed + uncertainItemsToUndo(run, node).length : total,
     completed,
     open: run.status === 'terminated' ? [] : open.map(idOf),
     ...(stuckItems.size > 0 && { stuck: open.filter(([item]) => stuckItems.has(item)).map(idOf) }),
@@ -160,8 +187,13 @@ function childRunsOf(runName: string, run: RunState, index: number): ChildRuns {
   }
 }
 
+/** `valueRow` says where in the journal the event's value is. */
+export type StoredHistoryEvent = HistoryEvent & {
+  readonly valueRow?: { readonly round: number; readonly node: number }
+}
+
 /** Yields the history events of one commit, and applies the commit to `state` while doing so. */
-export function* historyOf(state: RunEntityState, revision: number, commit: Commit): Generator<HistoryEvent> {
+export function* historyOf(state: RunEntityState, revision: number, commit: Commit): Generator<StoredHistoryEvent> {
   const { timeMs: timestamp, events = [], call, outcome = {} } = commit
   if ('rejected' in outcome || 'failed' in outcome) {
     yield {
@@ -174,21 +206,27 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
   }
   for (const [name, data] of events) {
     const type = name as keyof typeof reducers
-    const event = data as Omit<HistoryEvent, 'node'> & { node?: number; name?: string; report?: StuckReport }
+    const event = data as Omit<HistoryEvent, 'node'> & {
+      node?: number
+      name?: string
+      report?: StuckReport
+      spilledBytes?: number
+    }
     const fingerprint = ({ status, execution }: NodeState) => `${status} ${execution}`
     const before = state.run && new Map(nodesOf(state.run).map((each) => [each, fingerprint(each)]))
-    const node = event.node === undefined ? undefined : state.run!.nodes[event.node]
-    const attempt = event.host === undefined || node === undefined || type === 'discarded' ? undefined : node.count + 1
+    const node = event.node === undefined ? undefined : state.run?.nodes[event.node]
+    const attempt =
+      event.host === undefined || !isActionNode(node) || type === 'discarded' ? undefined : node.failures + 1
     ;(reducers[type] as Handler)(state, data)
     // These events only keep track of messages.
     if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
     // These only keep track of a function's job, and of where its values are stored.
     if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled') continue
     if (isOutputEvent(type) || type === 'intentChanged') continue
-    const changed = nodesOf(state.run!).filter((each) => {
+    const run = startedRun(state)
+    const changed = nodesOf(run).filter((each) => {
       // A function is suspended and woken all the time, whereas its graph shows it as running throughout.
-      if (each.number === FUNCTION_NODE && each !== node && functionStatusOf(state.run!, each) === 'running')
-        return false
+      if (isFunctionNode(run, each) && each !== node && functionStatusOf(run, each) === 'running') return false
       return before ? fingerprint(each) !== before.get(each) : each.status === 'running' || each.status === 'waiting'
     })
     const { host, durationMs, value, error, failure, child, execution = node?.execution } = event
@@ -209,6 +247,8 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
       timestamp,
       type: type === 'restartedFromInput' ? 'restarted' : type,
       ...optional,
+      ...(event.spilledBytes !== undefined &&
+        node && { valueRow: { round: asFunctionRun(run).function.round, node: node.number } }),
       changes: Object.fromEntries(changed.map((each) => [each.name, each.status])),
     }
   }

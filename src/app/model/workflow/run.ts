@@ -9,170 +9,27 @@
  * record a result and lose the tasks that this result unblocks.
  */
 
-import type { Listing } from '../entity/definition.js'
-import { encode } from '../entity/values.js'
+import { assert } from '../../../common/base/assert.js'
 import type { Grant, LimitSpec, Position } from '../limit/protocol.js'
 import type { Priority } from '../limit/types.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
-import { shrinkFailure, toStepError } from './failure.js'
-import { isAction, isEdge, type NodeInput, type NodeSpec } from './graph.js'
+import { isEdge, type NodeInput } from './graph.js'
 import type { ValueKey } from './large-values.js'
-import type { RunStatus, SignalStatus, StepError, StuckCause, TaskFailure, TaskStatus } from './types.js'
+import { type ActionNode, FUNCTION_NODE, type NodeState, type SizedValue, type WorkerNode } from './steps/node.js'
+import { hasValue, isActionNode, isSettled, runsOnWorker } from './steps/status.js'
+import type { RunStatus, StepError } from './types.js'
 import type { Versions } from './versions.js'
 
 /**
- * The limit on the total size of a run's input, graph and values. The next two constants limit the total size of its
- * error messages and stack traces. Together they keep a run's state within one row.
+ * The limit on the total size of a run's input, graph and values. With the limits on its errors and its
+ * inbox, it keeps a run's state within one row.
  */
 export const VALUES_BYTES_MAX = 512 * 1024
-const ERRORS_LENGTH_MAX = 30_000
-const FAILURES_BYTES_MAX = 32 * 1024
 /**
  * A job that was lost with its host this many times becomes a *suspect*: it may be the cause of the crashes. A worker
  * starts with one suspect at a time, to tell the cause from the jobs that only ran beside it.
  */
 export const LOSSES_UNTIL_SUSPECT = 2
-
-export interface NodeState {
-  readonly spec: NodeSpec
-  readonly name: string
-  /** Missing in a graph, whose nodes are stored as an array. */
-  readonly number?: number
-  status: TaskStatus | SignalStatus
-  updatedAt: number
-  /** When the node's inputs became ready, and its limits first allowed it to start. */
-  startedAt?: number
-  /** The number of the last restart that reset this node, or 0. For a function, the number of restarts in its round. */
-  execution: number
-  /**
-   * Incremented whenever the node becomes 'running'. Distinguishes the current job's report from those of earlier jobs.
-   */
-  jobNumber: number
-  /** For a task, the number of failed attempts. For a restart input, the number of restarts. */
-  count: number
-  /** How many of the failed attempts threw `RetryAfter`, and do not count toward `maxAttempts`. */
-  deferrals?: number
-  /** How often the current job was lost with a host. `crashes` counts only the times that it was running as a suspect. */
-  losses: number
-  crashes: number
-  /** What a worker has reported about the job since it was last dispatched. */
-  notice?: 'suspected' | 'interrupted'
-  /** The node is ready, but no host has its task, or accepts its message. */
-  hasNoWorker: boolean
-  dueAt: number | null
-  value: unknown
-  /** The encoded size of `value`, or 0 if the node has no value. */
-  bytes: number
-  error: string | null
-  failure?: TaskFailure
-  /** Some attempt has ended without a result, and may have had an effect nevertheless. */
-  isUncertain?: true
-  /** The work has succeeded, but its result did not fit into the run. A retry would repeat the effect. */
-  isResultLost?: true
-  /** A compensation is stuck because only an operator can find out whether there is anything to undo. */
-  awaitsDecision?: true
-  /** The host on which the handler is still running, long after its attempt has failed. The run waits for it. */
-  overdueOn?: string
-  /**
-   * A handler of this task, or of a task in one of the step's children, has succeeded, but its result was not used. Its
-   * effect may be unwanted, or a second one.
-   */
-  hasLateResult?: true
-  /** The step that this compensation undoes had a late result when the compensation had already been decided. */
-  missedLateResult?: true
-  /** For a map that compensates another, the items that had those late results. */
-  lateItems?: number[]
-  /** Identifies the last few results that were reported, once the task may have had more than one. */
-  resultIds?: string[]
-  /** The message of a command is in the outbox. */
-  isSent?: true
-  progress?: Progress
-  writer?: OutputWriter
-  children?: Children
-  /**
-   * For a step of a workflow function that has ended: whether its outcome is waiting for a turn, has been delivered, or
-   * is a failure that the function does not catch.
-   */
-  delivery?: 'ready' | 'delivered' | 'uncaught'
-  /** The function has returned without receiving the outcome. */
-  wasAbandoned?: true
-  /** See `StoredOutcome.entry`. */
-  outcomeEntry?: number
-  /** The step whose outcome the function had just received when it asked for this one. */
-  readonly askedAfter?: string
-  /** When the function asked for this step. It is stored only for a step with limits, as the age of their numbers. */
-  readonly askedAt?: number
-  /** The encoded size of `spec`, if `RunState.bytes` does not include it. */
-  readonly specBytes?: number
-  /** The size of the value, if it has moved to a row of the journal. */
-  spilledBytes?: number
-  /** A transaction step may have committed. Whatever its status, it has no outcome until the run knows. */
-  isInDoubt?: true
-  /** Whether the intent row of a step that is in doubt exists. Without this field, the step has no result row either. */
-  intent?: 'open' | 'closed'
-}
-
-/** The call of a handler whose chunks are a step's output. `revision` is that of the commit that has admitted it. */
-export interface OutputWriter {
-  readonly host: string
-  readonly serial: number
-  readonly jobNumber: number
-  readonly revision: number
-}
-
-/** The last checkpoint of a task. `at` is the cluster time at which the task reported it. */
-export interface Progress extends SizedValue {
-  readonly at: number
-}
-
-/** A child run: the index of its item, and the `jobNumber` under which it was started. */
-export type Child = readonly [item: number, attempt: number]
-
-/** The last report of an open child that is stuck. */
-export type StuckChild = readonly [
-  item: number,
-  repair: StuckReport['repair'],
-  phase: StuckReport['phase'],
-  cause?: StuckCause,
-]
-
-/** The progress of a child or map node. Apart from `results`, its size is bounded by the node's concurrency. */
-export interface Children {
-  /** The number of items. */
-  total: number
-  /** The first item that has never been started. Each earlier one is open, failed or completed. */
-  next: number
-  completed: number
-  readonly open: Child[]
-  /** The children that have ended without a result. A retry starts their items again. */
-  readonly failed: Child[]
-  /** The items whose child may have had an effect before it failed, and had no compensations of its own. */
-  uncertain?: number[]
-  /** For those items, the child whose idempotency keys a retry takes over. */
-  keyOrigins?: (readonly [...Child, startedAt: number])[]
-  /** Describes the effects of a failed child that a retry would repeat. Such a retry must be forced. */
-  repeatedByRetry?: string
-  /** For a map that compensates another, that map's uncertain items. They are handled after all others. */
-  deferred?: number[]
-  /** The open children that have yet to be sent a cancel or terminate message. */
-  toStop: Child[]
-  /** It is missing rather than empty. */
-  stuck?: readonly StuckChild[]
-  /** The open children that have yet to be told of an operator's retry. */
-  toRetry?: Child[]
-  lastCompleted?: Child
-  /** Why the last child could not start with the required versions, and since when that has been so. */
-  refusal?: { readonly error: string; readonly since: number }
-  /** An operator has allowed the children to use other versions than those that the run started with. */
-  isUnpinned?: true
-  /** The results of a map by item. `bytes` is their encoded size. */
-  results: unknown[]
-  bytes: number
-  /** Set once the results of a map are too large for the run: the size of those that are stored apart. */
-  largeBytes?: number
-  /** The newest `ResultPage`. The results in it and in earlier pages are undefined in `results`. */
-  lastPage?: ValueKey
-}
 
 /** A permit that a run has requested, and has not released yet. */
 export interface Permit {
@@ -193,9 +50,6 @@ export interface Permit {
 /** Why a run is stopping its steps and compensating them, or has done so. */
 export type Stop = { readonly status: 'cancelled' } | { readonly status: 'failed'; readonly error: StepError }
 
-/** The number of the node that runs a workflow function. It is a task that adds the other nodes. */
-export const FUNCTION_NODE = 0
-
 /** How a function has ended: with its result, with the input of its next round, or with a deliberate error. */
 export type Ending = SizedValue &
   ({ readonly type: 'returned' | 'continued' } | { readonly type: 'failed'; readonly error: StepError })
@@ -207,12 +61,29 @@ export interface FunctionJobId {
   readonly sequence: number
 }
 
-export interface QueuedSignal extends SizedValue {
-  readonly name: string
-}
-
 /** The hashes of a signal's idempotency key and of its data. */
 export type SignalKey = readonly [key: string, data: number]
+
+/** What a signal or an update is for. A wait or handler takes those with the same address. */
+export interface Address {
+  readonly name: string
+  readonly question?: string | undefined
+  readonly isUpdate?: boolean | undefined
+}
+
+/** A signal or an update in the inbox. */
+export interface QueuedSignal extends SizedValue, Address {
+  readonly at: number
+  /** The id of an update. */
+  readonly update?: string
+}
+
+/** A value of `ctx.publish`. Its `version` is unique within the run. */
+export interface Publication extends SizedValue {
+  readonly name: string
+  readonly version: number
+  readonly round: number
+}
 
 /** What the run of a workflow function has besides its nodes. */
 export interface FunctionState {
@@ -229,13 +100,31 @@ export interface FunctionState {
   wakeups: number
   /** The job that may append to the journal and run inline steps, from its first report until its end. */
   job?: FunctionJobId
-  /** Set once the function has returned. The run then waits for the steps that are still open. */
+  /** See functions/advance.ts. */
+  phase: { readonly name: 'active' | 'closed' } | { readonly name: 'cleanup'; readonly deadline: number }
+  /** Set once the function has returned or thrown. */
   ending?: Ending
-  /** The unread signals, oldest first. */
+  /** Why the run will stop once the function has unwound. It takes precedence over `ending`. */
+  unwinding?: Stop
+  /** How many steps of this round were refused, because they were asked for after a cancellation. */
+  refusals: number
+  /** The inbox, oldest first. */
   readonly signals: QueuedSignal[]
   signalKeys?: SignalKey[]
+  /** The updates that have no answer yet, and the last ones that have. */
+  openUpdates: SignalKey[]
+  answeredUpdates: SignalKey[]
+  published: Publication[]
+  lastPublishedVersion: number
+  /** The last warnings, and those that have yet to get their event and their line in the log. */
+  warnings: string[]
+  newWarnings: string[]
   /** The first step that may have had an effect, and has left the state without being undone. */
   firstEffect?: string
+}
+
+export interface FunctionRun extends RunState {
+  readonly function: FunctionState
 }
 
 export interface RunState {
@@ -245,7 +134,7 @@ export interface RunState {
   readonly startedAt: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
-  /** The nodes by number. Use `nodesOf` to iterate over them, and `numberOf` to find the number of one. */
+  /** The nodes by number. `indexOf` finds those in a given condition, and must be told of new ones. */
   nodes: Record<number, NodeState>
   readonly result: NodeInput
   status: RunStatus
@@ -255,6 +144,7 @@ export interface RunState {
   readonly onFailure?: 'fail'
   /** When the run times out. */
   deadline?: number
+  readonly cleanupTimeoutMs?: number
   readonly parent?: ParentLink
   /** The W3C trace context of the run's start, which its tasks and messages continue. */
   readonly traceparent?: string
@@ -289,56 +179,97 @@ export interface RunEntityState {
   run?: RunState
 }
 
-export interface SizedValue {
-  readonly value: unknown
-  readonly bytes: number
-}
-
-export interface AttemptFailure {
-  readonly error: string
-  readonly failure?: TaskFailure
-  /** The watchdog killed the host because of this attempt. */
-  readonly killedHost?: true
-  /** See `NodeState.deferrals`. */
-  readonly isDeferral?: true
-  /** The handler has succeeded, but its result cannot be stored. */
-  readonly isResultLost?: true
-  /** The attempt is known to have had no effect. */
-  readonly isDefinite?: boolean
-}
-
-export function newNode(spec: NodeSpec, name: string, updatedAt: number): NodeState {
-  return {
-    spec,
-    name,
-    status: 'pending',
-    updatedAt,
-    execution: 0,
-    jobNumber: 0,
-    count: 0,
-    losses: 0,
-    crashes: 0,
-    hasNoWorker: false,
-    dueAt: null,
-    value: undefined,
-    bytes: 0,
-    error: null,
-  }
-}
-
 /** Returns a run's nodes in the order of their numbers. */
 export function nodesOf({ nodes }: RunState): readonly NodeState[] {
   return Array.isArray(nodes) ? nodes : Object.values(nodes)
 }
 
-export function numberOf(run: RunState, node: NodeState): number {
-  return node.number ?? nodesOf(run).indexOf(node)
+export function actionsOf(run: RunState): ActionNode[] {
+  return nodesOf(run).filter(isActionNode)
 }
 
-/** Returns the number of the first node that matches, or -1. */
-export function findNumber(run: RunState, matches: (node: NodeState) => boolean): number {
-  const node = nodesOf(run).find(matches)
-  return node === undefined ? -1 : numberOf(run, node)
+export function startedRun({ run }: RunEntityState): RunState {
+  assert(run !== undefined, 'an event follows the start of its run')
+  return run
+}
+
+export function isFunctionRun(run: RunState | undefined): run is FunctionRun {
+  return run?.function !== undefined
+}
+
+export function asFunctionRun(run: RunState | undefined): FunctionRun {
+  assert(isFunctionRun(run), 'the run is that of a function')
+  return run
+}
+
+export function nodeAt({ nodes }: RunState, number: number): NodeState {
+  const node = nodes[number]
+  assert(node !== undefined, 'the run has the step')
+  return node
+}
+
+export function actionAt({ nodes }: RunState, number: number): ActionNode {
+  const node = nodes[number]
+  assert(isActionNode(node), 'the step does work')
+  return node
+}
+
+export function workerNodeAt({ nodes }: RunState, number: number): WorkerNode {
+  const node = nodes[number]
+  assert(runsOnWorker(node), 'the step runs on a worker')
+  return node
+}
+
+export function asKind<Kind extends NodeState['kind']>(
+  kind: Kind,
+  node: NodeState | undefined,
+): Extract<NodeState, { kind: Kind }> {
+  assert(node?.kind === kind, 'the step is of the expected kind')
+  return node as Extract<NodeState, { kind: Kind }>
+}
+
+export function functionNodeOf(run: RunState): WorkerNode {
+  return workerNodeAt(run, FUNCTION_NODE)
+}
+
+export function isFunctionNode(run: RunState, { number }: Pick<NodeState, 'number'>): boolean {
+  return run.function !== undefined && number === FUNCTION_NODE
+}
+
+/** Returns the step that a compensation undoes. */
+export function undoneBy(run: RunState, { spec }: NodeState): ActionNode {
+  assert(spec.compensates !== undefined, 'the step is a compensation')
+  return actionAt(run, spec.compensates)
+}
+
+/** Whether the run's output may have chunks of a step, or links to those of its children. */
+export function mayHaveOutput({ hasOutput }: RunState, node: NodeState): boolean {
+  return runsOnWorker(node) ? node.writer !== undefined : hasOutput === true && node.kind === 'children'
+}
+
+/** Whether the run wants this node to end as soon as possible. */
+export function isStopping(run: RunState, { spec, cancelReason }: NodeState): boolean {
+  return cancelReason !== undefined || (run.stop !== undefined && spec.compensates === undefined)
+}
+
+/** Returns why the run is stopping or has stopped, also while its function is still unwinding. */
+export function stopOf(run: RunState): Stop | undefined {
+  return run.stop ?? run.function?.unwinding
+}
+
+/** A function has its result from the moment that it returns, even if some of its steps are still open. */
+export function hasResult(run: RunState): boolean {
+  return run.status === 'completed' || (run.function?.ending?.type === 'returned' && stopOf(run) === undefined)
+}
+
+/** Whether a caller or a parent can be told how the run has ended. */
+export function hasOutcome(run: RunState): boolean {
+  return isFinished(run.status) || hasResult(run)
+}
+
+export function resultOf(run: RunState): unknown {
+  const isInEnding = isFunctionRun(run) && functionNodeOf(run).status !== 'completed'
+  return isInEnding ? run.function.ending?.value : inputValue(run, run.result)
 }
 
 export function setRunStatus(run: RunState, status: RunStatus, at: number): void {
@@ -355,140 +286,18 @@ export function reopen(run: RunState, at: number): void {
   if (run.deadline !== undefined) run.deadline += at - run.updatedAt
 }
 
-export function setStatus(
-  node: NodeState,
-  status: NodeState['status'],
-  at: number,
-  { value, bytes }: SizedValue = node,
-): void {
-  node.status = status
-  node.updatedAt = at
-  // No step can use the result of a compensation, so only the history has it. A run that is full can thus be undone.
-  if (node.spec.compensates === undefined) {
-    node.value = value
-    node.bytes = bytes
-  }
-  node.dueAt = null
-  node.hasNoWorker = false
-  delete node.notice
-  delete node.overdueOn
-  if (status !== 'pending' && status !== 'completed' && status !== 'skipped') return
-  node.error = null
-  delete node.failure
-  if (status !== 'pending') delete node.progress
-}
-
-/** Stores why an attempt failed, within the run's limits for errors. */
-export function recordError(run: RunState, node: NodeState, { error, failure, isDefinite }: AttemptFailure): void {
-  node.error = error.slice(0, ERRORS_LENGTH_MAX / nodesOf(run).length).toWellFormed()
-  if (!isDefinite) node.isUncertain = true
-  delete node.failure
-  if (failure === undefined) return
-  const failures = [failure, ...nodesOf(run).flatMap((each) => each.failure ?? [])]
-  if (encode(failures).length <= FAILURES_BYTES_MAX) node.failure = failure
-  // The steps after a catch may branch on the name or the code.
-  else if (isCaught(run, node)) node.failure = shrinkFailure(failure, nodesOf(run).length)
-}
-
-/** Leaves a compensation to an operator, because a guess would either refund what was never charged, or keep what was. */
-export function awaitDecision(
-  run: RunState,
-  node: NodeState,
-  at: number,
-  { finding = 'may have taken effect', items }: { finding?: string; items?: readonly number[] } = {},
-): void {
-  const advice = `retry ${node.name} by name to undo it, or complete ${node.name} if there is nothing to undo`
-  const error = `${run.nodes[node.spec.compensates!]!.name} ${finding}; ${advice}`
-  setStatus(node, 'stuck', at)
-  recordError(run, node, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
-  node.awaitsDecision = true
-}
-
-export function stepErrorOf({ name, error, failure }: NodeState): StepError {
-  return toStepError(name, failure ?? { name: 'Error', message: error ?? '' })
-}
-
-export function isCaught(run: RunState, node: NodeState): boolean {
-  const { nodes } = run
-  // The function decides once it has received the failure.
-  if (run.function !== undefined) return node.number !== FUNCTION_NODE
-  return nodesOf(run).some(
-    ({ spec }) => spec.type === 'catch' && spec.inputs.some((it) => isEdge(it) && nodes[it.node] === node),
-  )
-}
-
-export function hasCompensation(run: RunState, node: NodeState): boolean {
-  const number = numberOf(run, node)
-  return nodesOf(run).some(({ spec }) => spec.compensates === number)
-}
-
-/** Whether the run's output may have chunks of a step, or links to those of its children. */
-export function mayHaveOutput({ hasOutput }: RunState, { writer, children }: NodeState): boolean {
-  return writer !== undefined || (hasOutput === true && children !== undefined)
-}
-
-/** Whether the run wants this node to end as soon as possible. */
-export function isStopping(run: RunState, { spec }: NodeState): boolean {
-  return run.stop !== undefined && spec.compensates === undefined
-}
-
-export function hasValue({ status }: NodeState): boolean {
-  return status === 'completed' || status === 'triggered'
-}
-
-export function isSettled(node: NodeState): boolean {
-  if (node.isInDoubt) return false
-  return hasValue(node) || node.status === 'skipped' || node.status === 'failed' || node.status === 'cancelled'
-}
-
-/** Whether the attempt of a transaction step has ended, and the owner has yet to find out if it has committed. */
-export function awaitsResolution({ isInDoubt, status }: NodeState): boolean {
-  return isInDoubt === true && status !== 'running'
-}
-
-export function isRunningTask({ status, spec }: NodeState): boolean {
-  return status === 'running' && spec.type === 'task'
-}
-
-/** Whether a node has failed and can be repaired. */
-export function hasFailed({ status }: NodeState): boolean {
-  return status === 'retrying' || status === 'stuck'
-}
-
-/** Whether a step is waiting for a host that can build its next child with the required versions. */
-export function isRefused({ status, children }: NodeState): boolean {
-  return status === 'running' && children?.refusal !== undefined
-}
-
-/** Whether a node is restarted by a repair that does not name it. */
-export function isSafeToRetry(node: NodeState): boolean {
-  return hasFailed(node) && !node.isResultLost && !node.awaitsDecision && retryWarningOf(node) === undefined
-}
-
-/** Says what a retry of a failed node would do for the second time, if anything. */
-export function retryWarningOf(node: NodeState): string | undefined {
-  const repeated = hasFailed(node) ? node.children?.repeatedByRetry : undefined
-  return repeated && `retrying ${node.name} would repeat ${repeated}, which may have taken effect and was not undone`
-}
-
 export function isFinished(status: string): boolean {
   return status !== 'running' && status !== 'stuck'
 }
 
 /** The actions that have this node as an input. */
-export function dependentsOf(run: RunState, node: number): NodeState[] {
-  return nodesOf(run).filter(({ spec }) => isAction(spec) && spec.inputs.some((it) => isEdge(it) && it.node === node))
+export function dependentsOf(run: RunState, node: number): ActionNode[] {
+  return actionsOf(run).filter(({ spec }) => spec.inputs.some((it) => isEdge(it) && it.node === node))
 }
 
 /** Whether the value of a node goes into the message of a command, which cannot carry a `LargeValue`. */
 export function feedsCommand(run: RunState, node: NodeState): boolean {
-  return dependentsOf(run, numberOf(run, node)).some(({ spec }) => spec.type === 'command')
-}
-
-/** Whether a map has all its results, and completes once those that the run still holds are stored with the others. */
-export function awaitsLastPage({ status, children }: NodeState): boolean {
-  if (status !== 'running' || children?.largeBytes === undefined) return false
-  return children.completed === children.total && children.bytes > 0
+  return dependentsOf(run, node.number).some(({ spec }) => spec.type === 'command')
 }
 
 /** The nodes that depend on this one, directly or indirectly. */
@@ -510,22 +319,4 @@ export function inputValues(run: RunState, { spec }: NodeState): unknown[] {
 
 export function inputValue({ nodes }: RunState, input: NodeInput): unknown {
   return isEdge(input) ? nodes[input.node]!.value : input.value
-}
-
-/** The index status of an id that received a call but was never started. Retention deletes it like a finished run. */
-export const ABSENT = 'absent'
-
-/** Describes how a run appears in its shard's indexes and counters. */
-export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
-  if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
-  const { status, updatedAt, fairnessKey } = run
-  const nodes = nodesOf(run)
-  const requiredTasks = () => new Set(nodes.filter(({ spec }) => spec.type === 'task').map(({ spec }) => spec.target))
-  const isBusy = nodes.some((node) => isRunningTask(node) || awaitsLastPage(node) || awaitsResolution(node))
-  const busyKey = isBusy ? fairnessKey : null
-  if (isFinished(status)) return { status, updatedAt, busyKey, tags: () => [] }
-  if (run.function === undefined) return { status, updatedAt, busyKey, tags: requiredTasks }
-  const openTasks = nodes.filter((node) => node.spec.type === 'task' && !isSettled(node))
-  const tags = new Set(openTasks.map(({ spec }) => spec.target))
-  return { status, updatedAt, busyKey, tags: () => tags, tagsKey: [...tags].join() }
 }

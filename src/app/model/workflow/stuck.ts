@@ -5,19 +5,13 @@
  * on in its own report, and so every ancestor names the descendant that needs the repair.
  */
 import type { StuckReport } from './child-protocol.js'
-import { childId, forgetStuck } from './children.js'
-import {
-  isRefused,
-  isSafeToRetry,
-  isSettled,
-  isStopping,
-  type NodeState,
-  nodesOf,
-  numberOf,
-  type RunState,
-  type StuckChild,
-} from './run.js'
+import { isForwardStep } from './node-groups.js'
+import { indexOf } from './node-index.js'
+import { asKind, isStopping, nodesOf, type RunState, stopOf } from './run.js'
 import { problemOf } from './step-problems.js'
+import { childId, forgetStuck } from './steps/children.js'
+import type { ActionNode, ChildrenNode, NodeState, StuckChild } from './steps/node.js'
+import { childrenOf, isInDoubt, isOverdue, isRefused, isSafeToRetry, isSettled } from './steps/status.js'
 import type { StuckCause } from './types.js'
 
 /** A run stores the causes of this many stuck children. Of the others it knows only that they are stuck. */
@@ -26,24 +20,26 @@ const ERROR_LENGTH_MAX = 500
 /** A run with several problems reports the one whose repair comes first here. */
 const REPAIRS = ['retry', 'decision', 'host'] as const
 
-export function needsRepair(run: RunState, node: NodeState): boolean {
-  return repairOf(run, node) !== null
+/** Returns the status of a run that has not finished. */
+export function openStatusOf(run: RunState): 'stuck' | 'running' {
+  return indexOf(run).find('mayNeedRepair', (node) => repairOf(run, node) !== null) ? 'stuck' : 'running'
 }
 
 /** Whether a step waits only for children that are stuck in their compensations, and so can have no further effect. */
-export function isStuckUndoing({ status, children }: NodeState): boolean {
-  if (status !== 'running' || children?.stuck === undefined) return false
+export function isStuckUndoing(node: NodeState): boolean {
+  const children = childrenOf(node)
+  if (node.status !== 'running' || children?.stuck === undefined) return false
   return children.stuck.length === children.open.length && children.stuck.every(([, , phase]) => phase === 'undoing')
 }
 
 /** Returns the steps that a stopping run waits for before it compensates. */
 export function forwardSteps(run: RunState): NodeState[] {
-  return nodesOf(run).filter(({ spec }) => spec.compensates === undefined && spec.type !== 'restartInput')
+  return nodesOf(run).filter(isForwardStep)
 }
 
 /** Returns the stuck children of a step, except those that the step's cancellation has yet to reach. */
 export function stuckChildren(run: RunState, node: NodeState): readonly StuckChild[] {
-  const stuck = node.status === 'running' ? (node.children?.stuck ?? []) : []
+  const stuck = node.status === 'running' ? (childrenOf(node)?.stuck ?? []) : []
   return isStopping(run, node) ? stuck.filter(([, , phase]) => phase !== 'working') : stuck
 }
 
@@ -53,13 +49,14 @@ export function retryableItems(run: RunState, node: NodeState): number[] {
 }
 
 /** Stores the last report of an open child. Null says that the child is not stuck. */
-export function storeReport(run: RunState, node: NodeState, item: number, report: StuckReport | null): void {
-  const children = node.children!
+export function storeReport(run: RunState, node: ChildrenNode, item: number, report: StuckReport | null): void {
+  const children = node.children
   forgetStuck(children, (each) => each === item)
   if (report === null) return
   const { repair, phase, cause } = report
-  const causes = nodesOf(run)
-    .flatMap((each) => each.children?.stuck ?? [])
+  const causes = indexOf(run)
+    .members('mayNeedRepair')
+    .flatMap((each) => childrenOf(each)?.stuck ?? [])
     .filter((child) => child[3] !== undefined)
   const child: StuckChild = causes.length < CAUSES_MAX ? [item, repair, phase, cause] : [item, repair, phase]
   children.stuck = [...(children.stuck ?? []), child]
@@ -68,10 +65,11 @@ export function storeReport(run: RunState, node: NodeState, item: number, report
 /** Returns the condition of the run `workflow/id`, or null if it is not stuck. */
 export function stuckReportOf(runName: string, run: RunState): StuckReport | null {
   if (run.status !== 'stuck') return null
-  const repairs = nodesOf(run).map((node) => repairOf(run, node))
+  const nodes = indexOf(run).members('mayNeedRepair')
+  const repairs = nodes.map((node) => repairOf(run, node))
   const repair = REPAIRS.find((each) => repairs.includes(each))
   if (repair === undefined) return null
-  const node = nodesOf(run)[repairs.indexOf(repair)]!
+  const node = nodes[repairs.indexOf(repair)]!
   const error = (problemOf(node) ?? '').slice(0, ERROR_LENGTH_MAX).toWellFormed()
   const cause = descendantCauseOf(runName, run, node) ?? { ...splitName(runName), step: node.name, error }
   return { repair, phase: phaseOf(run), cause }
@@ -83,17 +81,17 @@ export function descendantCauseOf(runName: string, run: RunState, node: NodeStat
   if (child === undefined) return undefined
   const [item, , , cause] = child
   if (cause !== undefined) return cause
-  const open = node.children!.open.find(([each]) => each === item)!
-  return { workflow: node.spec.target, id: childId(runName, run, numberOf(run, node), open) }
+  const open = asKind('children', node).children.open.find(([each]) => each === item)!
+  return { workflow: node.spec.target, id: childId(runName, run, node.number, open) }
 }
 
 export function describeCause({ workflow, id, step, error }: StuckCause): string {
   return `the run ${workflow}/${id} is stuck${step === undefined ? '' : ` at ${step}: ${error}`}`
 }
 
-function repairOf(run: RunState, node: NodeState): StuckReport['repair'] | null {
-  if (node.status === 'stuck' && !node.isInDoubt) return isSafeToRetry(node) ? 'retry' : 'decision'
-  if (node.overdueOn !== undefined) return 'decision'
+function repairOf(run: RunState, node: ActionNode): StuckReport['repair'] | null {
+  if (node.status === 'stuck' && !isInDoubt(node)) return isSafeToRetry(node) ? 'retry' : 'decision'
+  if (isOverdue(node)) return 'decision'
   const child = mostUrgent(stuckChildren(run, node))
   if (child !== undefined) return child[1]
   return node.hasNoWorker || isRefused(node) ? 'host' : null
@@ -107,7 +105,7 @@ function mostUrgent(children: readonly StuckChild[]): StuckChild | undefined {
 }
 
 function phaseOf(run: RunState): StuckReport['phase'] {
-  if (run.stop === undefined) return 'working'
+  if (run.stop === undefined) return stopOf(run) === undefined ? 'working' : 'stopping'
   return forwardSteps(run).every((node) => isSettled(node) || isStuckUndoing(node)) ? 'undoing' : 'stopping'
 }
 

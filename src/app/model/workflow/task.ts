@@ -12,6 +12,7 @@ import type { Random } from '../../../common/base/ports.js'
 import { expectName, exportedBy, type Handler, TASK_BRAND } from '../entity/definition.js'
 import { limitSpecsOf } from '../limit/limit.js'
 import type { LimitSpec } from '../limit/protocol.js'
+import type { RunSchemas } from './run-schemas.js'
 import type { Task, TaskOptions } from './task-types.js'
 import type { AnyTask } from './types.js'
 
@@ -119,6 +120,8 @@ export interface TaskDefinition {
   readonly handler: Handler
   /** The handler is a workflow function, whose job takes turns instead of calling it once. */
   readonly isDurable?: true
+  /** What such a function declares. */
+  readonly runSchemas?: RunSchemas
   /** The handler is the body of `ctx.transaction`, and takes a `Transaction`. */
   readonly isTransaction?: true
   /** The `reserveFor` of such a body. */

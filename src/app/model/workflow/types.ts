@@ -17,6 +17,44 @@ export interface AnyTask {
 /** The signals of a workflow that does not declare them: any name, with any data. */
 export type AnySignals = Record<string, unknown>
 
+/** The schemas of an update's data and of its answer. */
+export interface UpdateSchemas {
+  /** Validates the data before the update is queued. */
+  readonly input?: Schema
+  /** Validates the handler's answer. */
+  readonly output?: Schema
+}
+
+/** The updates of a workflow that does not declare them: any name, with any data and any answer. */
+export type AnyUpdates = Record<string, UpdateSchemas>
+
+/** The published values of a workflow that does not declare them: any name, with any value. */
+export type AnyPublished = Record<string, unknown>
+
+/**
+ * The type of an update's data or answer.
+ * @inline
+ */
+export type UpdatePart<Schemas, Part extends keyof UpdateSchemas> =
+  Schemas extends Record<Part, Schema<infer T>> ? T : unknown
+
+/**
+ * What has cancelled a step: `ctx.race`, `run.cancel`, the `runTimeout`, or a failure of the run.
+ * @inline
+ */
+export type CancelReason = 'race' | 'cancel' | 'timeout' | 'failure'
+
+/**
+ * How a step was cancelled.
+ * @inline
+ */
+export interface Cancellation {
+  /** What has cancelled the step. */
+  readonly reason: CancelReason
+  /** False if the step is known to have had no effect. */
+  readonly mayHaveBeenApplied: boolean
+}
+
 /** The options of {@link graph}. {@link workflow} takes them too. */
 export interface GraphOptions<Input = unknown, Signals = AnySignals> {
   /** Validates the input of each run. The function gets the parsed value, and always runs on a host. */
@@ -98,12 +136,21 @@ export interface RunCommands<Input> {
 }
 
 /** A workflow definition, as returned by {@link workflow}, {@link graph} or {@link fn}. */
-export interface Workflow<Input = never, Result = unknown, Signals = AnySignals>
-  extends Entity<unknown, unknown, RunCommands<Input>> {
+export interface Workflow<
+  Input = never,
+  Result = unknown,
+  Signals = AnySignals,
+  Updates = AnyUpdates,
+  Published = AnyPublished,
+> extends Entity<unknown, unknown, RunCommands<Input>> {
   /** Carries the types for the compiler. It does not exist at run time. */
   readonly signature?: (input: Input) => Result
   /** Carries the types of the signals in the same way. */
   readonly signalTypes?: Signals
+  /** The same for the updates. */
+  readonly updateTypes?: Updates
+  /** The same for the published values. */
+  readonly publishedTypes?: Published
 }
 
 /**
@@ -159,7 +206,8 @@ export type StepOutcome<T = unknown> =
 
 /**
  * The kind of a step. `run` adds a task, `call` a command, `sleep` a timer, `waitForSignal` a signal, and `ctx.step` an
- * inline step. The first step of a workflow function's run is the function itself.
+ * inline step. A `handler` waits for the next signal of `ctx.onSignal`, or the next update of `ctx.onUpdate`.
+ * The first step of a workflow function's run is the function itself.
  */
 export type StepType =
   | 'function'
@@ -169,6 +217,8 @@ export type StepType =
   | 'child'
   | 'map'
   | 'signal'
+  | 'handler'
+  | 'condition'
   | 'restartInput'
   | 'timer'
   | 'catch'
@@ -202,7 +252,7 @@ export interface ChildRuns {
  * - `retrying`: an attempt failed, and the next one is scheduled.
  * - `stuck`: it failed permanently, and waits for `retry`, `override` or `complete`.
  * - `failed`: it failed permanently, and `w.catch` has handled that, or the run has stopped.
- * - `cancelled`: the run failed or was cancelled before the step had an outcome.
+ * - `cancelled`: the run stopped, or the step lost a race, before it had an outcome.
  */
 export type TaskStatus =
   | 'pending'
@@ -264,6 +314,8 @@ export interface GraphNode {
   readonly task?: string
   /** The receiver of a command, once its id is known. */
   readonly entity?: { readonly type: string; readonly id: string }
+  /** For a wait that takes only the answer to one question, that question. */
+  readonly question?: string
   /** The runs of a child or map step that has started. */
   readonly children?: ChildRuns
   /** For a compensation, the name of the step that it undoes. */
@@ -332,7 +384,7 @@ export interface RunGraph {
   readonly priority?: Priority
   /** The limit that the run as a whole waits for before it starts any step, as `name` or `name/key`. */
   readonly waitingFor?: string
-  /** The result, once the run is completed. */
+  /** The result, once the run is completed or its function has returned. */
   readonly result?: unknown
   /** Why the run has failed, or is failing. */
   readonly error?: StepError
@@ -348,6 +400,10 @@ export interface RunGraph {
   readonly round?: number
   /** For a workflow function, the signals that it has not read. If the run has ended, they were discarded. */
   readonly unreadSignals?: readonly { readonly name: string; readonly value: unknown }[]
+  /** The current values of `ctx.publish`, by name, if there are any. */
+  readonly published?: Readonly<Record<string, unknown>>
+  /** The last ten warnings, if any, such as cleanup that did not run, or the loser of a race that had its effect. */
+  readonly warnings?: readonly string[]
   /**
    * The steps, each listed after its inputs. For a workflow function, these are its open steps and the last 1,000 others
    * of this round, and a step's input is the step after whose outcome the function asked for it.
@@ -417,6 +473,8 @@ export interface HistoryEvent {
     | 'restarted'
     | 'signalQueued'
     | 'signalsDiscarded'
+    | 'warned'
+    | 'cleanupTimedOut'
     | 'rolledBack'
     | 'continued'
   /** The name of the step that the event concerns. */
@@ -456,6 +514,10 @@ export interface JournalOutcome {
   readonly bytes: number
   /** Set if the step has failed. */
   readonly error?: StepFailure
+  /** Set if the step was cancelled. */
+  readonly cancelled?: Cancellation
+  /** The id of the update whose data this is. */
+  readonly update?: string
 }
 
 /**
@@ -488,6 +550,10 @@ export interface JournalTurn {
   readonly steps: readonly JournalStep[]
   /** The names for which `ctx.patched` first returned true in this turn. */
   readonly patches?: readonly string[]
+  /** The steps that have lost a race, and whose outcomes follow in later turns. */
+  readonly cancels?: readonly string[]
+  /** The waits that have ended without an outcome: conditions that hold, and waits and handlers that were cancelled. */
+  readonly closes?: readonly string[]
   /** Set if the function has ended in this turn. */
   readonly ending?: 'returned' | 'failed' | 'continued'
 }

@@ -160,10 +160,18 @@ export interface OutputPage {
   readonly endedAs?: RunStatus
 }
 
+/** Long-polls a run. It returns after a few seconds at most, and must then be repeated. */
+export type WaitRequest = EntityAddress &
+  (
+    | { readonly op: 'result'; readonly offset: number }
+    | { readonly op: 'answer'; readonly update: string }
+    /** Waits for a version other than `after`. The reply is a `PublishedReply`. */
+    | { readonly op: 'published'; readonly name: string; readonly after: number | null }
+  )
+
 export type RunRequest =
   | OutputRequest
-  /** Long-polls for the end of a run. It returns after a few seconds at most, and must then be repeated. */
-  | (EntityAddress & { readonly op: 'result'; readonly offset: number })
+  | WaitRequest
   /** Delivers a `JobReport` or `FunctionReport`, encoded in `args`. It is idempotent. */
   | (EntityAddress & { readonly op: 'report'; readonly args: Uint8Array })
 
@@ -334,7 +342,7 @@ export function viewUpdateBytes({ steps }: ViewUpdate): number {
 }
 
 export function isLongPoll({ op }: HostRequest): boolean {
-  return op === 'events' || op === 'watch' || op === 'result' || op === 'output'
+  return ['events', 'watch', 'result', 'answer', 'published', 'output'].includes(op)
 }
 
 export function requestBytes(request: HostRequest): number {

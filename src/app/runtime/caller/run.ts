@@ -15,6 +15,7 @@ import { expectPriority } from '../../model/limit/priority.js'
 import { workflowOf } from '../../model/workflow/definition.js'
 import { isStalePlan } from '../../model/workflow/functions/restart.js'
 import { checkGraph } from '../../model/workflow/graph.js'
+import { hasResult } from '../../model/workflow/run.js'
 import type {
   InvokeOptions,
   OutputEvent,
@@ -22,7 +23,9 @@ import type {
   RestartRunOptions,
   RetryRunOptions,
   Run,
+  SignalOptions,
   StartOptions,
+  UpdateOptions,
 } from '../../model/workflow/run-types.js'
 import { graphOf } from '../../model/workflow/run-views.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../model/workflow/types.js'
@@ -33,6 +36,7 @@ import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
 import { findRunProblem } from './run-problem.js'
+import { awaitAnswer, readPublished, watchPublished } from './run-reads.js'
 
 /** A busy function can take a turn between the read of its journal and the restart. */
 const RESTART_ATTEMPTS_MAX = 10
@@ -130,9 +134,10 @@ export class RunHandle implements Run {
     return readOutputEvent(this.#context, { type: this.workflow, id: this.id }, position)
   }
 
-  /** Unlike `graph`, this does not read the journal of a function. */
+  /** Unlike `graph`, this does not read the journal. A function that has returned counts as completed. */
   async readStatus(): Promise<RunStatus> {
-    return (await readRun(this.#context.db, await this.#key())).status
+    const run = await readRun(this.#context.db, await this.#key())
+    return hasResult(run) ? 'completed' : run.status
   }
 
   async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {
@@ -162,11 +167,34 @@ export class RunHandle implements Run {
     }
   }
 
-  async signal(name: string, data?: unknown, options: Parameters<Run['signal']>[2] = {}): Promise<void> {
-    expectOptions(options, { at: 'a number or a Date or undefined', idempotencyKey: 'a string or undefined' })
-    const { at = 0, idempotencyKey } = options
+  async signal(name: string, data?: unknown, options: SignalOptions = {}): Promise<void> {
+    expectOptions(options, {
+      at: 'a number or a Date or undefined',
+      idempotencyKey: 'a string or undefined',
+      question: 'a string or undefined',
+    })
+    const { at = 0, idempotencyKey, question } = options
     if (idempotencyKey !== undefined) expectId('idempotencyKey', idempotencyKey)
-    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(at))), idempotencyKey)
+    if (question !== undefined) expectId('question', question)
+    await this.#call('signal', name, data, Math.max(0, Math.ceil(Number(at))), idempotencyKey, question)
+  }
+
+  async update(name: string, data?: unknown, options: UpdateOptions = {}): Promise<unknown> {
+    if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
+    const { idempotencyKey = this.#context.newCallId(), ...others } = options
+    expectId('idempotencyKey', idempotencyKey)
+    const waitMs = resultTimeoutMs(this.#context, others)
+    const update = (await this.#call('update', name, data, idempotencyKey)) as string
+    return awaitAnswer(this.#context, { type: this.workflow, id: this.id, update }, waitMs)
+  }
+
+  async query(name: string, ...extra: unknown[]): Promise<unknown> {
+    expectNoExtraArguments('run.query', extra, 'a published value has no parameters')
+    return (await readPublished(this.#context, { type: this.workflow, id: this.id }, name)).value
+  }
+
+  watch(name: string, options: Parameters<Run['watch']>[1] = {}): AsyncIterable<unknown> {
+    return watchPublished(this.#context, { type: this.workflow, id: this.id }, name, options)
   }
 
   async override(name: string, data: unknown, ...extra: unknown[]): Promise<void> {

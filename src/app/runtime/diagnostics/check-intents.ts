@@ -24,7 +24,8 @@ export class IntentCheck {
     this.#rows.delete(id)
     for (const [startedAt, node, kind] of rows) {
       const step = run?.startedAt === startedAt ? run.nodes[node] : undefined
-      const isExpected = step?.isInDoubt && (kind === 'result' || step.status === 'running')
+      const isExpected =
+        step?.kind === 'transaction' && step.isInDoubt && (kind === 'result' || step.status === 'running')
       if (!isExpected) yield `the ${kind} row of its step ${node} has outlived the transaction`
     }
     for (const { spec, status, number, name } of run === undefined ? [] : nodesOf(run)) {

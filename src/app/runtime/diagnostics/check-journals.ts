@@ -57,7 +57,7 @@ export class JournalCheck {
     const total = [...rows.values()].reduce((sum, count) => sum + count, 0)
     if (length !== state.entries || total !== length)
       yield `its journal has ${total} entries, of which ${length} are consecutive; expected ${state.entries}`
-    const waiting = nodesOf(run!).flatMap(({ number, spilledBytes }) => (spilledBytes === undefined ? [] : [number!]))
+    const waiting = nodesOf(run!).flatMap(({ number, spilledBytes }) => (spilledBytes === undefined ? [] : [number]))
     const lost = [...spilled, ...waiting].find((step) => !values.has(step))
     if (lost !== undefined) yield `its journal lacks the result of step ${lost}`
   }

@@ -1,6 +1,7 @@
 import { isEdge } from '../../model/workflow/graph.js'
 import { isLargeValue, isUnderSameRoot, scopeOf, type ValueKey } from '../../model/workflow/large-values.js'
 import { nodesOf, type RunState } from '../../model/workflow/run.js'
+import { childrenOf } from '../../model/workflow/steps/status.js'
 import { examineValues, isNeeded, type LivenessDeps } from '../storage/values/liveness.js'
 import { ValueStorage } from '../storage/values/storage.js'
 
@@ -22,9 +23,9 @@ export class LargeValueCheck {
     const values = [
       run.input,
       ...inputs.map((input) => !isEdge(input) && input.value),
-      ...nodes.flatMap(({ value, children }) => [value, ...(children?.results ?? [])]),
+      ...nodes.flatMap((node) => [node.value, ...(childrenOf(node)?.results ?? [])]),
     ]
-    const pages = nodes.flatMap(({ children }) => (children?.lastPage ? [children.lastPage] : []))
+    const pages = nodes.map(childrenOf).flatMap((children) => (children?.lastPage ? [children.lastPage] : []))
     for (const key of [...values.filter(isLargeValue).map(({ $largeValue }) => $largeValue.key), ...pages])
       if (isUnderSameRoot(key, scopeOf(name, run))) this.#referenced.set(JSON.stringify(key), name)
   }

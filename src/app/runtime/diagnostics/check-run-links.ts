@@ -3,10 +3,18 @@ import { appLimits } from '../../model/entity/limits.js'
 import { EntityMachine } from '../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, type PendingMessage, shardNumber } from '../../model/entity/rows.js'
 import { skipOtherFormat } from '../../model/entity/run-format.js'
-import { childId } from '../../model/workflow/children.js'
 import { genericWorkflow } from '../../model/workflow/definition.js'
 import { nextSender } from '../../model/workflow/outgoing.js'
-import { isFinished, nodesOf, numberOf, type RunEntityState, type RunState } from '../../model/workflow/run.js'
+import {
+  actionsOf,
+  hasOutcome,
+  isFinished,
+  nodesOf,
+  type RunEntityState,
+  type RunState,
+} from '../../model/workflow/run.js'
+import { childId } from '../../model/workflow/steps/children.js'
+import { childrenOf } from '../../model/workflow/steps/status.js'
 import { readEntity } from '../base/log.js'
 
 /** A run with its outbox. `name` is `workflow/id`. */
@@ -40,9 +48,15 @@ export class RunLinkCheck {
     const { parent } = run
     if (parent !== undefined && isAwaited(run) && this.#types.get(parent.type)?.category === 'workflow')
       this.#addLink(name, `${parent.type}/${parent.id}`)
-    if (messages.length === 0 && nextSender(run) >= 0) yield 'it has a message to send, but its outbox is empty'
+    if (messages.length === 0 && nextSender(run) !== undefined)
+      yield 'it has a message to send, but its outbox is empty'
     for (const node of nodesOf(run)) {
-      if (node.status === 'running' && node.isSent && !messages.some((message) => message.node === numberOf(run, node)))
+      if (
+        node.kind === 'command' &&
+        node.status === 'running' &&
+        node.isSent &&
+        !messages.some((message) => message.node === node.number)
+      )
         yield `${node.name} waits for a command that is not in the outbox`
     }
   }
@@ -85,12 +99,12 @@ export class RunLinkCheck {
 
 /** A late result can reopen a child that has already reported its end. */
 function isAwaited(run: RunState): boolean {
-  return !isFinished(run.status) && !nodesOf(run).some(({ hasLateResult }) => hasLateResult)
+  return !hasOutcome(run) && !actionsOf(run).some(({ hasLateResult }) => hasLateResult)
 }
 
 function awaitedChildren({ name, run }: StoredRun): string[] {
-  if (run === undefined || isFinished(run.status)) return []
+  if (run === undefined || run.status === 'terminated') return []
   return nodesOf(run).flatMap((node) =>
-    (node.children?.open ?? []).map((child) => `${node.spec.target}/${childId(name, run, numberOf(run, node), child)}`),
+    (childrenOf(node)?.open ?? []).map((child) => `${node.spec.target}/${childId(name, run, node.number, child)}`),
   )
 }

@@ -245,6 +245,8 @@ export class Activation implements ActiveEntity {
         })
       case 'report':
       case 'result':
+      case 'answer':
+      case 'published':
       case 'output':
         if (machine === null) return this.#respondWithLoadFailure(respond)
         if (this.shard.driver?.serve) return this.shard.driver.serve(this, request, respond)

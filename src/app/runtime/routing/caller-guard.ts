@@ -132,10 +132,12 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'calls':
       return request.calls.length === 0 ? ['call'] : request.calls.map((call) => verbOf(call, category))
     case 'leases':
+    case 'answer':
       return ['call']
     case 'query':
     case 'watch':
     case 'result':
+    case 'published':
     case 'output':
       return ['view']
     case 'events':
@@ -159,7 +161,7 @@ function verbOf({ name, caller }: Call, category: EntityCategory): AppVerb {
   const isMessage = caller?.includes('/') && (category === 'entity' || caller !== INTERNAL_CALLER)
   if (isMessage || category === 'limiter' || (category === 'scheduler' && !OPERATOR_COMMANDS.includes(name)))
     return 'host'
-  return category === 'entity' || (category === 'workflow' && (name === 'start' || name === 'signal'))
+  return category === 'entity' || (category === 'workflow' && ['start', 'signal', 'update'].includes(name))
     ? 'call'
     : 'repair'
 }

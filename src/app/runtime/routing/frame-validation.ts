@@ -88,6 +88,8 @@ const hasFieldsOfRequest = byOp(
     state: { revision: orNull(isCount) },
     report: { args: isValue },
     result: { offset: isCount },
+    answer: { update: isId },
+    published: { name: isId, after: orNull(isCount) },
     output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },
     resume: {},
     delete: { revision: isCount },

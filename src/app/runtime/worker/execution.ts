@@ -8,7 +8,8 @@ import { messageOf } from '../../model/entity/outcome.js'
 import { decodeArguments } from '../../model/entity/values.js'
 import { describeFailure } from '../../model/workflow/failure.js'
 import type { JobOutcome, JobReport, LateResult } from '../../model/workflow/jobs.js'
-import type { Progress, SizedValue } from '../../model/workflow/run.js'
+import { encodedResultOf } from '../../model/workflow/results.js'
+import type { Progress, SizedValue } from '../../model/workflow/steps/node.js'
 import {
   DEFERRALS_MAX,
   NonRetryableError,
@@ -25,7 +26,13 @@ import type { Job, Respond } from '../base/messages.js'
 import type { AppPorts, HandlerScope } from '../base/ports.js'
 import { stepKeyOf } from '../base/step-key.js'
 import type { Span } from '../base/tracing.js'
-import { hasReferences, type RunValues, toRunValue, valueScopeOf } from '../storage/values/run-values.js'
+import {
+  hasReferences,
+  type RunValues,
+  toEncodedResult,
+  toRunValue,
+  valueScopeOf,
+} from '../storage/values/run-values.js'
 import type { PendingValue } from '../storage/values/storage.js'
 import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
@@ -198,7 +205,7 @@ export class JobExecution implements WorkerJob {
 
   /** Signals the handler, but reports only once it has ended, because compensations wait for that. */
   cancel(): void {
-    const reason = new HoldfastError('CANCELLED', 'the run has failed or was cancelled')
+    const reason = new HoldfastError('CANCELLED', 'the run has failed or was cancelled, or the step has lost a race')
     this.#isCancelled = true
     if (this.#phase === 'running')
       this.#host.ports.userCode.runHandler(this.#scope, () => this.controller.abort(reason))
@@ -349,7 +356,7 @@ export class JobExecution implements WorkerJob {
 
   #outcomeOfResult(value: unknown): JobOutcome {
     try {
-      const { pending, ...result } = toRunValue('the result', value, () => valueScopeOf(this.job), this.#task)
+      const { pending, ...result } = toEncodedResult('the result', value, () => valueScopeOf(this.job), this.#task)
       this.#unstoredResult = pending
       return { type: 'completed', ...result }
     } catch (error) {
@@ -365,7 +372,7 @@ export class JobExecution implements WorkerJob {
   }
 
   #outcomeOfReturn(value: unknown): JobOutcome {
-    if (value instanceof CommittedResult) return { type: 'completed', ...value.result }
+    if (value instanceof CommittedResult) return { type: 'completed', ...encodedResultOf(value.result) }
     const fault = this.#fault
     if (fault?.kind === 'unhandled rejection')
       return { ...this.#outcomeOfFault(fault), late: lateResultOf(value, 'an unhandled rejection') }

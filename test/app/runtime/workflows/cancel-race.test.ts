@@ -2,7 +2,7 @@ import { expect, it } from 'vitest'
 import { task, workflow } from '../../../../src/app/index.js'
 import { withHost } from './fixtures.js'
 
-it('a function takes no turn after its cancellation, even if a step ends at the same moment', async () => {
+it('a function starts no step after its cancellation, even if a step ends at the same moment', async () => {
   let onStep = (): Promise<void> => Promise.resolve()
   const undoFirst = task('undo-first', () => {})
   const racing = workflow('racing', { shards: 1 }, async (ctx) => {
@@ -23,7 +23,8 @@ it('a function takes no turn after its cancellation, even if a step ends at the 
       await expect(run.result()).rejects.toMatchObject({ code: 'CANCELLED' })
       const types = (await run.history()).map(({ type }) => type)
       const afterCancel = types.slice(types.indexOf('cancelRequested'))
-      expect(afterCancel).not.toContain('resumed')
+      const changes = (await run.history()).slice(-afterCancel.length).flatMap((event) => event.changes.next ?? [])
+      expect(changes).not.toContain('pending')
       if (afterCancel.includes('completed')) races++
     }
     expect(races).toBeGreaterThan(0)

@@ -243,28 +243,6 @@ describe('compensations', () => {
     })
   })
 
-  it.each([
-    ['a cancellation', {}, /^CANCELLED/],
-    ['a timeout', { runTimeout: '5s' }, /^FAILED/],
-  ] as const)('run after %s, whereas catch and finally blocks do not', (cause, options, outcome) => {
-    const { undone, note } = saga()
-    const order = workflow('order', options, async (ctx) => {
-      try {
-        await ctx.step('charge', () => 1).compensate((undo) => undo.run(note, 'charge'))
-        await ctx.waitForSignal('never')
-      } finally {
-        undone.push('finally')
-      }
-    })
-    return withHost([order, note], async ({ app, cluster }) => {
-      const run = await app.start(order)
-      await graphWhen(cluster, run, hasStep('never'))
-      if (cause === 'a cancellation') await run.cancel()
-      expect(await errorOf(run.result())).toMatch(outcome)
-      expect(undone).toEqual([['charge', { status: 'completed', value: 1 }]])
-    })
-  })
-
   it('wait for an inline step that is running, after which no further step starts', () => {
     const { undone, note } = saga()
     return withHost([note], async ({ app, cluster, addHost }) => {
@@ -282,7 +260,7 @@ describe('compensations', () => {
     })
   })
 
-  it('know that an inline step was never started', () => {
+  it('are skipped for an inline step that was still queued', () => {
     const { undone, note } = saga()
     return withHost([note], async ({ app, cluster, addHost }) => {
       const order = workflow('order', async (ctx) => {
@@ -294,7 +272,7 @@ describe('compensations', () => {
       await cluster.clock.sleep(1_000)
       await run.cancel()
       await errorOf(run.result())
-      expect(undone).toEqual([['charge', { status: 'failed' }]])
+      expect(undone).toEqual([])
     })
   })
 
@@ -311,7 +289,7 @@ describe('compensations', () => {
       await graphWhen(cluster, run, hasStep('never'))
       await hosts[0]!.restart({ modules: [graph('order', () => {}), Wallet] })
       await run.cancel()
-      expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
+      expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED.*finally blocks.*no host has/)
       expect(await app.entity(Wallet, 'ann').query('cents')).toBe(0)
     })
   })

@@ -3,7 +3,7 @@ import { TASK_BRAND } from '../../../../src/app/model/entity/definition.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { onlyTasks, type TaskDefinition } from '../../../../src/app/model/workflow/task.js'
 import { type SimulatedAppOptions, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
-import type { Fixture } from '../entities/fixtures.js'
+import { type Fixture, take } from '../entities/fixtures.js'
 
 export const Wallet = entity(
   'wallet',
@@ -88,4 +88,9 @@ export async function keysUnder({ db }: Scenario['cluster'], prefix: RowKey): Pr
   const found: RowKey[] = []
   for await (const { key } of db.scan({ prefix, keysOnly: true })) found.push(key as RowKey)
   return found
+}
+
+/** Unlike `result()`, this also waits for the steps that are still open when the function returns. */
+export async function untilEnded(run: Run<unknown, never>): Promise<void> {
+  await take(Number.POSITIVE_INFINITY, run.output())
 }

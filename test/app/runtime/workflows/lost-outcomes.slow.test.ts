@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf } from '../entities/fixtures.js'
-import { stepsOf, withHost } from './fixtures.js'
+import { stepsOf, untilEnded, withHost } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext) => Promise<unknown>
 
@@ -126,7 +126,7 @@ describe('a function that returns before its branch has ended', () => {
     const returns = workflow('returns', async (ctx) => void ctx.run(fail))
     return withHost([returns, fail], async ({ app }) => {
       const started = await app.start(returns)
-      await started.result()
+      await untilEnded(started)
       expect(await stepsOf(started)).toContain('fail failed')
     })
   })

@@ -11,7 +11,7 @@ import {
 import { checkReplay } from '../../../../src/testing/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, take } from '../entities/fixtures.js'
-import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, Wallet, withHost } from './fixtures.js'
+import { graphWhen, hasStep, PRODUCTION, type Scenario, stepsOf, untilEnded, Wallet, withHost } from './fixtures.js'
 
 type Part = (ctx: WorkflowContext<void>) => PromiseLike<unknown>
 
@@ -263,7 +263,7 @@ describe('a restart from the step `from` must be forced if it repeats', () => {
 
   sweep(it).each(repeating)('%s', (_, part, name) =>
     withRun(part, async (run) => {
-      await run.result()
+      await untilEnded(run)
       expect(await errorOf(run.restart('from'))).toMatch(new RegExp(`^INVALID_STATE.*would repeat ${name},.*--force`))
       await run.restart('from', { force: true })
       await run.result()

@@ -4,7 +4,7 @@ import { graph, NonRetryableError, SkipBranch, StepFailedError, task, workflow }
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { PRODUCTION, stepsOf, Wallet, withHost } from './fixtures.js'
+import { PRODUCTION, stepsOf, untilEnded, Wallet, withHost } from './fixtures.js'
 
 const double = task('double', (_, value: number) => 2 * value)
 const square = workflow('square', async (ctx, value: number) => ctx.step('multiply', () => value * value))
@@ -121,6 +121,7 @@ describe.each([
         await addHost([race])
         const run = await app.start(race)
         expect(await run.result()).toEqual(['timer', false])
+        await untilEnded(run)
         expect(await stepsOf(run)).toEqual([
           'function completed',
           'slow completed',
@@ -195,7 +196,9 @@ describe('an inline step', () => {
       return 'done'
     })
     return withHost([hasty, Wallet], async ({ app }) => {
-      expect(await app.invoke(hasty)).toBe('done')
+      const run = await app.start(hasty)
+      expect(await run.result()).toBe('done')
+      await untilEnded(run)
       expect([attempts, await app.entity(Wallet, 'ann').query('cents')]).toEqual([3, 5])
     })
   })

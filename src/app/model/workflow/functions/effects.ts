@@ -2,11 +2,13 @@
 import { HandlerContext } from '../../entity/context.js'
 import { encode } from '../../entity/values.js'
 import type { RunContext } from '../commands.js'
-import { FUNCTION_NODE, type FunctionState, hasCompensation, isFinished, isSettled, type RunState } from '../run.js'
+import { indexOf } from '../node-index.js'
+import { writeResultRow } from '../results.js'
+import { type FunctionRun, functionNodeOf, isFinished, nodeAt, type RunState } from '../run.js'
+import { hasCompensation } from '../steps/status.js'
 import { isTask } from '../task.js'
+import { hasRemainingSteps } from './advance.js'
 import { syncIntents } from './intents.js'
-import { type JournalId, journalKeys } from './journal.js'
-import { functionSteps } from './state.js'
 
 /**
  * The state holds this many bytes of results that are waiting to be delivered. The others get rows of their own, so
@@ -14,10 +16,12 @@ import { functionSteps } from './state.js'
  */
 const READY_BYTES_MAX = 64 * 1024
 
-export function applyFunctionEffects(ctx: RunContext, run: RunState, state: FunctionState, wasFinished: boolean): void {
+export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinished: boolean): void {
+  const state = run.function
   syncIntents(ctx, run)
-  if (state.ready.length > 0) spillValues(ctx, run, state)
-  if (isRoundOver(run, state)) startNextRound(ctx, run)
+  spillValues(ctx, run)
+  if (isRoundOver(run)) startNextRound(ctx, run)
+  for (const error of [...state.newWarnings]) ctx.emit('warned', { at: ctx.nowMs, error })
   if (wasFinished || !isFinished(run.status) || state.signals.length === 0) return
   ctx.emit('signalsDiscarded', {
     at: ctx.nowMs,
@@ -25,26 +29,23 @@ export function applyFunctionEffects(ctx: RunContext, run: RunState, state: Func
   })
 }
 
-export function journalOf(ctx: RunContext, { startedAt }: RunState, { round }: FunctionState): JournalId {
-  return { run: HandlerContext.senderOf(ctx).key, startedAt, round }
-}
-
-function spillValues(ctx: RunContext, run: RunState, state: FunctionState): void {
-  let keptBytes = 0
-  for (const number of state.ready) {
-    const node = run.nodes[number]!
-    if (keptBytes + node.bytes <= READY_BYTES_MAX) keptBytes += node.bytes
-    else if (!hasCompensation(run, node)) {
-      const key = journalKeys.value(journalOf(ctx, run, state), number)
-      HandlerContext.senderOf(ctx).write({ key, value: encode([node.value]) })
-      ctx.emit('spilled', { node: number })
-    }
+/** Moves the newest results, which the function needs last. */
+function spillValues(ctx: RunContext, run: FunctionRun): void {
+  const isFull = () => indexOf(run).total('spillableBytes') > READY_BYTES_MAX
+  if (!isFull()) return
+  for (const number of run.function.ready.toReversed()) {
+    const node = nodeAt(run, number)
+    if (node.bytes === 0 || hasCompensation(node)) continue
+    writeResultRow(ctx, run, node, encode([node.value]))
+    ctx.emit('spilled', { node: number })
+    if (!isFull()) return
   }
 }
 
-function isRoundOver(run: RunState, { ending }: FunctionState): boolean {
+function isRoundOver(run: FunctionRun): boolean {
+  const { ending, phase } = run.function
   const isActive = run.stop === undefined && !isFinished(run.status)
-  return ending?.type === 'continued' && isActive && functionSteps(run).every(isSettled)
+  return ending?.type === 'continued' && phase.name === 'closed' && isActive && !hasRemainingSteps(run)
 }
 
 /** A round uses the owner's newest version, unless a deploy has turned the function into a graph. */
@@ -53,6 +54,6 @@ function startNextRound(ctx: RunContext, run: RunState): void {
   const code =
     isTask(definition) && definition.isDurable
       ? { version: definition.workflowVersion!, target: definition.id }
-      : { version: run.version, target: run.nodes[FUNCTION_NODE]!.spec.target }
+      : { version: run.version, target: functionNodeOf(run).spec.target }
   ctx.emit('continued', { at: ctx.nowMs, ...code })
 }

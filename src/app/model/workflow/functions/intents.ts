@@ -9,7 +9,10 @@ import { HandlerContext } from '../../entity/context.js'
 import { type EntityKey, keys, type RowKey } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
 import type { RunContext } from '../commands.js'
-import { type NodeState, nodesOf, type RunState } from '../run.js'
+import { requiredIntentOf } from '../node-groups.js'
+import { indexOf } from '../node-index.js'
+import { asKind, type RunState } from '../run.js'
+import type { NodeState, TransactionNode } from '../steps/node.js'
 
 /** Identifies a transaction step. Step numbers are never reused, not even in a later round. */
 export interface IntentId {
@@ -25,29 +28,23 @@ export function intentKey({ run, startedAt, node }: IntentId, row: 'intent' | 'r
 
 /** Writes and deletes rows, in the commit that starts or ends an attempt. */
 export function syncIntents(ctx: RunContext, run: RunState): void {
-  for (const node of nodesOf(run)) {
-    const intent = requiredIntentOf(node)
-    if (intent === node.intent) continue
+  for (const node of indexOf(run).members('withStaleIntent')) {
+    const intent = requiredIntentOf(asKind('transaction', node))
     writeRows(ctx, run, node, intent)
-    ctx.emit('intentChanged', { node: node.number!, ...(intent && { intent }) })
+    ctx.emit('intentChanged', { node: node.number, intent })
   }
 }
 
 /** Deletes the rows of a step that a restart removes. It cannot commit afterwards, but may have committed before. */
 export function discardIntent(ctx: RunContext, run: RunState, node: NodeState): void {
-  if (node.intent !== undefined) writeRows(ctx, run, node, undefined)
+  if (node.kind === 'transaction' && node.intent !== 'none') writeRows(ctx, run, node, 'none')
 }
 
-function writeRows(ctx: RunContext, run: RunState, node: NodeState, intent: NodeState['intent']): void {
+function writeRows(ctx: RunContext, run: RunState, node: NodeState, intent: TransactionNode['intent']): void {
   const sender = HandlerContext.senderOf(ctx)
-  const id = { run: sender.key, startedAt: run.startedAt, node: node.number! }
+  const id = { run: sender.key, startedAt: run.startedAt, node: node.number }
   const write = (row: 'intent' | 'result', value: Uint8Array | null) =>
     sender.write({ key: intentKey(id, row), value, dedupKey: `${row} ${id.startedAt} ${id.node} ${ctx.id}` })
   write('intent', intent === 'open' ? encode(true) : null)
-  if (intent === undefined) write('result', null)
-}
-
-function requiredIntentOf({ isInDoubt, status }: NodeState): NodeState['intent'] {
-  if (!isInDoubt) return undefined
-  return status === 'running' ? 'open' : 'closed'
+  if (intent === 'none') write('result', null)
 }

@@ -47,6 +47,9 @@ export interface Withdrawal {
 
 export type JournalEntry = StoredTurn | Withdrawal
 
+/** Answers outlive their rounds, so they are stored under one that does not exist. */
+export const ANSWERS_ROUND = -1
+
 export const journalKeys = {
   /** The prefix of all journals of a run id. */
   all: ({ shard, id }: EntityKey): RowKey => keys.index(shard, 'journal', id),
@@ -55,6 +58,12 @@ export const journalKeys = {
   entries: (journal: JournalId, index: number): RowKey => [...journalKeys.round(journal), 'entries', index],
   /** The row of a spilled value, which is wrapped in an array. */
   value: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'values', node],
+  /** The row of the `Outcome` with which an update was answered. */
+  answer: (journal: Omit<JournalId, 'round'>, update: string): RowKey => [
+    ...journalKeys.round({ ...journal, round: ANSWERS_ROUND }),
+    'answers',
+    update,
+  ],
 }
 
 export function isWithdrawal(entry: JournalEntry): entry is Withdrawal {

@@ -2,6 +2,7 @@
 import type { NodeSpec } from '../graph.js'
 import type { JobId, JobOutcome } from '../jobs.js'
 import type { Ending } from '../run.js'
+import type { SizedValue } from '../steps/node.js'
 import type { StoredOutcome } from './journal.js'
 
 /** The arguments of a function's job. They may come from a state that is not committed yet. */
@@ -15,7 +16,14 @@ export interface FunctionStart {
   /** The length of the journal. */
   readonly entries: number
   /** The first of the outcomes that the function has yet to receive. */
-  readonly ready: readonly StoredOutcome[]
+  readonly ready: readonly ReadyOutcome[]
+  readonly isUnwinding: boolean
+}
+
+/** An outcome on its way to the function. */
+export interface ReadyOutcome extends StoredOutcome {
+  /** The value as an `EncodedResult`, in place of `value` or of a read of its row. */
+  readonly encoded?: Uint8Array
 }
 
 /** An attempt of an inline step, which the function's job must run. */
@@ -27,11 +35,13 @@ export interface InlineAttempt {
   readonly progress?: Uint8Array
   /** See `Job.reportsStart`. */
   readonly reportsStart?: true
+  readonly isCancelled?: true
 }
 
 /** What a job has to do, according to a committed state of its run. */
 export interface FunctionWork {
-  readonly ready: readonly StoredOutcome[]
+  readonly ready: readonly ReadyOutcome[]
+  readonly isUnwinding: boolean
   readonly attempts: readonly InlineAttempt[]
   readonly isStopping: boolean
 }
@@ -44,13 +54,39 @@ export interface NewStep {
   readonly bytes: number
   /** See `JournalStep.hash`. */
   readonly hash?: string
+  /** The step's branch had already lost its race. */
+  readonly isRefused?: true
+}
+
+/** A wait that the function has ended by itself: a condition that holds, or a wait that it has cancelled. */
+export interface ClosedWait {
+  readonly name: string
+  readonly status: 'triggered' | 'cancelled'
+}
+
+export interface PublishedValue extends SizedValue {
+  readonly name: string
+}
+
+export interface UpdateAnswer {
+  readonly update: string
+  /** An encoded `Outcome`. */
+  readonly outcome: Uint8Array
 }
 
 /** What the function has done in one turn. */
 export interface TurnActions {
   readonly steps: NewStep[]
   readonly patches: string[]
+  /** The steps that have lost a race. The function still receives their outcomes. */
+  cancels?: string[]
+  closes?: ClosedWait[]
+  answers?: UpdateAnswer[]
+  published?: PublishedValue[]
+  warnings?: string[]
   ending?: Ending
+  /** The function has ended, but needs further turns for its handlers, or for the losers of its races. */
+  isCleaningUp?: true
 }
 
 export interface TurnReport extends TurnActions {

@@ -5,7 +5,8 @@
 import { formatArgument } from '../../../../common/base/arguments.js'
 import { rejection } from '../commands.js'
 import type { NodeSpec } from '../graph.js'
-import { FUNCTION_NODE, nodesOf, type RunState } from '../run.js'
+import { type FunctionRun, nodesOf } from '../run.js'
+import { FUNCTION_NODE } from '../steps/node.js'
 import type { JournalStep } from '../types.js'
 import { type JournalEntry, type StoredTurn, validTurns } from './journal.js'
 import type { Redelivery } from './restart-reducer.js'
@@ -26,10 +27,12 @@ export interface RestartPlan {
   readonly repeated: readonly string[]
   /** The withdrawn steps that the function has received, and that may have added to the run's output. */
   readonly writers: readonly string[]
+  /** The first withdrawn step with which a handler has received a signal or an update. */
+  readonly firstHandled: string | undefined
 }
 
 /** @throws RejectedError `UNKNOWN_NAME` if the function has not asked for the step in its current round. */
-export function planRestart(run: RunState, entries: readonly JournalEntry[], step: string | undefined): RestartPlan {
+export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], step: string | undefined): RestartPlan {
   const turns = validTurns(entries)
   const position =
     step === undefined ? 0 : turns.findIndex(([, turn]) => stepsOf(turn).some(({ name }) => name === step))
@@ -37,36 +40,40 @@ export function planRestart(run: RunState, entries: readonly JournalEntry[], ste
   const withdrawn = turns.slice(position)
   const [firstEntry = entries.length, firstTurn] = withdrawn[0] ?? []
   const asked = new Map(withdrawn.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)))
+  for (const [, turn] of withdrawn.slice(1)) expectNoKeptStepEnded(turn, asked)
   const besideStep = new Set(step === undefined ? [] : stepsOf(firstTurn!).map(({ name }) => name))
   besideStep.delete(step!)
 
-  const numbers = nodesOf(run).flatMap(({ name, number }) => (asked.has(name) ? [number!] : []))
+  const numbers = nodesOf(run).flatMap(({ name, number }) => (asked.has(name) ? [number] : []))
   const redeliveries: Redelivery[] = []
   const repeated: string[] = []
   const writers: string[] = []
   for (const [entry, { outcome, shown, hasOutput }] of withdrawn) {
     if (outcome === undefined) continue
-    const { step: name, node: number, error } = outcome
+    const { step: name, node: number, error, cancelled } = outcome
     const kind = asked.get(name)
     if (kind === undefined) {
       redeliveries.push({ name, number, entry, status: 'status' in shown! ? shown.status : 'completed' })
       continue
     }
     numbers.push(number)
-    if (error?.mayHaveBeenApplied !== false && needsForce(kind, besideStep.has(name))) repeated.push(name)
+    if ((error ?? cancelled)?.mayHaveBeenApplied !== false && needsForce(kind, besideStep.has(name)))
+      repeated.push(name)
     if (hasOutput) writers.push(name)
   }
 
-  const { round } = run.function!
+  const { round, nextNumber } = run.function
+  const handled = withdrawn.find(([, { outcome }]) => outcome?.bytes && asked.get(outcome.step)?.type === 'handler')
   return {
     basis: { startedAt: run.startedAt, round, entries: entries.length },
     ...(step !== undefined && { step }),
     ...(firstTurn?.outcome && { askedAfter: firstTurn.outcome.step }),
     firstEntry,
-    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(...numbers),
+    firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(nextNumber, ...numbers),
     redeliveries,
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
+    firstHandled: handled?.[1].outcome?.step,
   }
 }
 
@@ -75,8 +82,21 @@ export function planRestart(run: RunState, entries: readonly JournalEntry[], ste
  * and for work that is repeated only because it was asked for together with the named step.
  */
 export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBesideStep: boolean): boolean {
-  if (type === 'timer' || type === 'signal') return false
+  if (['timer', 'signal', 'handler', 'condition'].includes(type)) return false
   return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
+}
+
+/** A cancelled step cannot be opened again. The first withdrawn turn gets the same outcome, and so cancels it again. */
+function expectNoKeptStepEnded(
+  { cancels = [], closes = [] }: StoredTurn,
+  withdrawn: ReadonlyMap<string, unknown>,
+): void {
+  const kept = [...cancels, ...closes].find((name) => !withdrawn.has(name))
+  if (kept === undefined) return
+  throw rejection(
+    'INVALID_STATE',
+    `${kept} was open at that point, and the function has ended it since; restart from ${kept}`,
+  )
 }
 
 function stepsOf({ steps }: StoredTurn): JournalStep[] {

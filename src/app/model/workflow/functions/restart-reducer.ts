@@ -1,19 +1,13 @@
 /** Takes the state of a function's run back to the moment before one of its turns. */
 
 import { dueTimeOf } from '../../../../common/base/deadline.js'
-import { advance, NO_VALUE } from '../advance.js'
+import { advance } from '../advance.js'
 import { isAction } from '../graph.js'
-import {
-  FUNCTION_NODE,
-  type FunctionState,
-  type NodeState,
-  newNode,
-  nodesOf,
-  type RunState,
-  reopen,
-  setStatus,
-} from '../run.js'
-import { functionSteps, noteEffect } from './state.js'
+import { indexOf } from '../node-index.js'
+import { type FunctionRun, functionNodeOf, nodesOf, type RunState, reopen } from '../run.js'
+import { NO_VALUE, type NodeState, newNode } from '../steps/node.js'
+import { isActionNode, setStatus, touch } from '../steps/status.js'
+import { functionSteps, removeStep } from './state.js'
 
 /** What a node takes in the run's state, apart from its name. */
 const PLACEHOLDER_BYTES = 200
@@ -36,27 +30,26 @@ export interface RestartedEvent {
   readonly redeliveries: readonly Redelivery[]
 }
 
-export function restarted(
-  run: RunState,
-  state: FunctionState,
-  { at, firstNumber, redeliveries }: RestartedEvent,
-): void {
-  for (const node of nodesOf(run).filter(({ number }) => number! >= firstNumber)) {
+export function restarted(run: FunctionRun, { at, firstNumber, redeliveries }: RestartedEvent): void {
+  const state = run.function
+  for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
     // A forced restart abandons running attempts, which may have an effect.
-    if (node.status === 'running') node.isUncertain = true
-    if (node.spec.compensates === undefined) noteEffect(state, node)
-    delete run.nodes[node.number!]
+    if (isActionNode(node) && node.status === 'running') node.isUncertain = true
+    removeStep(run, node)
   }
   for (const redelivery of redeliveries) makeReady(run, redelivery, at)
   state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
-  for (const node of functionSteps(run)) if (node.wasAbandoned) resume(node, at)
+  for (const node of functionSteps(run)) if (node.delivery === 'abandoned') resume(node, at)
   state.entries++
   // Every turn but the first has delivered an outcome.
   if (redeliveries.length === 0) state.startsOver = true
   delete state.ending
-  const own = run.nodes[FUNCTION_NODE]!
+  state.phase = { name: 'active' }
+  // The function's next turn publishes again the values that still hold.
+  state.published = state.published.filter(({ round }) => round < state.round)
+  const own = functionNodeOf(run)
   setStatus(own, 'pending', at, NO_VALUE)
-  Object.assign(own, { count: 0, losses: 0, execution: own.execution + 1 })
+  Object.assign(own, { failures: 0, losses: 0, execution: own.execution + 1 })
   reopen(run, at)
   advance(run, at)
 }
@@ -66,13 +59,14 @@ export function restarted(
  * placeholder, which is a timer so that nothing can ever start it.
  */
 function makeReady(run: RunState, { name, number, status, entry }: Redelivery, at: number): void {
-  run.nodes[number] ??= {
-    ...newNode({ type: 'timer', target: '', inputs: [] }, name, at),
-    number,
-    status,
-    specBytes: PLACEHOLDER_BYTES + name.length,
+  let node = run.nodes[number]
+  if (node === undefined) {
+    node = newNode({ type: 'timer', target: '', inputs: [] }, { name, number, at })
+    node.status = status
+    node.asked = { at, after: null, bytes: PLACEHOLDER_BYTES + name.length }
+    indexOf(run).add(node)
   }
-  const node = run.nodes[number]
+  touch(node)
   node.delivery = 'ready'
   // A step that still has its failure may be retried, and then gets another outcome.
   if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
@@ -81,7 +75,7 @@ function makeReady(run: RunState, { name, number, status, entry }: Redelivery, a
 /** Reopens a step whose outcome the function has never received, because it returned first. */
 function resume(node: NodeState, at: number): void {
   const { spec, startedAt = at } = node
-  delete node.wasAbandoned
+  touch(node)
   delete node.delivery
   if (isAction(spec) || node.outcomeEntry !== undefined) return
   setStatus(node, 'pending', at)

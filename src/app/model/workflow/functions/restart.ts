@@ -3,21 +3,14 @@ import { HandlerContext } from '../../entity/context.js'
 import { RejectedError } from '../../entity/outcome.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../commands.js'
 import { outcomeOf } from '../compensation.js'
-import { isAction } from '../graph.js'
 import { outputNameOf } from '../output-events.js'
-import {
-  FUNCTION_NODE,
-  type FunctionState,
-  hasCompensation,
-  isRunningTask,
-  mayHaveOutput,
-  type NodeState,
-  type RunState,
-} from '../run.js'
+import { type FunctionRun, functionNodeOf, hasResult, isFunctionRun, mayHaveOutput, type RunState } from '../run.js'
+import type { ActionNode, NodeState } from '../steps/node.js'
+import { hasCompensation, isActionNode, isInDoubt, isRunningInline, isRunningTask } from '../steps/status.js'
 import { discardIntent } from './intents.js'
-import { appendEntries } from './reports.js'
 import { needsForce, type RestartPlan } from './restart-plan.js'
-import { functionSteps, isRunningInline } from './state.js'
+import { functionSteps } from './state.js'
+import { appendEntries } from './turns.js'
 
 /** Withdrawn turns stay in the journal, so each restart can add the size of a whole round to it. */
 const RESTARTS_MAX = 10
@@ -25,14 +18,15 @@ const NAMES_SHOWN = 5
 const HAS_MOVED_ON = 'has moved on since its journal was read'
 
 export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): void {
-  const run = requireRun(ctx)
+  const run = requireFunction(ctx.id, requireRun(ctx))
   expectRestartable(ctx, run, plan)
-  if (force !== true && run.function!.job !== undefined) throw isRunning(`the function of ${ctx.id}`)
+  if (force !== true && run.function.job !== undefined) throw isRunning(`the function of ${ctx.id}`)
   const { step, firstEntry, firstNumber, redeliveries } = plan
-  const withdrawn = functionSteps(run).filter(({ number }) => number! >= firstNumber)
-  const kept = functionSteps(run).filter(({ number }) => number! < firstNumber)
-  for (const node of withdrawn) expectWithdrawable(run, node, force === true)
-  for (const node of kept) expectOutcomeKept(run, node)
+  const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
+  const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
+  for (const node of withdrawn.filter(isActionNode)) expectWithdrawable(run, node, force === true)
+  for (const node of kept) expectOutcomeKept(node)
+  if (force !== true) expectNoForgottenSignal(plan)
   if (force !== true) expectNoRepeatedEffect(plan, withdrawn)
   for (const node of withdrawn) discardIntent(ctx, run, node)
   // The names are used again, so readers must first discard what they have under them.
@@ -44,22 +38,25 @@ export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): vo
 }
 
 /** @throws RejectedError `INVALID_STATE` if the run is that of a graph. */
-export function requireFunction(id: string, run: RunState): FunctionState {
-  if (run.function !== undefined) return run.function
+export function requireFunction(id: string, run: RunState): FunctionRun {
+  if (isFunctionRun(run)) return run
   throw rejection(
     'INVALID_STATE',
     `${id} is a run of a graph, so a restart needs the name of a restart input, and its value`,
   )
 }
 
-function expectRestartable(ctx: RunContext, run: RunState, { basis }: RestartPlan): void {
-  const { round, entries } = requireFunction(ctx.id, run)
+function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: RestartPlan): void {
+  const { round, entries } = run.function
   // The parent of a completed child has already used its result.
-  if (run.status !== 'completed' || run.parent) expectActive(ctx, run, 'it cannot be restarted')
+  if (!hasResult(run) || run.parent || run.status === 'terminated') expectActive(ctx, run, 'it cannot be restarted')
   // Retention may have begun to erase the journal.
-  else if (ctx.nowMs - run.updatedAt >= HandlerContext.senderOf(ctx).definition.retentionMs)
+  else if (
+    run.status === 'completed' &&
+    ctx.nowMs - run.updatedAt >= HandlerContext.senderOf(ctx).definition.retentionMs
+  )
     throw rejection('FINISHED', `the retention period of ${ctx.id} is over, so it cannot be restarted`)
-  if (run.nodes[FUNCTION_NODE]!.execution >= RESTARTS_MAX)
+  if (functionNodeOf(run).execution >= RESTARTS_MAX)
     throw rejection('TOO_MANY_RESTARTS', `${ctx.id} has reached the limit of ${RESTARTS_MAX} restarts; start a new run`)
   const isSameJournal = basis.startedAt === run.startedAt && basis.round === round && basis.entries === entries
   if (!isSameJournal)
@@ -77,30 +74,31 @@ function isRunning(what: string): Error {
 }
 
 /** A restart forgets the step, so the run must have nothing left to await or undo for it. */
-function expectWithdrawable(run: RunState, node: NodeState, force: boolean): void {
+function expectWithdrawable(run: FunctionRun, node: ActionNode, force: boolean): void {
   const { name, status, spec, hasNoWorker } = node
   if (isRunningTask(node) && !hasNoWorker && !force) throw isRunning(name)
   // A handler can be aborted, but a command or a child run has yet to send its outcome to this step.
   if (status === 'running' && spec.type !== 'step' && spec.type !== 'task') {
-    const advice = node.children ? ', or cancel its child runs' : ''
+    const advice = node.kind === 'children' ? ', or cancel its child runs' : ''
     throw rejection('INVALID_STATE', `${name} is running; wait until it has ended${advice}`)
   }
-  if ((mayHaveHadEffect(node) || isInlineAttemptAtWorker(run, node)) && hasCompensation(run, node)) {
+  if ((mayHaveHadEffect(node) || isInlineAttemptAtWorker(run, node)) && hasCompensation(node)) {
     const advice = 'restart from a later step, or cancel the run'
     throw rejection('INVALID_STATE', `${name} would run twice, but be compensated only once; ${advice}`)
   }
 }
 
 /** A result that arrives after the function has returned is dropped, unless a compensation needs it. */
-function expectOutcomeKept(run: RunState, node: NodeState): void {
-  if (!node.wasAbandoned || node.status !== 'completed' || hasCompensation(run, node)) return
+function expectOutcomeKept(node: NodeState): void {
+  if (node.delivery !== 'abandoned' || node.status !== 'completed' || hasCompensation(node)) return
   if (node.spilledBytes !== undefined || node.outcomeEntry !== undefined) return
   const problem = `the function has returned without the result of ${node.name}, which was not kept`
   throw rejection('INVALID_STATE', `${problem}; restart from ${node.name}`)
 }
 
 function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, withdrawn: readonly NodeState[]): void {
-  const isBesideStep = (node: NodeState) => step !== undefined && node.name !== step && node.askedAfter === askedAfter
+  const isBesideStep = (node: NodeState) =>
+    step !== undefined && node.name !== step && node.asked?.after === (askedAfter ?? null)
   const held = withdrawn.filter((node) => mayHaveHadEffect(node) && needsForce(node.spec, isBesideStep(node)))
   const names = [...new Set([...repeated, ...held.map(({ name }) => name)])]
   if (names.length === 0) return
@@ -109,12 +107,18 @@ function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, wit
   throw rejection('INVALID_STATE', `${problem}; restart from a later step, or confirm with { force: true } or --force`)
 }
 
-function isInlineAttemptAtWorker(run: RunState, node: NodeState): boolean {
-  return isRunningInline(node) && run.function!.job !== undefined
+function expectNoForgottenSignal({ firstHandled }: RestartPlan): void {
+  if (firstHandled === undefined) return
+  const problem = `the restart would forget the signals and updates that handlers have received, from ${firstHandled} on`
+  throw rejection('INVALID_STATE', `${problem}; confirm with { force: true } or --force, and send them again`)
+}
+
+function isInlineAttemptAtWorker(run: FunctionRun, node: NodeState): boolean {
+  return isRunningInline(node) && run.function.job !== undefined
 }
 
 function mayHaveHadEffect(node: NodeState): boolean {
-  if (!isAction(node.spec) || node.startedAt === undefined) return false
+  if (!isActionNode(node) || node.startedAt === undefined) return false
   // A task that has no worker now may have had one.
-  return isRunningTask(node) || node.isInDoubt === true || outcomeOf(node).status !== 'failed'
+  return isRunningTask(node) || isInDoubt(node) || outcomeOf(node).status !== 'failed'
 }

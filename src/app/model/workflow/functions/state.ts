@@ -2,120 +2,133 @@
  * Derives what a workflow function has to do from the state of its run.
  *
  * The state holds only the steps that are open or have a compensation, so its size does not grow with the journal. A
- * step is open until a turn has delivered its outcome.
+ * step is open until a turn has delivered its outcome, or has closed it.
  */
+
 import { outcomeOf } from '../compensation.js'
-import { isAction } from '../graph.js'
-import { setMayHaveStarted } from '../permit-state.js'
+import { isFunctionStep } from '../node-groups.js'
+import { indexOf } from '../node-index.js'
+import { type FunctionRun, type FunctionState, functionNodeOf, nodesOf, type RunState } from '../run.js'
+import { stopChildren } from '../steps/children.js'
+import { recordError } from '../steps/errors.js'
+import type { ActionNode, NodeState } from '../steps/node.js'
 import {
-  FUNCTION_NODE,
-  type FunctionState,
+  childrenOf,
   hasCompensation,
   hasFailed,
+  isActionNode,
+  isInDoubt,
   isSettled,
-  type NodeState,
-  nodesOf,
-  type RunState,
-  recordError,
   setStatus,
-} from '../run.js'
+  touch,
+} from '../steps/status.js'
+import { isStuckUndoing } from '../stuck.js'
+import type { CancelReason } from '../types.js'
+
+export const WARNINGS_MAX = 10
+const WARNING_LENGTH_MAX = 600
 
 /** Returns the steps that the function has asked for and that are still in the state, without their compensations. */
 export function functionSteps(run: RunState): NodeState[] {
-  return nodesOf(run).filter(({ number, spec }) => number !== FUNCTION_NODE && spec.compensates === undefined)
-}
-
-export function isRunningInline({ status, spec }: NodeState): boolean {
-  return status === 'running' && spec.type === 'step'
+  return nodesOf(run).filter(isFunctionStep)
 }
 
 /** Whether the function needs a job. This is derived, so an outcome that races with a suspension cannot be lost. */
-export function hasWork(run: RunState, state: FunctionState): boolean {
-  return needsFirstTurn(state) || state.ready.length > 0 || nodesOf(run).some(isRunningInline)
+export function hasWork(run: FunctionRun): boolean {
+  return needsFirstTurn(run.function) || run.function.ready.length > 0 || indexOf(run).size('runningInline') > 0
 }
 
 export function needsFirstTurn({ entries, startsOver }: FunctionState): boolean {
   return entries === 0 || startsOver === true
 }
 
-/** Ends a wait for a signal if one is queued. The signal stays in the queue until a turn delivers it. */
-export function matchSignal({ signals }: FunctionState, node: NodeState, at: number): void {
-  if (node.spec.type !== 'signal' || !signals.some(({ name }) => name === node.spec.target)) return
-  node.startedAt ??= at
-  setStatus(node, 'triggered', at)
+/** Whether the function cannot take a turn until its next attempt, a repair or a deploy. */
+export function isBroken(run: FunctionRun): boolean {
+  const own = functionNodeOf(run)
+  return hasFailed(own) || own.hasNoWorker
 }
 
 /** Queues the outcome of a step for the function, if the step has just ended. */
-export function collectOutcome(run: RunState, state: FunctionState, node: NodeState, at: number): void {
-  // An operator has repaired the step, or the function has ended without it.
-  if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.ending)) delete node.delivery
-  if (node.delivery !== undefined || node.isInDoubt) return
-  // The step has succeeded, so it must not land in a `catch`. It waits for a repair instead.
-  if (node.status === 'stuck' && node.isResultLost && state.ending === undefined) return
-  if (node.status === 'stuck') setStatus(node, 'failed', at)
-  if (node.status === 'skipped' && isAction(node.spec)) failSkipped(run, node, at)
-  if (!isSettled(node)) return
-  if (state.ending !== undefined) return abandon(run, node)
+export function collectOutcome(run: FunctionRun, node: NodeState, at: number): void {
+  const state = run.function
+  // An operator has repaired the step, or the function no longer waits for a repair.
+  if (node.delivery === 'uncaught' && (node.status !== 'stuck' || state.phase.name !== 'active')) delete node.delivery
+  if (node.delivery !== undefined || isInDoubt(node)) return
+  if (isActionNode(node)) settleFailure(run, node, at)
+  // A child that is stuck in its compensations can have no further effect, and must not hold back its parent's.
+  const hasEnded = isSettled(node) || (node.cancelReason !== undefined && isStuckUndoing(node))
+  if (!hasEnded) return
+  if (node.cancelReason === 'race') warnIfSucceeded(run, node)
+  if (state.phase.name === 'closed') return closeStep(run, node, 'abandoned')
   node.delivery = 'ready'
-  state.ready.push(node.number!)
+  touch(node)
+  state.ready.push(node.number)
   state.wakeups++
 }
 
-function failSkipped(run: RunState, node: NodeState, at: number): void {
+function settleFailure(run: FunctionRun, node: ActionNode, at: number): void {
+  // The step has succeeded, so it must not land in a `catch`. It waits for a repair instead.
+  if (node.isResultLost && node.status === 'stuck' && run.function.phase.name !== 'closed') return
+  if (node.status === 'stuck') setStatus(node, 'failed', at)
+  if (node.status === 'skipped') failSkipped(run, node, at)
+}
+
+function failSkipped(run: RunState, node: ActionNode, at: number): void {
   const error = `${node.name} was skipped, which only a step of a graph can be; return a value instead of SkipBranch`
   setStatus(node, 'failed', at)
   recordError(run, node, { error, failure: { name: 'SkipBranch', message: error }, isDefinite: true })
 }
 
-/** Drops the value of a step, unless its compensation may need it. */
-export function markDelivered(run: RunState, node: NodeState): void {
-  node.delivery = 'delivered'
-  if (hasCompensation(run, node)) return
+/** Records that the function expects nothing more of a step. Its value is dropped, unless a compensation may need it. */
+export function closeStep(
+  { function: state }: FunctionRun,
+  node: NodeState,
+  delivery: 'delivered' | 'abandoned',
+): void {
+  if (node.delivery === 'ready') state.ready.splice(state.ready.indexOf(node.number), 1)
+  node.delivery = delivery
+  touch(node)
+  if (hasCompensation(node)) return
   node.value = undefined
   node.bytes = 0
 }
 
-/** After the function has returned, it receives nothing more. Steps that do work still run to their end. */
-export function dropWaits(run: RunState, state: FunctionState, at: number): void {
-  state.ready = []
-  for (const node of functionSteps(run)) {
-    if (!isAction(node.spec) && !isSettled(node)) setStatus(node, 'cancelled', at)
-    if (node.delivery === 'ready') abandon(run, node)
-  }
+/** Asks a step to end. It stops like the steps of a stopping run, and the function receives its outcome as usual. */
+export function cancelStep(run: FunctionRun, node: NodeState, reason: CancelReason): void {
+  if (node.cancelReason !== undefined) return
+  if (isSettled(node)) return reason === 'race' ? warnIfSucceeded(run, node) : undefined
+  node.cancelReason = reason
+  stopChildren(node)
+  run.function.wakeups++
 }
 
-function abandon(run: RunState, node: NodeState): void {
-  node.wasAbandoned = true
-  markDelivered(run, node)
+function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
+  if (!isActionNode(node)) return
+  if (node.status === 'completed' || node.isResultLost || childrenOf(node)?.completed)
+    warn(run, `${node.name} lost a race, but had its effect anyway; check whether that must be undone`)
 }
 
-/** Must be called for a step that leaves the state. */
-export function noteEffect(state: FunctionState, node: NodeState): void {
-  const hasRun = isAction(node.spec) && node.startedAt !== undefined
-  if (hasRun && (node.isInDoubt || outcomeOf(node).status !== 'failed')) state.firstEffect ??= node.name
+/** Notes something that the run's author must know, in the run, its history and the log. */
+export function warn({ function: { newWarnings } }: FunctionRun, message: string): void {
+  if (newWarnings.length < WARNINGS_MAX) newWarnings.push(message.slice(0, WARNING_LENGTH_MAX).toWellFormed())
+}
+
+/** Takes a step out of the state. A parent must still learn that it may have had an effect. */
+export function removeStep(run: FunctionRun, node: NodeState): void {
+  const hasRun = isActionNode(node) && node.startedAt !== undefined
+  if (hasRun && (isInDoubt(node) || outcomeOf(node).status !== 'failed')) run.function.firstEffect ??= node.name
+  indexOf(run).remove(node)
 }
 
 /** Forgets a job that has ended without a last report. It may have started any of the running inline steps. */
-export function loseJob(run: RunState, state: FunctionState, at: number): void {
-  if (state.job === undefined) return
-  delete state.job
-  for (const node of nodesOf(run).filter(isRunningInline)) {
+export function loseJob(run: FunctionRun, at: number): void {
+  if (run.function.job === undefined) return
+  delete run.function.job
+  for (const node of indexOf(run).members('runningInline')) {
     node.isUncertain = true
     delete node.overdueOn
+    touch(node)
     // The lost attempt may have used up its start, so the next one needs new permits.
     if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
   }
-}
-
-/**
- * Keeps an inline step from holding or requesting permits while its function cannot run it, because a few broken runs
- * would otherwise block all others. Returns whether the step is held back.
- */
-export function maybeHoldBack(run: RunState, node: NodeState, at: number): boolean {
-  const own = run.nodes[FUNCTION_NODE]!
-  if (node.spec.type !== 'step' || node.spec.limits === undefined || !(hasFailed(own) || own.hasNoWorker)) return false
-  // No job has started this attempt: a job reports all those that it has, and `loseJob` has dealt with the others.
-  if (node.status === 'running') setMayHaveStarted(run, node.number, false)
-  if (node.status === 'running' || node.status === 'waiting') setStatus(node, 'pending', at)
-  return node.status === 'pending'
 }

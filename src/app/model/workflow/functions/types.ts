@@ -1,19 +1,31 @@
 import type { Transaction } from '../../../../client/transactions/types.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
+import type { Schema } from '../../../../common/base/schema.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
 import type { CompensationBuilder, CompensationOptions, MapOptions } from '../builder-types.js'
 import type { Task, TaskContext, TaskOptions } from '../task-types.js'
-import type { AnySignals, GraphOptions, Workflow } from '../types.js'
+import type { AnyPublished, AnySignals, AnyUpdates, GraphOptions, UpdatePart, Workflow } from '../types.js'
 
 /** The options of {@link workflow}. */
-export interface WorkflowOptions<Input = unknown, Signals = AnySignals> extends GraphOptions<Input, Signals> {
+export interface WorkflowOptions<Input = unknown, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>
+  extends GraphOptions<Input, Signals> {
   /**
    * How many runs of this function each host executes at once. A run counts while its code or one of its inline steps
    * is running, and not while it only waits for other steps.
    * @defaultValue 1,000
    */
   readonly concurrency?: number
+  /** Declares all updates, each with its {@link UpdateSchemas}. This types `ctx.onUpdate` and `run.update`. */
+  readonly updates?: Updates
+  /** Declares all published values, each with its schema. This types `ctx.publish`, `run.query` and `run.watch`. */
+  readonly published?: { readonly [Name in keyof Published]: Schema<Published[Name]> }
+  /**
+   * How long the function may go on once the run's outcome is decided: to unwind after a cancellation or a failure, or
+   * to finish its handlers after a return. It is then given up, with a warning. Compensations may take longer.
+   * @defaultValue `'1h'`
+   */
+  readonly cleanupTimeout?: Duration
 }
 
 /** The options of an inline step. They have the same meanings and defaults as those of a task. */
@@ -50,26 +62,49 @@ export interface Step<T, Item = unknown> extends Promise<T> {
   compensate(define: (undo: CompensationBuilder<T, Item>) => void, options?: CompensationOptions): Step<T, Item>
 }
 
+/**
+ * The options of `ctx.waitForSignal`.
+ * @inline
+ */
+interface WaitOptions {
+  /**
+   * How long to wait, or until when.
+   * @defaultValue no limit
+   */
+  readonly timeout?: Duration | Date
+  /**
+   * An id of 1 to 256 characters for what is being asked, such as a refund's. The wait takes only a signal that is sent
+   * with the same `question` while the wait is open, so open it before you ask anybody.
+   * @defaultValue the wait takes the signals that answer no question
+   */
+  readonly question?: string
+}
+
+/** What a wait with a timeout returns. A signal without data becomes `true`, so that it cannot look like the timeout. */
+type DataOrTimeout<T> = (T extends void ? true : T) | undefined
+
 /** Waits for a signal whose data has the type `T`. */
 interface WaitForAnySignal {
-  <T>(name: string): Promise<T>
-  <T>(name: string, options: { readonly timeout?: Duration | Date }): Promise<T | undefined>
+  <T>(name: string, options?: WaitOptions & { readonly timeout?: never }): Promise<T>
+  <T>(name: string, options: WaitOptions): Promise<DataOrTimeout<T>>
 }
 
 /** Waits for one of the signals that the function has declared. */
 interface WaitForDeclaredSignal<Signals> {
-  <Name extends keyof Signals>(name: Name): Promise<Signals[Name]>
-  <Name extends keyof Signals>(
-    name: Name,
-    options: { readonly timeout?: Duration | Date },
-  ): Promise<Signals[Name] | undefined>
+  <Name extends keyof Signals>(name: Name, options?: WaitOptions & { readonly timeout?: never }): Promise<Signals[Name]>
+  <Name extends keyof Signals>(name: Name, options: WaitOptions): Promise<DataOrTimeout<Signals[Name]>>
 }
 
 /**
  * The first argument of a workflow function. A name that is used again becomes `name#2`, `name#3` and so on. Invalid
  * arguments cannot be caught: they make the run stuck, so that a fixed deploy can continue it.
  */
-export interface WorkflowContext<Input = unknown, Signals = AnySignals> {
+export interface WorkflowContext<
+  Input = unknown,
+  Signals = AnySignals,
+  Updates = AnyUpdates,
+  Published = AnyPublished,
+> {
   /** The id of the run. */
   readonly runId: string
   /** The cluster time at which the function last received a result, in milliseconds since the Unix epoch. */
@@ -78,6 +113,8 @@ export interface WorkflowContext<Input = unknown, Signals = AnySignals> {
   readonly log: LeveledLogger
   /** Becomes true once the round has used half of its 10,000 steps or 64 MiB of results. See `continueAsNew`. */
   readonly shouldContinueAsNew: boolean
+  /** False while a handler of a signal or an update is running. `continueAsNew` requires it to be true. */
+  readonly allHandlersFinished: boolean
   /** Like `Math.random()`, but a replay gets the same number. It costs no step, and cannot be called inside one. */
   random(): number
   /**
@@ -143,10 +180,99 @@ export interface WorkflowContext<Input = unknown, Signals = AnySignals> {
   /** Waits for a duration or until a Date, and takes no slot on any host meanwhile. A time in the past is due at once. */
   sleep(name: string, duration: Duration | Date): Promise<void>
   /**
-   * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. Only one wait for a name
-   * can be open at a time, and one that loses a `Promise.race` stays open. So use `timeout`, or await its promise again.
+   * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. With a timeout, a signal
+   * without data returns `true`. Only one wait per name and `question` can be open. One that loses `Promise.race` stays
+   * open and takes the next signal, so use `ctx.race`.
    */
   readonly waitForSignal: string extends keyof Signals ? WaitForAnySignal : WaitForDeclaredSignal<Signals>
+  /**
+   * Calls `handler` for each signal with this name, including those that are already queued, once the function next
+   * waits. Handlers start in the order of their signals, and run concurrently if they await. An error in one counts as
+   * the function's. A second call replaces the handler, and the returned function removes it.
+   *
+   * @example
+   * ```ts
+   * const cart = workflow('cart', async (ctx) => {
+   *   const items: string[] = []
+   *   ctx.onSignal('add', (item: string) => items.push(item))
+   *   await ctx.waitForSignal('pay')
+   *   return items
+   * })
+   * ```
+   */
+  readonly onSignal: string extends keyof Signals
+    ? <T>(name: string, handler: (data: T) => unknown) => () => void
+    : <Name extends keyof Signals>(name: Name, handler: (data: Signals[Name]) => unknown) => () => void
+  /**
+   * Like `onSignal`, for `run.update`. The sender gets what the handler returns, up to 64 KiB, or what it throws. Throw
+   * `RejectedError` to refuse an update. No error of the handler affects the run, or undoes its changes to variables.
+   *
+   * @example
+   * ```ts
+   * const tab = workflow('tab', async (ctx) => {
+   *   let total = 0
+   *   ctx.onUpdate('add', (cents: number) => (total += cents))
+   *   await ctx.waitForSignal('close')
+   * })
+   * ```
+   */
+  readonly onUpdate: string extends keyof Updates
+    ? <T>(name: string, handler: (data: T) => unknown) => () => void
+    : <Name extends keyof Updates>(
+        name: Name,
+        handler: (
+          data: UpdatePart<Updates[Name], 'input'>,
+        ) => UpdatePart<Updates[Name], 'output'> | PromiseLike<UpdatePart<Updates[Name], 'output'>>,
+      ) => () => void
+  /**
+   * Resolves to true once `predicate` holds, or to false after `timeout`. The predicate is checked whenever the function
+   * has run, and must only read variables. It still holds when the code after the `await` starts, so it can be a lock.
+   */
+  condition(predicate: () => unknown, options?: { readonly timeout?: Duration | Date }): Promise<boolean>
+  /**
+   * Stores a copy of a value for `run.query` and `run.watch`. A function is called whenever the workflow has run, and
+   * must only read variables. A run can publish 100 names and 64 KiB. They stay after `continueAsNew` and after its end.
+   *
+   * @example
+   * ```ts
+   * const count = workflow('count', async (ctx) => {
+   *   let days = 0
+   *   ctx.publish('days', () => days)
+   *   for (; days < 7; days++) await ctx.sleep('day', '1d')
+   * })
+   * ```
+   */
+  publish<Name extends keyof Published & string>(name: Name, value: Published[Name] | (() => Published[Name])): void
+  /**
+   * Calls all branches, settles like the first to end, and cancels the steps that the others have started, also in
+   * helpers. Those reject with `CancelledError`, and a cancelled wait leaves its signal queued. The race does not wait
+   * for its losers. If a step of one succeeds anyway, the run has a warning.
+   *
+   * @example
+   * ```ts
+   * const offer = workflow('offer', (ctx) => ctx.race(() => ctx.waitForSignal('accept'), () => ctx.sleep('open', '1d')))
+   * ```
+   */
+  race<Branches extends readonly (() => unknown)[]>(
+    ...branches: Branches
+  ): Promise<Awaited<ReturnType<Branches[number]>>>
+  /**
+   * Calls `body`, whose steps are not cancelled with the run or a race, and can start afterwards. Use it for cleanup in
+   * `catch` and `finally` blocks. It is limited by the workflow's `cleanupTimeout`.
+   *
+   * @example
+   * ```ts
+   * const visit = workflow('visit', async (ctx) => {
+   *   await ctx.call(Counter, 'guests').add(1)
+   *   try {
+   *     await ctx.waitForSignal('leave')
+   *   } finally {
+   *     await ctx.nonCancellable(() => ctx.call(Counter, 'guests').add(-1))
+   *   }
+   * })
+   * ```
+   */
+  nonCancellable<T>(body: () => T | PromiseLike<T>): Promise<T>
   /**
    * Guards a change to the function's steps. Returns false in runs that passed this point under older code, and true in
    * all others. The answer for a name stays the same for the rest of the round.

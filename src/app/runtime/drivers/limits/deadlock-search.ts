@@ -3,9 +3,10 @@ import { shardNumber } from '../../../model/entity/rows.js'
 import { skipOtherFormat } from '../../../model/entity/run-format.js'
 import { LIMITER, parsePermitName } from '../../../model/limit/protocol.js'
 import type { LimiterState } from '../../../model/limit/state.js'
-import { childId } from '../../../model/workflow/children.js'
 import { awaitedLimitOf, awaitedLimitsOf, isNeeded, tagOf } from '../../../model/workflow/permit-state.js'
-import { nodesOf, numberOf, type RunState } from '../../../model/workflow/run.js'
+import { nodesOf, type RunState } from '../../../model/workflow/run.js'
+import { childId } from '../../../model/workflow/steps/children.js'
+import { childrenOf } from '../../../model/workflow/steps/status.js'
 import { readLimiter } from '../../storage/inspect/limits.js'
 import { type LivenessDeps, readRunIfPresent } from '../../storage/values/liveness.js'
 
@@ -69,8 +70,8 @@ class Search {
       if (found !== null) return found
     }
     for (const node of nodesOf(run)) {
-      for (const open of node.children?.open ?? []) {
-        const id = childId(name, run, numberOf(run, node), open)
+      for (const open of childrenOf(node)?.open ?? []) {
+        const id = childId(name, run, node.number, open)
         const child = await this.#read(node.spec.target, id)
         const found = child && (await this.#run(`${node.spec.target}/${id}`, child, path))
         if (found) return found

@@ -1,19 +1,17 @@
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
-import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import type { RunContext } from '../../../model/workflow/commands.js'
 import { schedulingOf } from '../../../model/workflow/definition.js'
 import type { FunctionReport } from '../../../model/workflow/functions/protocol.js'
 import {
   classifyReport,
-  functionStartOf,
   isPoll,
   isStrayInlineReport,
   recordFunctionReport,
   recordResults,
-  replyTo,
 } from '../../../model/workflow/functions/reports.js'
+import { functionStartOf, replyTo } from '../../../model/workflow/functions/work.js'
 import {
   abortJob,
   argumentsOf,
@@ -27,15 +25,21 @@ import {
   recordReport,
   reportToRecord,
 } from '../../../model/workflow/jobs.js'
+import { indexOf } from '../../../model/workflow/node-index.js'
 import { unreportedStarts } from '../../../model/workflow/permits.js'
 import {
-  FUNCTION_NODE,
-  isRunningTask,
+  asFunctionRun,
+  type FunctionRun,
+  isFunctionNode,
+  isFunctionRun,
   isStopping,
-  nodesOf,
+  nodeAt,
   type RunEntityState,
   type RunState,
+  workerNodeAt,
 } from '../../../model/workflow/run.js'
+import { FUNCTION_NODE } from '../../../model/workflow/steps/node.js'
+import { isActionNode, isRunningTask, runsOnWorker } from '../../../model/workflow/steps/status.js'
 import { earlyCallFailure } from '../../base/early-calls.js'
 import {
   DONE,
@@ -56,10 +60,10 @@ import type { Dispatcher } from './dispatcher.js'
 import { FairQueue } from './fair-queue.js'
 import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
-import { isWaiting, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
-import { ResultWaiters } from './results.js'
+import { isWaiting, newQueuedTask, type QueuedTask, type TaskSource, type WorkerLink } from './queued-task.js'
 import { startRetention } from './retention.js'
 import { TransactionResolver } from './transaction-resolver.js'
+import { RunWaiters } from './waiters.js'
 
 /**
  * A host dispatches only if it confirmed its ownership of the shard this recently. After a process pause, a new owner
@@ -86,14 +90,14 @@ const NONE: readonly never[] = []
 export class RunsDriver implements ShardDriver, TaskSource {
   readonly #shard: Shard
   readonly #dispatcher: Dispatcher
-  readonly #results: ResultWaiters
+  readonly #waiters: RunWaiters
   readonly #outputs: RunOutputs
   readonly #journals: JournalCleaner
   readonly #values: ShardValues
   readonly #transactions: TransactionResolver
   readonly #deadlocks: DeadlockDetector
-  /** The outstanding tasks, by run id. */
-  readonly #tasksByRun = new Map<string, readonly QueuedTask[]>()
+  /** The outstanding tasks, by run id and step number. */
+  readonly #tasksByRun = new Map<string, Map<number, QueuedTask>>()
   #reconciled: Promise<unknown> = Promise.resolve()
   /** The latest monotonic time at which this host is known to have owned the shard. */
   #confirmedAtMs = Number.NEGATIVE_INFINITY
@@ -102,7 +106,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   constructor(shard: Shard, dispatcher: Dispatcher) {
     this.#shard = shard
     this.#dispatcher = dispatcher
-    this.#results = new ResultWaiters(shard)
+    this.#waiters = new RunWaiters(shard)
     this.#outputs = new RunOutputs(shard)
     this.#journals = new JournalCleaner(shard)
     this.#values = new ShardValues(shard, dispatcher.values)
@@ -129,7 +133,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#deadlocks.stop()
     this.#dispatcher.sources.delete(this)
     for (const queuedTasks of this.#tasksByRun.values())
-      for (const queued of queuedTasks) this.#dispatcher.close(queued)
+      for (const queued of queuedTasks.values()) this.#dispatcher.close(queued)
     this.#tasksByRun.clear()
   }
 
@@ -137,21 +141,15 @@ export class RunsDriver implements ShardDriver, TaskSource {
   onChange(activation: Activation, step: Step | 'loaded'): void {
     const { id } = activation.key
     const run = runOf(activation)
-    const before = this.#tasksByRun.get(id) ?? NONE
-    for (const queued of before) if (!isCurrentJob(run, queued.jobId)) this.#close(queued)
-    const existing = before.filter(({ isOpen }) => isOpen)
-    const created =
-      run === undefined ? NONE : this.#createTasks(id, run, existing, step === 'loaded' ? NEW_OWNER_REASON : null)
-    if (existing.length + created.length === 0) this.#tasksByRun.delete(id)
-    else this.#tasksByRun.set(id, [...existing, ...created])
+    const created = this.#syncTasks(id, run, step === 'loaded')
     this.#outputs.onChange(activation)
-    this.#results.onChange(activation)
+    this.#waiters.onChange(activation)
     if (run !== undefined) this.#values.onChange(activation, run)
     if (run?.permits !== undefined) this.#deadlocks.onChange(activation, run)
     if (run?.function !== undefined) this.#transactions.onChange(activation, run)
-    if (run?.stop !== undefined) this.#cancelTasks(run, [...existing, ...created])
-    if (run?.function !== undefined && step !== 'loaded') this.#onFunctionChange(activation, run, step)
-    if (created.length === 0) return
+    if (isFunctionRun(run) && step !== 'loaded') this.#onFunctionChange(activation, run, step)
+    const [first] = created
+    if (run === undefined || first === undefined) return
     if (step === 'loaded') {
       for (const queued of created) queued.holds++
       void this.#reconciled.then(() => {
@@ -164,11 +162,10 @@ export class RunsDriver implements ShardDriver, TaskSource {
       // A function has no effects until its first report is committed, so it need not wait for this commit. If it runs
       // on this host, its turn even joins the same batch. But a turn that kills its host then leaves no trace, and would
       // kill each next owner too. So a run that an earlier owner may have seen waits, and its attempts are counted.
-      const [first] = created
-      const isFunction = run!.nodes[first!.jobId.node]!.number === FUNCTION_NODE
-      const isInherited = activation.hasCallFromBeforeClaim || this.#shard.isBeforeClaim(run!.startedAt)
+      const isFunction = isFunctionNode(run, { number: first.jobId.node })
+      const isInherited = activation.hasCallFromBeforeClaim || this.#shard.isBeforeClaim(run.startedAt)
       const startsEarly = isFunction && !isInherited
-      if (startsEarly) this.#dispatcher.queueOf(first!).push(first!)
+      if (startsEarly) this.#dispatcher.queueOf(first).push(first)
       const tasks = startsEarly ? created.slice(1) : created
       if (tasks.length === 0) return
       this.#afterConfirmation(() => {
@@ -184,18 +181,19 @@ export class RunsDriver implements ShardDriver, TaskSource {
   /** Handles a caller's wait for a result or for output, or a worker's report. */
   serve(activation: Activation, request: RunRequest, respond: Respond): void {
     if (request.op === 'result')
-      return this.#results.serve(activation, this.#values.withChunk(activation, request.offset, respond))
+      return this.#waiters.serve(activation, request, this.#values.withChunk(activation, request.offset, respond))
+    if (request.op === 'answer' || request.op === 'published') return this.#waiters.serve(activation, request, respond)
     if (request.op === 'output') return this.#outputs.read(activation, request, respond)
     const report = decode<JobReport | FunctionReport>(request.args)
     if ('turns' in report) return this.#serveFunction(activation, report, respond)
     if (this.#values.maybeStoreResult(activation, report, respond)) return
-    const queued = this.#tasksByRun.get(request.id)?.find(({ jobId }) => jobId.node === report.jobId.node)
+    const queued = this.#tasksByRun.get(request.id)?.get(report.jobId.node)
     if (report.chunks !== undefined) return this.#outputs.write(activation, report, queued, respond)
     const isCurrent =
       queued !== undefined && isCurrentJob(runOf(activation), report.jobId) && report.outcome.type !== 'late'
     const others = isCurrent ? queued.workers.filter(({ name }) => name !== report.host) : NONE
     const isSuperseded =
-      (others.length > 0 && others.length === queued!.workers.length) || isStrayInlineReport(runOf(activation), report)
+      (others.length > 0 && others.length === queued?.workers.length) || isStrayInlineReport(runOf(activation), report)
     const recorded = reportToRecord(runOf(activation), report, isSuperseded)
     if (recorded !== null) {
       // A result whose output is incomplete leaves the task open. It is queued again when its worker drops the job.
@@ -225,8 +223,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (code === 'OVERLOADED' || !limits.exceeds('noWorkerMs', this.#shard.nowMs() - message.issuedAt)) return
     const run = guardedRunOf(activation)
     const node = run.nodes[message.node ?? -1]
-    if (node?.status === 'running' && !node.hasNoWorker)
-      activation.step((ctx: RunContext) => markNoWorker(ctx, message.node!, { reason: reason.toWellFormed() }))
+    if (isActionNode(node) && node.status === 'running' && !node.hasNoWorker)
+      activation.step((ctx: RunContext) => markNoWorker(ctx, node.number, { reason: reason.toWellFormed() }))
     // The receiver's type has never been hosted. Its messages would keep a terminated run from ever being deleted.
     else if (run.status === 'terminated' && code === 'NOT_FOUND')
       activation.settleMessage(message, { failed: code, message: reason })
@@ -235,14 +233,14 @@ export class RunsDriver implements ShardDriver, TaskSource {
   /** Reconfirms ownership while callers or tasks are waiting, so that an idle owner notices a takeover. */
   sweep(nowMs: number): void {
     const hasReaders = this.#outputs.sweep(nowMs)
-    if (this.#results.sweep(nowMs) || hasReaders || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
+    if (this.#waiters.sweep(nowMs) || hasReaders || this.#tasksByRun.size > 0) this.#afterConfirmation(() => {})
   }
 
   maybeJob(queued: QueuedTask): Job | null {
     const activation = this.#shard.activations.get(queued.id)
     if (queued.reassignReason !== null || !activation?.machine) return null
     const run = guardedRunOf(activation)
-    const needsConfirmation = run.nodes[queued.jobId.node]!.number !== FUNCTION_NODE
+    const needsConfirmation = !isFunctionNode(run, { number: queued.jobId.node })
     return needsConfirmation && !this.#isOwnershipConfirmed(CONFIRMATION_AGE_MS_MAX) ? null : this.#jobOf(run, queued)
   }
 
@@ -312,7 +310,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const kind = classifyReport(run, report, others.length < workers.length ? this.#shard.fence.claimId : null)
     let refusal: string | undefined
     let isRecorded = true
-    if (kind === 'new' && !isPoll(run!, report)) {
+    if (kind === 'new' && !isPoll(asFunctionRun(run), report)) {
       // The reply tells this worker all that it needs, so it must not be woken, or aborted when its job ends.
       if (queued !== undefined) queued.workers = others
       isRecorded = activation.step((ctx: RunContext) => {
@@ -322,12 +320,12 @@ export class RunsDriver implements ShardDriver, TaskSource {
     } else if (kind === 'fenced' && run !== undefined && report.results.length > 0)
       isRecorded = activation.step((ctx: RunContext) => void recordResults(ctx, report.results, true))
     if (!isRecorded) return respond(unavailable('the run cannot commit the report now'))
-    const outcomes = kind === 'fenced' ? [] : [encode(replyTo(run!, report, refusal))]
+    const outcomes = kind === 'fenced' ? [] : [encode(replyTo(asFunctionRun(run), report, refusal))]
     this.#afterConfirmation(() => respond({ type: 'outcomes', outcomes }))
   }
 
-  #onFunctionChange(activation: Activation, run: RunState, { commit }: Step): void {
-    const { wakeups, round } = run.function!
+  #onFunctionChange(activation: Activation, run: FunctionRun, { commit }: Step): void {
+    const { wakeups, round } = run.function
     const queued = this.#functionTaskOf(activation.key.id)
     if (queued !== undefined && queued.wakeups !== wakeups) {
       queued.wakeups = wakeups
@@ -339,22 +337,14 @@ export class RunsDriver implements ShardDriver, TaskSource {
   }
 
   #functionTaskOf(id: string): QueuedTask | undefined {
-    return this.#tasksByRun.get(id)?.find(({ jobId }) => jobId.node === FUNCTION_NODE)
+    return this.#tasksByRun.get(id)?.get(FUNCTION_NODE)
   }
 
   #wake(worker: WorkerLink, queued: QueuedTask): void {
     worker.send({ op: 'wake', name: this.#nameOf(queued) }, () => {})
   }
 
-  /** Asks the workers to stop the tasks of a stopping run, once the decision to stop is durable. */
-  #cancelTasks(run: RunState, tasks: readonly QueuedTask[]): void {
-    for (const queued of tasks) {
-      if (queued.isCancelled || !isStopping(run, run.nodes[queued.jobId.node]!)) continue
-      queued.isCancelled = true
-      this.#sendCancel(queued)
-    }
-  }
-
+  /** Asks the workers to stop a task, once the decision to stop it is durable. */
   #sendCancel(queued: QueuedTask): void {
     this.#afterConfirmation(() => {
       for (const worker of queued.workers) worker.send({ op: 'cancel', name: this.#nameOf(queued) }, () => {})
@@ -363,7 +353,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
   }
 
   #adopt(worker: WorkerLink, { id, name }: Pick<Job, 'id' | 'name'>): void {
-    const queued = this.#tasksByRun.get(id)?.find((each) => this.#nameOf(each) === name)
+    const queued = [...(this.#tasksByRun.get(id)?.values() ?? NONE)].find((each) => this.#nameOf(each) === name)
     // Abort an unknown job only after confirming ownership, because a newer owner may have dispatched it.
     if (queued === undefined) return this.#afterConfirmation(() => worker.send({ op: 'abort', name }, () => {}))
     if (queued.workers.includes(worker)) return
@@ -384,39 +374,32 @@ export class RunsDriver implements ShardDriver, TaskSource {
     queued.hasNoWorker = false
   }
 
-  #createTasks(
-    id: string,
-    run: RunState,
-    existing: readonly QueuedTask[],
-    reassignReason: string | null,
-  ): QueuedTask[] {
-    const { fairnessKey, priority = PRIORITY_DEFAULT, startedAt } = run
-    const known = existing.length === 0 ? null : new Set(existing.map(({ jobId }) => jobId.node))
+  /** Closes, creates and cancels the tasks of the steps that have changed. Returns the new ones. */
+  #syncTasks(id: string, run: RunState | undefined, isLoaded: boolean): QueuedTask[] {
+    const tasks = this.#tasksByRun.get(id) ?? new Map<number, QueuedTask>()
+    const changed =
+      (run && indexOf(run).takeChanges()) ?? new Set([...tasks.keys(), ...Object.keys(run?.nodes ?? {}).map(Number)])
     const created: QueuedTask[] = []
-    for (const [position, state] of nodesOf(run).entries()) {
-      const { spec, jobNumber, execution, hasNoWorker, number: node = position } = state
-      if (!isRunningTask(state) || known?.has(node)) continue
-      const jobId = { startedAt, node, jobNumber, execution }
-      created.push({
-        source: this,
-        id,
-        fairnessKey,
-        priority,
-        task: spec.target,
-        jobId,
-        isOpen: true,
-        isQueued: true,
-        isCancelled: false,
-        hasNoWorker,
-        reassignReason,
-        wasLost: reassignReason !== null,
-        mayHaveStarted: reassignReason !== null,
-        holds: 0,
-        ...(state.number === FUNCTION_NODE && { wakeups: run.function!.wakeups }),
-        workers: NONE,
-      })
-      this.#dispatcher.onOpened(created.at(-1)!)
+    for (const number of [...changed].sort((a, b) => a - b)) {
+      let queued = tasks.get(number)
+      if (queued !== undefined && !isCurrentJob(run, queued.jobId)) {
+        this.#close(queued)
+        tasks.delete(number)
+      }
+      const node = run?.nodes[number]
+      if (run === undefined || !runsOnWorker(node) || !isRunningTask(node)) continue
+      if (!queued?.isOpen) {
+        queued = newQueuedTask({ source: this, id, reassignReason: isLoaded ? NEW_OWNER_REASON : null }, run, node)
+        this.#dispatcher.onOpened(queued)
+        tasks.set(number, queued)
+        created.push(queued)
+      }
+      if (queued.isCancelled || !isStopping(run, node)) continue
+      queued.isCancelled = true
+      this.#sendCancel(queued)
     }
+    if (tasks.size === 0) this.#tasksByRun.delete(id)
+    else this.#tasksByRun.set(id, tasks)
     return created
   }
 
@@ -437,7 +420,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const activation = this.#shard.activation(queued.id)
     activation.whenLoaded(() => {
       if (activation.machine !== null) return void (queued.isOpen && action(activation))
-      for (const each of this.#tasksByRun.get(queued.id) ?? NONE) this.#close(each)
+      for (const each of this.#tasksByRun.get(queued.id)?.values() ?? NONE) this.#close(each)
       this.#tasksByRun.delete(queued.id)
     })
   }
@@ -449,11 +432,11 @@ export class RunsDriver implements ShardDriver, TaskSource {
   #jobOf(run: RunState, queued: QueuedTask): Job {
     const { id, task, jobId } = queued
     const [, type, shard] = this.#shard.key
-    const node = run.nodes[jobId.node]!
-    const isFunction = node.number === FUNCTION_NODE
-    const args = isFunction
-      ? encode(functionStartOf(run, this.#shard.fence.claimId))
-      : encodeJobArguments(argumentsOf(run, node))
+    const node = workerNodeAt(run, jobId.node)
+    const args =
+      isFunctionRun(run) && node.number === FUNCTION_NODE
+        ? encode(functionStartOf(run, this.#shard.fence.claimId))
+        : encodeJobArguments(argumentsOf(run, node))
     const { compensates } = node.spec
     return {
       type,
@@ -462,8 +445,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
       shard,
       task,
       jobId,
-      attempt: node.count + 1,
-      ...(node.deferrals !== undefined && { deferrals: node.deferrals }),
+      attempt: node.failures + 1,
+      ...(node.deferrals > 0 && { deferrals: node.deferrals }),
       isSuspect: isSuspect(node),
       ...(unreportedStarts(run, jobId.node).length > 0 && { reportsStart: true }),
       ...(mayJoinSuspects(node) && { mayJoinSuspects: true }),
@@ -474,7 +457,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
       ...(run.traceparent && { traceparent: run.traceparent }),
       ...(node.progress && { progress: encode([node.progress.value]) }),
       ...(compensates !== undefined && {
-        compensates: { node: compensates, execution: run.nodes[compensates]!.execution },
+        compensates: { node: compensates, execution: nodeAt(run, compensates).execution },
       }),
     }
   }

@@ -7,7 +7,9 @@ import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs.js'
 import { isWriter, openOutput } from '../../../model/workflow/output.js'
 import { isOutputEvent, outputNameOf, outputOfEvent } from '../../../model/workflow/output-events.js'
 import { type ChunkBatch, STREAM_START } from '../../../model/workflow/output-rows.js'
-import type { NodeState, RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { nodeAt, type RunEntityState, type RunState, workerNodeAt } from '../../../model/workflow/run.js'
+import type { NodeState, WorkerNode } from '../../../model/workflow/steps/node.js'
+import { runsOnWorker } from '../../../model/workflow/steps/status.js'
 import { DONE, failure, failureOf, type OutputRequest, type Respond, unavailable } from '../../base/messages.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
@@ -114,7 +116,9 @@ export class RunOutputs {
         tail.startRevision(activation.machine!.revision)
       }
       const run = runOf(activation)!
-      this.#shard.commits.add(tail.append([{ type: 'chunks', step: outputNameOf(run, run.nodes[number]!), ...chunks }]))
+      this.#shard.commits.add(
+        tail.append([{ type: 'chunks', step: outputNameOf(run, nodeAt(run, number)), ...chunks }]),
+      )
       counts.set(number, count + chunks.count)
       readers.publish(run)
     }
@@ -126,11 +130,11 @@ export class RunOutputs {
     const shard = this.#shard
     const { counts } = this.#streamOf(activation)
     const run = runOf(activation)!
-    const node = run.nodes[number]!
+    const node = workerNodeAt(run, number)
     const [step, { revision }] = [outputNameOf(run, node), node.writer!]
     const done = (count: number) => {
       const current = activation.machine === null ? undefined : runOf(activation)?.nodes[number]
-      const isUnchanged = isWriting(current) && current!.writer!.revision === revision && !counts.has(number)
+      const isUnchanged = isWriting(current) && current.writer?.revision === revision && !counts.has(number)
       if (isUnchanged && shard.activations.get(activation.key.id) === activation) counts.set(number, count)
       respond(NOT_NOW)
     }
@@ -163,10 +167,10 @@ function verdictOn(
   report: JobReport,
   queued: QueuedTask | undefined,
 ): 'append' | 'open' | 'wait' | 'refuse' {
-  if (!isCurrentJob(run, report.jobId)) return 'refuse'
-  const holder = holderOf(run!, report, queued)
+  if (run === undefined || !isCurrentJob(run, report.jobId)) return 'refuse'
+  const holder = holderOf(run, report, queued)
   if (holder === 'other') return 'refuse'
-  const node = run!.nodes[report.jobId.node]!
+  const node = workerNodeAt(run, report.jobId.node)
   if (isWriter(node, report)) return 'append'
   const { writer } = node
   const isOlder = writer?.host === report.host && writer.serial > report.serial!
@@ -183,8 +187,8 @@ function holderOf(run: RunState, report: JobReport, queued: QueuedTask | undefin
   return queued.workers.some(({ name }) => name === report.host) ? 'reporter' : 'other'
 }
 
-function isWriting(node: NodeState | undefined): boolean {
-  return node?.status === 'running' && node.writer !== undefined
+function isWriting(node: NodeState | undefined): node is WorkerNode {
+  return runsOnWorker(node) && node.status === 'running' && node.writer !== undefined
 }
 
 function runOf({ machine }: Activation): RunState | undefined {

@@ -1,6 +1,9 @@
 import type { BlockedJob } from '../../../model/entity/rows.js'
+import { PRIORITY_DEFAULT } from '../../../model/limit/priority.js'
 import type { Priority } from '../../../model/limit/types.js'
 import type { JobId } from '../../../model/workflow/jobs.js'
+import { isFunctionRun, type RunState } from '../../../model/workflow/run.js'
+import { FUNCTION_NODE, type WorkerNode } from '../../../model/workflow/steps/node.js'
 import type { Job, Respond, WorkerRequest } from '../../base/messages.js'
 
 /** A shard owner's view of a worker, valid for the life of one connection. */
@@ -60,4 +63,31 @@ export interface TaskSource {
 
 export function isWaiting({ isOpen, holds, workers }: QueuedTask): boolean {
   return isOpen && holds === 0 && workers.length === 0
+}
+
+export function newQueuedTask(
+  { source, id, reassignReason }: Pick<QueuedTask, 'source' | 'id' | 'reassignReason'>,
+  run: RunState,
+  node: WorkerNode,
+): QueuedTask {
+  const { fairnessKey, priority = PRIORITY_DEFAULT, startedAt } = run
+  const { spec, number, jobNumber, execution, hasNoWorker } = node
+  return {
+    source,
+    id,
+    fairnessKey,
+    priority,
+    task: spec.target,
+    jobId: { startedAt, node: number, jobNumber, execution },
+    isOpen: true,
+    isQueued: true,
+    isCancelled: false,
+    hasNoWorker,
+    reassignReason,
+    wasLost: reassignReason !== null,
+    mayHaveStarted: reassignReason !== null,
+    holds: 0,
+    ...(isFunctionRun(run) && number === FUNCTION_NODE && { wakeups: run.function.wakeups }),
+    workers: [],
+  }
 }

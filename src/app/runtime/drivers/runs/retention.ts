@@ -1,8 +1,10 @@
 import { type EntityKey, keys, type RowKey } from '../../../model/entity/rows.js'
 import { RUN_FORMAT } from '../../../model/entity/run-format.js'
 import { workflowOf } from '../../../model/workflow/definition.js'
-import { journalKeys } from '../../../model/workflow/functions/journal.js'
-import { ABSENT, isFinished, type RunEntityState } from '../../../model/workflow/run.js'
+import { ANSWERS_ROUND, journalKeys } from '../../../model/workflow/functions/journal.js'
+import { ABSENT } from '../../../model/workflow/listing.js'
+import { indexOf } from '../../../model/workflow/node-index.js'
+import { isFinished, type RunEntityState } from '../../../model/workflow/run.js'
 import { readTail } from '../../base/log.js'
 import { coalesced, every } from '../../base/timing.js'
 import type { Shard } from '../../owner/shard.js'
@@ -80,6 +82,8 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
   const { run } = found.state as RunEntityState
   // Its parent, children or receivers still depend on these messages.
   if (pending.messages.size > 0) return false
+  // A child that has outlived the run may use its large values, and will report to it.
+  if (run?.status === 'completed' && indexOf(run).total('independentChildren') > 0) return false
   const lastOutputRow = run?.hasOutput ? await trimOutput(shard, { key, startedAt: run.startedAt }, revision + 1) : null
   const rows =
     found.snapshotBytes === 0
@@ -91,7 +95,7 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
         })
   // A log without a journal is harmless, since the run has ended. A journal without a log would never be found.
   if (run?.function !== undefined) {
-    const journal = { run: key, startedAt: run.startedAt, round: 0 }
+    const journal = { run: key, startedAt: run.startedAt, round: ANSWERS_ROUND }
     const span = { start: journalKeys.round(journal), end: journalKeys.round({ ...journal, round: Number.MAX_VALUE }) }
     const journalRows = await readKeys(shard, { ...span, limit: ERASED_ROWS_MAX + 1 })
     if (rows.length + journalRows.length <= ERASED_ROWS_MAX) rows.push(...journalRows)

@@ -1,16 +1,15 @@
 import { messageOf } from '../../../model/entity/outcome.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
-import { type RunContext, sizeLimitError } from '../../../model/workflow/commands.js'
+import type { RunContext } from '../../../model/workflow/commands.js'
 import { withEffects } from '../../../model/workflow/effects.js'
 import { intentKey } from '../../../model/workflow/functions/intents.js'
+import { nodeOfJob } from '../../../model/workflow/jobs.js'
 import { isLargeValue, STORED_BYTES_MIN, scopeOf } from '../../../model/workflow/large-values.js'
-import {
-  awaitsResolution,
-  nodesOf,
-  type RunEntityState,
-  type RunState,
-  type SizedValue,
-} from '../../../model/workflow/run.js'
+import { indexOf } from '../../../model/workflow/node-index.js'
+import { nodeAt, type RunEntityState, type RunState } from '../../../model/workflow/run.js'
+import { sizeLimitError } from '../../../model/workflow/sizes.js'
+import type { SizedValue } from '../../../model/workflow/steps/node.js'
+import { awaitsResolution } from '../../../model/workflow/steps/status.js'
 import type { Activation } from '../../owner/activation.js'
 import type { Shard } from '../../owner/shard.js'
 import { toRunValue } from '../../storage/values/run-values.js'
@@ -42,10 +41,10 @@ export class TransactionResolver {
   }
 
   onChange({ key }: Activation, run: RunState): void {
-    const step = this.#active.has(key.id) ? undefined : nodesOf(run).find(awaitsResolution)
+    const step = this.#active.has(key.id) ? undefined : indexOf(run).find('awaitingResolution')
     if (step === undefined) return
     this.#active.add(key.id)
-    const attempt = { run: key, startedAt: run.startedAt, node: step.number!, jobNumber: step.jobNumber }
+    const attempt = { run: key, startedAt: run.startedAt, node: step.number, jobNumber: step.jobNumber }
     this.#resolveAndContinue(attempt).catch(this.#shard.end)
   }
 
@@ -87,9 +86,15 @@ export class TransactionResolver {
   /** A step that has committed must complete, so a result for which the run has no room is stored apart. */
   async #fitIntoRun(attempt: Attempt, result: SizedValue): Promise<SizedValue> {
     const run = runOf(await this.#shard.load(attempt.run.id))
-    if (!isUnresolved(run, attempt) || result.bytes <= STORED_BYTES_MIN || isLargeValue(result.value)) return result
-    if (sizeLimitError(run!, run!.nodes[attempt.node]!, result.bytes) === null) return result
-    const scope = () => scopeOf(entityName(attempt.run), run!)
+    if (
+      run === undefined ||
+      !isUnresolved(run, attempt) ||
+      result.bytes <= STORED_BYTES_MIN ||
+      isLargeValue(result.value)
+    )
+      return result
+    if (sizeLimitError(run, nodeAt(run, attempt.node), result.bytes) === null) return result
+    const scope = () => scopeOf(entityName(attempt.run), run)
     const { pending, ...reference } = toRunValue('the result', result.value, scope, { inlineBytesMax: 0 })
     await this.#storage.store(pending!)
     return reference
@@ -98,7 +103,7 @@ export class TransactionResolver {
 
 /** A later attempt may have committed since the result row was read. */
 function isUnresolved(run: RunState | undefined, { startedAt, node, jobNumber }: Attempt): boolean {
-  const step = run?.startedAt === startedAt ? run.nodes[node] : undefined
+  const step = nodeOfJob(run, { startedAt, node })
   return step !== undefined && awaitsResolution(step) && step.jobNumber === jobNumber
 }
 

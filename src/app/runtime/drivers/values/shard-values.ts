@@ -2,16 +2,17 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'
 import { decode, encode } from '../../../model/entity/values.js'
-import { sizeLimitError } from '../../../model/workflow/commands.js'
 import { workflowOf } from '../../../model/workflow/definition.js'
 import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs.js'
 import { isLargeValue, type LargeValue, scopeOf } from '../../../model/workflow/large-values.js'
+import { decodeResult } from '../../../model/workflow/results.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { sizeLimitError } from '../../../model/workflow/sizes.js'
 import { type Failure, failureOf, type Respond, type ResultChunk, unavailable } from '../../base/messages.js'
 import type { Activation } from '../../owner/activation.js'
 import type { CallBatch } from '../../owner/search.js'
 import type { Shard } from '../../owner/shard.js'
-import { type RunValues, toRunValue } from '../../storage/values/run-values.js'
+import { type RunValues, toEncodedResult } from '../../storage/values/run-values.js'
 import { Offloader } from './offloader.js'
 import { isLargeStart, prepareStart } from './prepare-start.js'
 
@@ -53,12 +54,17 @@ export class ShardValues {
   maybeStoreResult(activation: Activation, report: JobReport, respond: Respond): boolean {
     const { jobId, outcome } = report
     const run = runOf(activation)
-    if (outcome.type !== 'completed' || isLargeValue(outcome.value) || !isCurrentJob(run, jobId)) return false
+    if (outcome.type !== 'completed' || outcome.isReference || !isCurrentJob(run, jobId)) return false
     if (sizeLimitError(run!, run!.nodes[jobId.node]!, outcome.bytes) === null) return false
     const { key } = activation
-    const { pending, ...result } = toRunValue('the result', outcome.value, () => scopeOf(entityName(key), run!), {
-      inlineBytesMax: 0,
-    })
+    const { pending, ...result } = toEncodedResult(
+      'the result',
+      decodeResult(outcome.encoded),
+      () => scopeOf(entityName(key), run!),
+      {
+        inlineBytesMax: 0,
+      },
+    )
     if (pending === undefined || result.bytes >= outcome.bytes) return false
     const args = encode({ ...report, outcome: { ...outcome, ...result } })
     this.#values.storage

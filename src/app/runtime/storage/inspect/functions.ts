@@ -1,8 +1,7 @@
 /** Reads the journal and the steps of a workflow function directly from the store. */
 
 import type { Holdfast } from '../../../../client/types.js'
-import type { EntityKey } from '../../../model/entity/rows.js'
-import { entityName } from '../../../model/entity/rows.js'
+import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import {
   isTakenBack,
@@ -15,9 +14,9 @@ import {
   validTurns,
   type Withdrawal,
 } from '../../../model/workflow/functions/journal.js'
-import { roundInputOf } from '../../../model/workflow/functions/reports.js'
 import { requireFunction } from '../../../model/workflow/functions/restart.js'
 import { planRestart, type RestartPlan } from '../../../model/workflow/functions/restart-plan.js'
+import { roundInputOf } from '../../../model/workflow/functions/work.js'
 import { isLargeValue, scopeOf } from '../../../model/workflow/large-values.js'
 import { nodesOf, type RunState } from '../../../model/workflow/run.js'
 import type { GraphNode, Journal, JournalTurn, RunGraph } from '../../../model/workflow/types.js'
@@ -61,8 +60,9 @@ export async function readRestartPlan(
   run: RunState,
   step: string | undefined,
 ): Promise<RestartPlan> {
-  const { entries } = requireFunction(key.id, run)
-  return planRestart(run, await readStoredEntries(db, journalIdOf(key, run), { from: 0, to: entries }), step)
+  const functionRun = requireFunction(key.id, run)
+  const { entries } = functionRun.function
+  return planRestart(functionRun, await readStoredEntries(db, journalIdOf(key, run), { from: 0, to: entries }), step)
 }
 
 /** Adds the steps that have left a run's state to the graph of that state. */
@@ -72,7 +72,7 @@ export async function withDeliveredSteps(
   run: RunState,
   graph: RunGraph,
 ): Promise<RunGraph> {
-  const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number!, graph.nodes[index]!]))
+  const steps = new Map<number, GraphNode>(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
   for (const { outcome, shown } of await readLastTurns(db, key, run)) {
     if (outcome === undefined) continue
     const held = run.nodes[outcome.node]

@@ -19,9 +19,10 @@ import { expectRunFormat, RunFormatError } from '../../../model/entity/run-forma
 import { decode } from '../../../model/entity/values.js'
 import { rejection, runNotFound } from '../../../model/workflow/commands.js'
 import { genericWorkflow } from '../../../model/workflow/definition.js'
+import { type JournalId, journalKeys } from '../../../model/workflow/functions/journal.js'
 import { isFinished, type RunEntityState, type RunState } from '../../../model/workflow/run.js'
 import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/run-types.js'
-import { graphOf, historyOf } from '../../../model/workflow/run-views.js'
+import { graphOf, historyOf, type StoredHistoryEvent } from '../../../model/workflow/run-views.js'
 import { describeCause } from '../../../model/workflow/stuck.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../../model/workflow/types.js'
 import { readTail, rowsOldestFirst } from '../../base/log.js'
@@ -112,7 +113,7 @@ export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
 export async function readHistory(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
   const { tail } = await readTail(db, key)
   expectRunFormat(key, tail?.snapshot.schemaVersion)
-  const entries: HistoryEvent[] = []
+  const entries: StoredHistoryEvent[] = []
   // If retention has already truncated the log, start from its snapshot.
   let folded = { n: 0, state: {} as RunEntityState }
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key)) {
@@ -124,7 +125,24 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
     }
   }
   if (folded.n === 0) throw runNotFound(key.id)
-  return entries
+  const journal = { run: key, startedAt: folded.state.run?.startedAt ?? 0 }
+  const events: HistoryEvent[] = []
+  for (let at = 0; at < entries.length; at += SCAN_CONCURRENCY) {
+    const page = entries.slice(at, at + SCAN_CONCURRENCY)
+    events.push(...(await Promise.all(page.map((event) => withStoredValue(db, journal, event)))))
+  }
+  return events
+}
+
+/** The value is left out if its round has been erased. */
+async function withStoredValue(
+  db: Holdfast,
+  journal: Omit<JournalId, 'round'>,
+  { valueRow, ...event }: StoredHistoryEvent,
+): Promise<HistoryEvent> {
+  if (valueRow === undefined) return event
+  const row = await db.get<[unknown]>(journalKeys.value({ ...journal, round: valueRow.round }, valueRow.node))
+  return row === undefined ? event : { ...event, value: row[0] }
 }
 
 /** Returns why a run is stuck, or an empty string if it is not. */

@@ -2,7 +2,8 @@
 import type { Holdfast } from '../../../../client/types.js'
 import type { EntityKey } from '../../../model/entity/rows.js'
 import { type JournalEntry, type StoredTurn, validTurns } from '../../../model/workflow/functions/journal.js'
-import { FUNCTION_NODE, nodesOf, type RunState } from '../../../model/workflow/run.js'
+import { nodeAt, nodesOf, type RunState } from '../../../model/workflow/run.js'
+import { FUNCTION_NODE } from '../../../model/workflow/steps/node.js'
 import type { GraphNode, RunGraph } from '../../../model/workflow/types.js'
 import { readStoredEntries, withSpilledValues } from '../journal-reader.js'
 import { journalIdOf, shownStepOf } from './functions.js'
@@ -26,7 +27,7 @@ export async function readStepPage(
   const journal = journalIdOf(key, run)
   // The whole journal is needed, because any later entry can withdraw a turn.
   const turns = turnsByStep(run, await readStoredEntries(db, journal, { from: 0, to: run.function!.entries }))
-  const inState = new Map(nodesOf(run).map(({ number }, index) => [number!, graph.nodes[index]!]))
+  const inState = new Map(nodesOf(run).map(({ number }, index) => [number, graph.nodes[index]!]))
   inState.delete(FUNCTION_NODE)
   const numbers = [...new Set([...turns.keys(), ...inState.keys()])].sort((a, b) => a - b)
   const to = Math.min(end, numbers.length)
@@ -37,7 +38,7 @@ export async function readStepPage(
   const shownTurns = shownNumbers.flatMap((number) => turns.get(number) ?? [])
   for (const { outcome, shown } of (await withSpilledValues(db, journal, shownTurns)) as StoredTurn[]) {
     const { node: number, step: name, value } = outcome!
-    const isHeld = inState.has(number) && run.nodes[number]!.outcomeEntry === undefined
+    const isHeld = inState.has(number) && nodeAt(run, number).outcomeEntry === undefined
     const step = isHeld ? inState.get(number)! : shownStepOf(name, shown!)
     steps.set(number, value === undefined ? step : { ...step, value })
   }
@@ -49,6 +50,6 @@ function turnsByStep(run: RunState, entries: readonly JournalEntry[]): Map<numbe
   const turns = new Map<number, StoredTurn>()
   for (const [, turn] of validTurns(entries)) if (turn.outcome !== undefined) turns.set(turn.outcome.node, turn)
   for (const { number, outcomeEntry } of nodesOf(run))
-    if (outcomeEntry !== undefined) turns.set(number!, entries[outcomeEntry] as StoredTurn)
+    if (outcomeEntry !== undefined) turns.set(number, entries[outcomeEntry] as StoredTurn)
   return turns
 }

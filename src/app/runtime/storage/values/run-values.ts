@@ -1,9 +1,9 @@
 import { Buffer } from 'node:buffer'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { decode, encode } from '../../../model/entity/values.js'
-import { sizeOf } from '../../../model/workflow/commands.js'
 import {
   encodeRunValue,
+  exceedsLimit,
   INLINE_BYTES_MAX,
   isLargeValue,
   LARGE_VALUE_BYTES_MAX,
@@ -11,7 +11,9 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
-import type { SizedValue } from '../../../model/workflow/run.js'
+import { type EncodedResult, encodedResultOf } from '../../../model/workflow/results.js'
+import { sizeOf } from '../../../model/workflow/sizes.js'
+import type { SizedValue } from '../../../model/workflow/steps/node.js'
 import { NonRetryableError } from '../../../model/workflow/task.js'
 import type { Job } from '../../base/messages.js'
 import type { AppPorts } from '../../base/ports.js'
@@ -34,6 +36,7 @@ const STORE_MS_MAX = 600_000
 const HAS_REFERENCES = 0xc1
 /** A smaller value certainly stays within `INLINE_BYTES_MAX`, however deeply a row nests it. */
 const NESTING_BYTES = 16
+const NESTING_LEVELS = 6
 
 export function valueScopeOf({ type, id, jobId, round = 0, parentScope }: Job): ValueKey {
   return scopeOf(`${type}/${id}`, { startedAt: jobId.startedAt, parentScope, function: { round } })
@@ -49,22 +52,35 @@ export function hasReferences(args: Uint8Array): boolean {
 }
 
 /**
- * Returns what a run holds for a value of user code: the value, or a reference that is valid once `pending` is stored.
+ * Encodes what a run holds for a value of user code: the value, or a reference that is valid once `pending` is stored.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` or `TOO_LARGE`.
  */
-export function toRunValue(
+export function toEncodedResult(
   what: string,
   value: unknown,
   scope: () => ValueKey,
   { inlineBytesMax = INLINE_BYTES_MAX, bytesMax = LARGE_VALUE_BYTES_MAX } = {},
-): SizedValue & { readonly pending?: PendingValue } {
-  const bytes = typeof value === 'object' || typeof value === 'string' ? encodeRunValue(what, value, bytesMax) : null
+): EncodedResult & { readonly pending?: PendingValue } {
+  // The value is nested as in `sizeOf`, so one encoding validates and measures it. Each level adds one byte in front.
+  const nested = encodeRunValue(what, [[[[[[value]]]]]], Number.POSITIVE_INFINITY)
+  const bytes = nested.subarray(NESTING_LEVELS)
+  if (bytes.length > bytesMax) throw exceedsLimit(what, bytes.length, bytesMax)
+  const isScalar = typeof value !== 'object' && typeof value !== 'string'
   // Data that only looks like a reference is stored too, so that loading returns it unchanged.
-  if (bytes === null || (bytes.length + NESTING_BYTES <= inlineBytesMax && !isLargeValue(value)))
-    return { value, bytes: sizeOf(what, value) }
+  if (isScalar || (bytes.length + NESTING_BYTES <= inlineBytesMax && !isLargeValue(value)))
+    return { encoded: nested.subarray(NESTING_LEVELS - 1), bytes: nested.length }
   const pending = pendingValue(scope(), value, bytes)
-  return { value: pending.reference, bytes: sizeOf(what, pending.reference), pending }
+  return { ...encodedResultOf({ value: pending.reference, bytes: sizeOf(what, pending.reference) }), pending }
+}
+
+/** Like `toEncodedResult`, for a value that becomes part of a larger one. */
+export function toRunValue(
+  ...args: Parameters<typeof toEncodedResult>
+): SizedValue & { readonly pending?: PendingValue } {
+  const [, value] = args
+  const { bytes, pending } = toEncodedResult(...args)
+  return pending === undefined ? { value, bytes } : { value: pending.reference, bytes, pending }
 }
 
 /** A host's access to the large values of runs, which bounds the memory that they take. */

@@ -7,11 +7,11 @@ import {
   invalidArgument,
   ONE_VALUE,
 } from '../../../../common/base/arguments.js'
-import { parseDeadline } from '../../../../common/base/deadline.js'
+import { type Deadline, parseDeadline } from '../../../../common/base/deadline.js'
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
-import { expectName, type Handler } from '../../../model/entity/definition.js'
+import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/builder.js'
 import type { CompensationOptions } from '../../../model/workflow/builder-types.js'
 import type { StepOptions, TransactionStepOptions, WorkflowContext } from '../../../model/workflow/functions/types.js'
@@ -22,6 +22,10 @@ import {
   type TaskDefinition,
   taskDefinitionOf,
 } from '../../../model/workflow/task.js'
+import type { Conditions } from './conditions.js'
+import type { Handlers } from './handlers.js'
+import type { Publications } from './publications.js'
+import type { AskedStep, StepTarget } from './step-target.js'
 import type { TurnRandom } from './turn-random.js'
 
 const NAME_LENGTH_MAX = 200
@@ -43,26 +47,23 @@ const GRAPH_ONLY_PROPERTIES = Object.fromEntries(
   ]),
 )
 
-/** A step that the function has just asked for. */
-export interface AskedStep {
-  readonly name: string
-  readonly spec: NodeSpec
-  readonly promise: Promise<unknown>
+const TIMEOUT_OPTION_TYPES = { timeout: 'a duration or a Date or undefined' } as const
+
+interface WaitOptions {
+  readonly timeout?: Duration | Date
+  readonly question?: string
 }
 
 /** What a context needs of its `Execution`. */
-export interface ContextTarget {
+export interface ContextTarget extends StepTarget {
   readonly runId: string
   readonly nowMs: number
   readonly log: LeveledLogger
   readonly random: TurnRandom
-  /**
-   * Runs the implementation of `ctx.<what>`. If that throws, or no turn is in progress, the execution has a fault, and
-   * the result is undefined.
-   */
-  guard<T>(what: string, action: () => T): T | undefined
-  /** Adds a step to the current turn. `body` is that of an inline step. */
-  addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep
+  readonly conditions: Conditions
+  readonly handlers: Handlers
+  readonly publications: Publications
+  expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void
   /** Returns the position of a step in the current turn, or -1. */
   indexInTurn(name: string): number
   patched(name: string): boolean
@@ -85,6 +86,9 @@ export function createContext(target: ContextTarget): WorkflowContext {
     },
     get shouldContinueAsNew() {
       return target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false
+    },
+    get allHandlersFinished() {
+      return target.handlers.running === 0
     },
     random: () => target.guard('random', () => target.random.number()) ?? refuseValue('random'),
     uuid: () => target.guard('uuid', () => target.random.uuid()) ?? refuseValue('uuid'),
@@ -116,12 +120,17 @@ export function createContext(target: ContextTarget): WorkflowContext {
         expectStepName(name)
         return add({ type: 'timer', target: name, ...parseDeadline('the duration, which follows the name', duration) })
       }),
-    waitForSignal: (name: string, options: { timeout?: Duration | Date } = {}) =>
+    waitForSignal: (name: string, options: WaitOptions = {}) =>
       step(`waitForSignal(${quoted(name)})`, () => {
         expectName('the name of the signal', name)
-        expectOptions(options, { timeout: 'a duration or a Date or undefined' })
-        return builder.waitForSignal(name, options)
+        expectOptions(options, { ...TIMEOUT_OPTION_TYPES, question: 'a string or undefined' })
+        const { question } = options
+        // Without its question, the wait would take any answer.
+        if ('question' in options) expectId('question', question)
+        return add({ type: 'signal', target: name, ...deadlineOf(options), ...(question && { question }) })
       }),
+    ...messageMethods(target),
+    ...scopeMethods(target),
     patched: (name: string) =>
       target.guard(`patched(${quoted(name)})`, () => {
         expectStepName(name)
@@ -141,6 +150,64 @@ function refuseGraphMethod(name: string): never {
   throw invalid(`a workflow has no ctx.${name}; ${GRAPH_ADVICE}`)
 }
 
+function messageMethods(target: ContextTarget) {
+  const setHandler =
+    (method: 'onSignal' | 'onUpdate') =>
+    (name: string, handler: Handler, ...extra: unknown[]) =>
+      target.guard(`${method}(${quoted(name)})`, () => {
+        expectName('the name', name)
+        expectArgument('the handler', handler, 'a function')
+        expectNoExtraArguments('it', extra, 'validate with a schema, or at the start of the handler')
+        target.expectDeclared(method === 'onUpdate' ? 'updates' : 'signals', name)
+        return target.handlers.set(
+          { type: 'handler', target: name, ...(method === 'onUpdate' && { isUpdate: true }) },
+          handler,
+        )
+      }) ?? (() => {})
+  return {
+    onSignal: setHandler('onSignal'),
+    onUpdate: setHandler('onUpdate'),
+    condition: (predicate: () => unknown, options: Pick<WaitOptions, 'timeout'> = {}) =>
+      target.guard('condition', () => {
+        expectArgument('the predicate', predicate, 'a function')
+        expectOptions(options, TIMEOUT_OPTION_TYPES)
+        return target.conditions.add(predicate, deadlineOf(options))
+      }) ?? forever(),
+    publish: (name: string, value: unknown, ...extra: unknown[]) =>
+      target.guard(`publish(${quoted(name)})`, () => {
+        expectName('the name', name)
+        expectNoExtraArguments('it', extra, ONE_VALUE)
+        target.expectDeclared('published', name)
+        target.publications.set(name, value)
+      }),
+  }
+}
+
+function scopeMethods(target: ContextTarget) {
+  return {
+    race: (...branches: (() => unknown)[]) =>
+      target.guard('race', () => {
+        if (branches.length > 0 && branches.every((branch) => typeof branch === 'function'))
+          return target.scopes.race(branches)
+        throw invalid('each argument must be a function that starts its steps, as in ctx.race(() => a(), () => b())')
+      }) ?? forever(),
+    nonCancellable: (body: () => unknown, ...extra: unknown[]) =>
+      target.guard('nonCancellable', () => {
+        expectArgument('the body', body, 'a function')
+        expectNoExtraArguments('it', extra, 'it takes one function')
+        return target.scopes.nonCancellable(body)
+      }) ?? forever(),
+  }
+}
+
+function deadlineOf({ timeout }: WaitOptions): Deadline | undefined {
+  return timeout === undefined ? undefined : parseDeadline('timeout', timeout)
+}
+
+function forever(): Promise<never> {
+  return new Promise(() => {})
+}
+
 /** Any substitute for the value could reach another system, if the caller is the body of a step. */
 function refuseValue(method: string): never {
   throw invalid(`ctx.${method} works only between steps; call it before the step that needs the value`)
@@ -155,7 +222,7 @@ function refuseStepProperty(name: string): never {
 }
 
 function stepOf(target: ContextTarget, asked: AskedStep | undefined): Promise<unknown> {
-  const promise = asked?.promise ?? new Promise(() => {})
+  const promise = asked?.promise ?? forever()
   const compensate = (define: Handler, options: CompensationOptions = {}) => {
     if (asked !== undefined)
       target.guard(`compensate of ${asked.name}`, () => addCompensation(target, asked, define, options))

@@ -16,7 +16,8 @@ export function divergenceOf(recorded: JournalTurn, replayed: JournalTurn): stri
   if (draws !== null) return divergence(recorded, draws)
   const missing = stepsNotIn(replayed, recorded)
   const added = stepsNotIn(recorded, replayed)
-  if (missing.length + added.length === 0 && recorded.ending === replayed.ending) return null
+  if (missing.length + added.length === 0 && recorded.ending === replayed.ending)
+    return differenceInEndedSteps(recorded, replayed)
   const isSameEnding = recorded.ending === replayed.ending
   const hasOtherArguments = (step: JournalStep) => missing.some((other) => describe(other) === describe(step))
   const before = listOf(missing.map(describe), isSameEnding ? undefined : recorded.ending)
@@ -49,6 +50,19 @@ export function parseDivergence(message: string): { where: string; recorded: str
   const pattern = /^the function has diverged (.+?): the journal has (.+), but the code asks for (.+)\. If the code/s
   const [, where, recorded, replayed] = pattern.exec(message) ?? []
   return where === undefined ? null : { where, recorded: recorded!, replayed: replayed! }
+}
+
+/** The turns must also cancel the same steps, and find the same conditions to hold. */
+function differenceInEndedSteps(recorded: JournalTurn, replayed: JournalTurn): string | null {
+  const endsOf = ({ cancels = [], closes = [] }: JournalTurn) =>
+    [...cancels, ...closes].sort().map((name) => `the end of ${name}`)
+  const before = endsOf(recorded)
+  const now = endsOf(replayed)
+  if (before.join() === now.join()) return null
+  return divergence(
+    recorded,
+    `the journal has ${listOf(before, undefined)}, but the code asks for ${listOf(now, undefined)}`,
+  )
 }
 
 /** Returns the steps of `turn` that `other` lacks. */

@@ -1,32 +1,44 @@
+import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
 import type { Logger, Random } from '../../../../common/base/ports.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import { copyIntoRun } from '../../../model/workflow/builder.js'
-import { sizeOf } from '../../../model/workflow/commands.js'
 import { describeFailure, toStepError } from '../../../model/workflow/failure.js'
+import { REFUSALS_MAX } from '../../../model/workflow/functions/advance.js'
+import { CancelledError } from '../../../model/workflow/functions/cancelled-error.js'
 import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/functions/journal.js'
-import type { TurnActions } from '../../../model/workflow/functions/protocol.js'
+import type { ClosedWait, ReadyOutcome, TurnActions, UpdateAnswer } from '../../../model/workflow/functions/protocol.js'
 import { FUNCTION_NAME } from '../../../model/workflow/functions/reducers.js'
-import { journalTurnOf } from '../../../model/workflow/functions/reports.js'
 import { rejectionOf } from '../../../model/workflow/functions/step-failed-error.js'
+import { journalTurnOf } from '../../../model/workflow/functions/turns.js'
 import { invalid, isAction, type NodeSpec, nodeNames } from '../../../model/workflow/graph.js'
 import {
   COLLECTED_BYTES_MAX,
   cloneRunValue,
   encodeRunValue,
+  exceedsLimit,
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
 import { MESSAGE_BYTES_MAX } from '../../../model/workflow/outbox-room.js'
+import { decodeResult } from '../../../model/workflow/results.js'
 import type { Ending } from '../../../model/workflow/run.js'
+import { expectDeclared, type RunSchemas } from '../../../model/workflow/run-schemas.js'
+import { sizeOf } from '../../../model/workflow/sizes.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/task.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
-import { type AskedStep, type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
+import { Conditions } from './conditions.js'
+import { type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
 import { divergence, divergenceOf } from './divergence.js'
+import { Handlers, isCancellation, type Received } from './handlers.js'
 import { afterMicrotasks } from './microtasks.js'
 import { NondeterminismWatcher, unwatched } from './nondeterminism.js'
+import { OpenSteps } from './open-steps.js'
 import { OutgoingValues } from './outgoing-values.js'
+import { Publications } from './publications.js'
+import { lostBranchOf, type Scope, Scopes } from './scopes.js'
 import { StepPromise } from './step-promise.js'
+import type { AskedStep } from './step-target.js'
 import { TurnRandom } from './turn-random.js'
 import { hashOf } from './value-hash.js'
 
@@ -36,10 +48,13 @@ const NODE_BYTES = 200
 const COMPENSATED_BYTES_MAX = 2 * 1024
 /** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
 const CONTINUE_MARK = '#continueAsNew'
-const BRANCH_ADVICE =
-  'await every branch, as in await Promise.all(items.map(async …)) instead of items.forEach(async …)'
+/** The mark of a turn in which the function has thrown while its run was stopping. */
+const UNWINDING_MARK = '#unwinding'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
+
+type TurnList = 'cancels' | 'closes' | 'answers' | 'published' | 'warnings'
+type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>
 
 /** A function and the input of one round. */
 export interface FunctionCall {
@@ -50,6 +65,7 @@ export interface FunctionCall {
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly logger: Logger
+  readonly schemas?: RunSchemas | undefined
   /** Seeds `ctx.random` and `ctx.uuid`. A mere replay does not need it. */
   readonly random?: Random
   /** Whether the function is watched for uses of the clock and of random values. */
@@ -66,13 +82,6 @@ export interface Fault {
   readonly error: unknown
   /** The step whose failure the function has not caught. */
   readonly uncaughtStep?: string
-}
-
-interface OpenStep {
-  readonly body: TaskDefinition | undefined
-  readonly signal: string | undefined
-  readonly isAction: boolean
-  readonly promise: StepPromise
 }
 
 /** An error of the function's author that is found by the runtime, so its own stack trace would say nothing. */
@@ -92,6 +101,8 @@ export class Execution implements ContextTarget {
   readonly runId: string
   nowMs = 0
   hasStarted = false
+  /** Whether the run is known to be stopping. Only live turns depend on it. */
+  isUnwinding = false
   /** The total size of the outcomes that the function has received. */
   bytes = 0
   ending: Ending | null = null
@@ -100,12 +111,12 @@ export class Execution implements ContextTarget {
   onFault: (fault: Fault) => void = () => {}
   readonly outgoing: OutgoingValues
   readonly loadOutcome: FunctionCall['loadOutcome']
+  readonly scopes: Scopes = new Scopes((steps) => this.guard('race', () => this.#cancel(steps)))
+  readonly conditions: Conditions = new Conditions(this)
+  readonly handlers: Handlers
+  readonly publications: Publications
   readonly #call: FunctionCall
-  /** The steps whose outcomes the function has not received, by name. */
-  readonly #open = new Map<string, OpenStep>()
-  readonly #awaitedSignals = new Set<string>()
-  /** For each name, the last wait that has received a signal. */
-  readonly #servedWaits = new Map<string, StepPromise>()
+  readonly #open = new OpenSteps()
   readonly #calledCallbacks = new WeakSet<object>()
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #patches = new Map<string, boolean>()
@@ -124,13 +135,15 @@ export class Execution implements ContextTarget {
   constructor(call: FunctionCall) {
     this.#call = call
     this.runId = call.runId
+    this.handlers = new Handlers(this, call.schemas)
+    this.publications = new Publications(call.schemas)
     this.outgoing = new OutgoingValues(call.valueScope ?? [])
     this.loadOutcome = call.loadOutcome
     this.#watcher = call.checksDeterminism ? this.#newWatcher() : null
   }
 
   get random(): TurnRandom {
-    this.#random ??= new TurnRandom(this.#turn!.patches, this.#recorded?.patches, this.#call.random)
+    this.#random ??= new TurnRandom(this.#actions.patches, this.#recorded?.patches, this.#call.random)
     return this.#random
   }
 
@@ -143,8 +156,13 @@ export class Execution implements ContextTarget {
     })
   }
 
+  /** A function that has ended still takes turns while it unwinds or cleans up. */
+  get takesTurns(): boolean {
+    return this.isUnwinding || this.#isLive
+  }
+
   isOpen(step: string): boolean {
-    return this.#open.has(step)
+    return this.#open.get(step) !== undefined
   }
 
   bodyOf(step: string): TaskDefinition | undefined {
@@ -185,28 +203,65 @@ export class Execution implements ContextTarget {
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
     if (partial.type === 'command') expectCommandFits(values.slice(1))
     const name = this.#uniqueName(nodeNames([{ inputs: [], ...partial }])[0]!)
-    const compensated = partial.compensates === undefined ? undefined : this.#turn!.steps[partial.compensates]!.name
+    const compensated = partial.compensates === undefined ? undefined : this.#actions.steps[partial.compensates]!.name
     if (compensated !== undefined) this.#keepResultSmall(compensated)
     // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
     const held = partial.type === 'command' ? values : this.outgoing.addArguments(name, values, compensated)
-    const spec = { inputs: held.map((value) => ({ value })), ...partial }
+    const scope = this.scopes.current
+    const spec: NodeSpec = {
+      inputs: held.map((value) => ({ value })),
+      ...partial,
+      ...(scope.isNonCancellable && { isNonCancellable: true }),
+    }
     const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
-    if (spec.compensates === undefined) this.#countStep()
-    if (spec.type === 'signal') this.#awaitSignal(spec.target)
-    this.#turn!.steps.push({ name, spec, bytes, ...(values.length > 0 && { hash: hashOf(values) }) })
-    const signal = spec.type === 'signal' ? spec.target : undefined
+    const compared = spec.question === undefined ? values : [spec.question]
     const promise = new StepPromise(this.#calledCallbacks)
-    if (spec.compensates === undefined) this.#open.set(name, { body, signal, isAction: isAction(spec), promise })
+    const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
+    if (compensated === undefined) {
+      this.#countStep()
+      this.#open.add({ name, spec, scope, promise, body, isCancelled: isRefused })
+    }
+    this.#actions.steps.push({
+      name,
+      spec,
+      bytes,
+      ...(compared.length > 0 && { hash: hashOf(compared) }),
+      ...(isRefused && { isRefused }),
+    })
     return { name, spec, promise }
   }
 
+  closeWait(wait: ClosedWait): void {
+    const step = this.#open.get(wait.name)
+    if (step === undefined) return
+    this.#open.remove(step, { hasSignal: false })
+    this.#record('closes', wait)
+  }
+
+  addAnswer(answer: UpdateAnswer): void {
+    const bytes = (this.#actions.answers ?? []).reduce(
+      (sum, { outcome }) => sum + outcome.length,
+      answer.outcome.length,
+    )
+    if (bytes > MESSAGE_BYTES_MAX) throw exceedsLimit('the answers that are given at once', bytes, MESSAGE_BYTES_MAX)
+    this.#record('answers', answer)
+  }
+
+  onHandlerError(error: unknown): void {
+    this.#onThrow(error)
+  }
+
+  expectDeclared(kind: 'signals' | 'updates' | 'published', name: string): void {
+    expectDeclared(this.#call.workflow, this.#call.schemas, kind, name)
+  }
+
   indexInTurn(name: string): number {
-    return this.#turn!.steps.findLastIndex((step) => step.name === name)
+    return this.#actions.steps.findLastIndex((step) => step.name === name)
   }
 
   patched(name: string): boolean {
     if (!this.#patches.has(name)) this.#patches.set(name, this.#mark(name, true))
-    return this.#patches.get(name)!
+    return this.#patches.get(name) === true
   }
 
   shouldContinueAsNew(): boolean {
@@ -216,7 +271,12 @@ export class Execution implements ContextTarget {
   }
 
   continueAsNew(input: unknown): unknown {
-    for (const name of this.#servedWaits.keys()) this.#expectSignalSeen(name)
+    const [ignored] = this.#open.ignoredSignals()
+    if (ignored !== undefined) throw invalid(ignored)
+    if (this.handlers.running > 0)
+      throw invalid(
+        'a handler is still running, and the next round would miss what it does; first await ctx.condition(() => ctx.allHandlersFinished)',
+      )
     this.#continuation = this.#endingWith('continued', 'the input', input)
     return this.#continuation
   }
@@ -232,19 +292,88 @@ export class Execution implements ContextTarget {
     if (this.#watcher === null) resume()
     else this.#watcher.beginTurn(resume)
     return new Promise((resolve) => {
-      afterMicrotasks(() => {
-        this.#watcher?.endTurn()
-        if (this.#continuation !== null && this.ending !== this.#continuation)
-          this.#misuse(
-            'the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)',
-          )
-        this.#expectProgress()
-        this.#checkEnding(turn)
-        this.#turn = null
-        this.#recorded = null
+      const onIdle = () => {
+        if (this.fault === null && this.#isLive && this.conditions.maybeWakeOne()) return afterMicrotasks(onIdle)
+        this.#endTurn(turn)
         resolve(turn)
-      })
+      }
+      afterMicrotasks(onIdle)
     })
+  }
+
+  #endTurn(turn: TurnActions): void {
+    if (this.#isLive) this.conditions.addSteps()
+    this.#watcher?.endTurn()
+    if (this.#continuation !== null && this.ending !== this.#continuation && this.ending?.type !== 'failed')
+      this.#misuse('the function called ctx.continueAsNew without returning it; write return ctx.continueAsNew(input)')
+    if (this.ending === null && this.#open.size === 0)
+      this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
+    if (this.ending !== null && this.#hasCleanup) turn.isCleaningUp = true
+    if (this.#recorded === null && !this.takesTurns) this.#checkLastTurn(turn)
+    if (this.#recorded === null) this.#publish()
+    else this.publications.forgetReported()
+    this.#turn = null
+    this.#recorded = null
+  }
+
+  /** A getter runs only in live turns, so a step that it asked for would be missing in a replay. */
+  #publish(): void {
+    const { steps } = this.#actions
+    const stepCount = steps.length
+    this.guard('publish', () => {
+      for (const change of this.publications.takeChanges()) this.#record('published', change)
+      if (steps.length > stepCount) throw invalid('its function has asked for a step; it must only read variables')
+    })
+  }
+
+  /** Whether the function's code goes on. Unlike `takesTurns`, this is the same in a replay. */
+  get #isLive(): boolean {
+    return this.ending === null || this.ending.type === 'failed' || this.#hasCleanup
+  }
+
+  get #hasCleanup(): boolean {
+    return this.handlers.running > 0 || this.#open.hasCleanup
+  }
+
+  get #actions(): TurnActions {
+    assert(this.#turn !== null, 'a turn is in progress')
+    return this.#turn
+  }
+
+  /** A turn has only the lists that are not empty. */
+  #record<List extends TurnList>(list: List, item: NonNullable<TurnActions[List]>[number]): void {
+    const lists: Partial<Record<TurnList, unknown[]>> = this.#actions
+    const items: unknown[] = lists[list] ?? []
+    items.push(item)
+    lists[list] = items
+  }
+
+  /** A wait ends at once. Work may still succeed, so its outcome comes from the run. */
+  #cancel(names: readonly string[]): void {
+    for (const step of names.flatMap((name) => this.#open.get(name) ?? [])) {
+      const { name, spec, promise, isCancelled } = step
+      if (isCancelled) continue
+      if (isAction(spec)) {
+        step.isCancelled = true
+        this.#record('cancels', name)
+      } else {
+        this.closeWait({ name, status: 'cancelled' })
+        promise.settle('rejected', new CancelledError(name, { reason: 'race', mayHaveBeenApplied: false }))
+      }
+    }
+  }
+
+  /** The rejection comes in a later turn, so that a loop which catches it cannot block the event loop. */
+  #maybeRefuse(step: string, scope: Scope): boolean {
+    const branch = lostBranchOf(scope)
+    if (branch === undefined) return false
+    branch.refusals++
+    if (branch.refusals > REFUSALS_MAX)
+      throw invalid(
+        `a branch has asked for over ${REFUSALS_MAX} steps since it lost a race; let it rethrow CancelledError`,
+      )
+    this.#record('cancels', step)
+    return true
   }
 
   #newWatcher(): NondeterminismWatcher {
@@ -270,22 +399,25 @@ export class Execution implements ContextTarget {
   }
 
   /** The function gets a copy, so a class instance or a changed result behaves the same live as in replay. */
-  #deliver({ step, value, bytes, error }: JournalOutcome): void {
+  #deliver(outcome: DeliveredOutcome): void {
+    const { step, bytes, error, cancelled } = outcome
     const open = this.#open.get(step)
-    this.#open.delete(step)
     this.outgoing.closeStep(step)
     this.bytes += bytes
-    if (open?.signal !== undefined) this.#awaitedSignals.delete(open.signal)
+    if (open === undefined) return
     // A wait that has timed out has no bytes.
-    if (open?.signal !== undefined && bytes > 0) this.#servedWaits.set(open.signal, open.promise)
-    if (error === undefined) return open?.promise.settle('fulfilled', cloneRunValue(value))
+    this.#open.remove(open, { hasSignal: bytes > 0 })
+    if (cancelled !== undefined) return open.promise.settle('rejected', new CancelledError(step, cancelled))
+    if (error === undefined) return open.promise.settle('fulfilled', resolutionOf(open.spec, outcome))
     const rejection = rejectionOf(error)
     this.#stepErrors.set(rejection, error.step)
-    open?.promise.settle('rejected', rejection)
+    open.promise.settle('rejected', rejection)
   }
 
   #onReturn(value: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn('returned')
+    // A handler may have failed the run.
+    if (this.ending !== null) return
     try {
       const isContinuation = this.#continuation !== null && value === this.#continuation
       this.#end(isContinuation ? this.#continuation! : this.#endingWith('returned', 'the result', value))
@@ -297,10 +429,14 @@ export class Execution implements ContextTarget {
   /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
   #onThrow(error: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
+    const isDecided = this.ending !== null || this.#mark(UNWINDING_MARK, this.isUnwinding)
+    if (isDecided && !isCancellation(error))
+      this.#record('warnings', `after the outcome of the run was decided, the function threw ${messageOf(error)}`)
+    if (this.ending !== null) return
     const stepError = this.#stepErrorIn(error)
     const step = stepError && this.#stepErrors.get(stepError)
     const failsRun = step === undefined ? error instanceof NonRetryableError : this.#call.failsOnUncaught
-    if (failsRun) {
+    if (failsRun || isDecided) {
       const failure = toStepError(step ?? FUNCTION_NAME, describeFailure(stepError ?? error))
       this.#end({ type: 'failed', error: failure, value: undefined, bytes: 0 })
     } else this.fault ??= { type: 'threw', error, ...(step !== undefined && { uncaughtStep: step }) }
@@ -315,7 +451,7 @@ export class Execution implements ContextTarget {
 
   #end(ending: Ending): void {
     this.ending = ending
-    this.#turn!.ending = ending
+    this.#actions.ending = ending
   }
 
   #endOutsideTurn(how: string): void {
@@ -327,35 +463,12 @@ export class Execution implements ContextTarget {
     return { type, ...this.outgoing.addEnding(type, what, copy) }
   }
 
-  #expectProgress(): void {
-    if (this.ending === null && this.#open.size === 0)
-      this.#misuse(`the function waits for something that is not a step; ${OUTSIDE_ADVICE}`)
-  }
-
-  #checkEnding({ steps, ending }: TurnActions): void {
-    if (ending === undefined || ending.type === 'failed' || this.#recorded !== null) return
-    this.#checkBranches(new Set(steps.map(({ name }) => name)))
-    for (const [name, wait] of this.#servedWaits) {
-      if (wait.isIgnored) this.log.warn(`the function has returned, but ${ignoredSignal(name)}`)
-    }
-  }
-
-  /**
-   * A branch that waits for a step never continues once the function has returned. If it has asked for work in this very
-   * turn and awaits it, the function has forgotten the branch. An older step may belong to the loser of a race, and a
-   * timer or a callback to a timeout, so those are only logged.
-   */
-  #checkBranches(newSteps: ReadonlySet<string>): void {
-    const waiting = [...this.#open].filter(
-      ([name, { signal, promise }]) =>
-        signal === undefined && (newSteps.has(name) ? promise.isObserved : promise.isAwaited),
-    )
-    if (waiting.length === 0) return
-    const forgotten = waiting.find(([name, open]) => newSteps.has(name) && open.isAction && open.promise.isAwaited)
-    const [step] = forgotten ?? waiting[0]!
-    const problem = `the function has returned while a branch of it awaits the step ${step}`
-    if (forgotten !== undefined) return this.#misuse(`${problem}, and would never continue; ${BRANCH_ADVICE}`)
-    this.log.warn(`${problem}, and will not continue; unless it has lost a race, ${BRANCH_ADVICE}`)
+  #checkLastTurn({ steps, ending }: TurnActions): void {
+    const branch = this.#open.abandonedBranch(new Set(steps.map(({ name }) => name)))
+    if (branch?.isMistake && ending !== undefined) this.#misuse(branch.message)
+    else if (branch !== null) this.log.warn(branch.message)
+    for (const problem of this.#open.ignoredSignals())
+      this.#record('warnings', `the function has returned, but ${problem}`)
   }
 
   #misuse(message: string): void {
@@ -367,7 +480,7 @@ export class Execution implements ContextTarget {
   /** Returns `liveAnswer` in a live turn, and what the journal says in a replayed one. Marks the turn if that is true. */
   #mark(name: string, liveAnswer: boolean): boolean {
     const isMarked = this.#recorded === null ? liveAnswer : this.#recorded.patches?.includes(name) === true
-    if (isMarked) this.#turn!.patches.push(name)
+    if (isMarked) this.#actions.patches.push(name)
     return isMarked
   }
 
@@ -383,9 +496,9 @@ export class Execution implements ContextTarget {
 
   /** The run keeps the result for a compensation, and so could run out of room after the step has had its effect. */
   #keepResultSmall(step: string): void {
-    const open = this.#open.get(step)!
-    if (open.body === undefined || open.body.isTransaction) return
-    this.#open.set(step, { ...open, body: { ...open.body, inlineBytesMax: COMPENSATED_BYTES_MAX } })
+    const open = this.#open.get(step)
+    if (open?.body === undefined || open.body.isTransaction) return
+    open.body = { ...open.body, inlineBytesMax: COMPENSATED_BYTES_MAX }
   }
 
   #countStep(): void {
@@ -394,24 +507,14 @@ export class Execution implements ContextTarget {
     const problem = `the function has reached its limit of ${ROUND_STEPS_MAX} steps or ${ROUND_BYTES_MAX} bytes of results`
     throw invalid(`${problem}; return ctx.continueAsNew(state) once ctx.shouldContinueAsNew is true`)
   }
-
-  /** A wait that has lost a race would otherwise take the next signal, and nobody would see it. */
-  #awaitSignal(name: string): void {
-    if (this.#awaitedSignals.has(name))
-      throw invalid('an earlier wait for this signal is still open; give it a timeout, or await its promise again')
-    this.#expectSignalSeen(name)
-    this.#awaitedSignals.add(name)
-  }
-
-  /** The function would otherwise go on to wait for a signal that has already come. */
-  #expectSignalSeen(name: string): void {
-    if (!this.#servedWaits.get(name)?.isIgnored) return
-    throw invalid(`${ignoredSignal(name)}; give that wait a timeout instead, or keep its promise and await it again`)
-  }
 }
 
-function ignoredSignal(name: string): string {
-  return `the signal ${name} went to an earlier wait that had lost a race, so the function has not seen it`
+/** Returns what the promise of a step resolves to. */
+function resolutionOf({ type, ms }: NodeSpec, outcome: DeliveredOutcome): unknown {
+  const value = outcome.encoded === undefined ? cloneRunValue(outcome.value) : decodeResult(outcome.encoded)
+  if (type === 'handler') return { value, update: outcome.update } satisfies Received
+  const looksLikeTimeout = type === 'signal' && ms !== undefined && outcome.bytes > 0 && value === undefined
+  return looksLikeTimeout ? true : value
 }
 
 /** Unlike a task or child, an entity cannot load a large value, because its commands are synchronous. */

@@ -79,7 +79,7 @@ export class FunctionJob implements WorkerJob {
     this.#host = host
     this.#task = task
     this.#start = decode(job.args)
-    this.#work = { ready: this.#start.ready, attempts: [], isStopping: false }
+    this.#work = { ready: this.#start.ready, attempts: [], isUnwinding: this.#start.isUnwinding, isStopping: false }
     this.#steps = new InlineSteps(host, job, () => this.#onWake())
     this.#cacheKey = `${job.type}/${job.id}/${job.jobId.startedAt}.${this.#start.round}`
   }
@@ -181,6 +181,7 @@ export class FunctionJob implements WorkerJob {
       input,
       failsOnUncaught,
       logger: ports.logger,
+      schemas: this.#task.runSchemas,
       random: ports.random,
       checksDeterminism: ports.checksReplay,
       valueScope: valueScopeOf(this.job),
@@ -241,6 +242,7 @@ export class FunctionJob implements WorkerJob {
     if (this.#isCancelled || this.#isStale || this.#fault !== null) return []
     // A turn may be as large as a result, and both must fit into one message.
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
+    this.#function.execution.isUnwinding = this.#work.isUnwinding
     const early = results.flatMap(({ success }) => success ?? [])
     const deliveries = [...(this.#function.execution.hasStarted ? [] : [undefined]), ...this.#work.ready, ...early]
     return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())

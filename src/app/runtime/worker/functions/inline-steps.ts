@@ -1,7 +1,7 @@
-import { decode, encode } from '../../../model/entity/values.js'
-import type { StoredOutcome } from '../../../model/workflow/functions/journal.js'
-import type { InlineAttempt } from '../../../model/workflow/functions/protocol.js'
+import { encode } from '../../../model/entity/values.js'
+import type { InlineAttempt, ReadyOutcome } from '../../../model/workflow/functions/protocol.js'
 import { isNotice, type JobOutcome } from '../../../model/workflow/jobs.js'
+import { decodeResult, type EncodedResult } from '../../../model/workflow/results.js'
 import type { TaskDefinition } from '../../../model/workflow/task.js'
 import type { Job, Respond } from '../../base/messages.js'
 import { type ExecutionHost, JobExecution, jobReportOf, type WorkerJob } from '../execution.js'
@@ -15,10 +15,10 @@ const NO_ARGUMENTS = encode([]).slice()
 
 /** The end of an attempt, which the run has not recorded yet. */
 export interface InlineResult {
-  /** An encoded `JobReport`. Encoding it at once keeps later changes to the value out of it. */
+  /** An encoded `JobReport`. */
   readonly report: Uint8Array
   /** Set if the attempt has succeeded. */
-  readonly success: (StoredOutcome & { readonly isEarly: true }) | null
+  readonly success: (ReadyOutcome & { readonly isEarly: true }) | null
   readonly key: string
 }
 
@@ -69,9 +69,10 @@ export class InlineSteps implements ExecutionHost {
     return this.#results.length > 0
   }
 
-  /** Aborts the attempts that the run no longer waits for. */
+  /** Signals the attempts that are cancelled, and gives up those that the run no longer waits for. */
   keepOnly(attempts: readonly InlineAttempt[]): void {
     if (!this.isRunning) return
+    for (const attempt of attempts) if (attempt.isCancelled) this.#running.get(keyOf(attempt))?.cancel()
     const wanted = new Set(attempts.map(keyOf))
     for (const [key, execution] of this.#running) {
       if (wanted.has(key)) continue
@@ -97,13 +98,14 @@ export class InlineSteps implements ExecutionHost {
       const key = keyOf(attempt)
       if (this.#running.size >= RUNNING_MAX) return
       if (this.#running.has(key) || ended.has(key)) continue
-      const { name: task, ...own } = attempt
+      const { name: task, isCancelled, ...own } = attempt
       const job = { task, isSuspect: false, args: NO_ARGUMENTS, ...common, ...own }
       const body = bodyOf(task)
       const definition = body.isTransaction ? transactionTask(this, body, job) : body
       const execution = new JobExecution(this, definition, job, this.#worker.nextSerial())
       this.#running.set(key, execution)
-      void execution.run()
+      if (isCancelled) execution.cancel()
+      else void execution.run()
     }
   }
 
@@ -140,7 +142,7 @@ export class InlineSteps implements ExecutionHost {
     const report = encode(jobReportOf(this.name, execution, outcome, durationMs))
     const success =
       outcome.type === 'completed'
-        ? { step, node: jobId.node, value: copyOf(outcome.value), bytes: outcome.bytes, isEarly: true as const }
+        ? { step, node: jobId.node, ...contentOf(outcome), bytes: outcome.bytes, isEarly: true as const }
         : null
     // The names of steps may contain ids, and so are no labels for a metric.
     this.ports.metrics?.onTaskAttempt(this.#job.task, outcome.type, durationMs)
@@ -159,8 +161,9 @@ export class InlineSteps implements ExecutionHost {
   }
 }
 
-function copyOf(value: unknown): unknown {
-  return typeof value === 'object' ? decode(encode(value)) : value
+/** A reference is decoded at once, because the function's job must load what it refers to. */
+function contentOf({ encoded, isReference }: EncodedResult): Pick<ReadyOutcome, 'value' | 'encoded'> {
+  return isReference ? { value: decodeResult(encoded) } : { encoded }
 }
 
 function keyOf({ jobId }: Pick<InlineAttempt, 'jobId'>): string {

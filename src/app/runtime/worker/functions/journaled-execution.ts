@@ -4,11 +4,11 @@ import {
   isWithdrawal,
   type JournalEntry,
   type JournalId,
-  type StoredOutcome,
   validTurns,
 } from '../../../model/workflow/functions/journal.js'
-import type { TurnReport } from '../../../model/workflow/functions/protocol.js'
-import { journalTurnOf } from '../../../model/workflow/functions/reports.js'
+import type { ReadyOutcome, TurnActions, TurnReport } from '../../../model/workflow/functions/protocol.js'
+import { journalTurnOf } from '../../../model/workflow/functions/turns.js'
+import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/functions/work.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/large-values.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
@@ -18,11 +18,11 @@ import { retryTransient } from '../../base/timing.js'
 import { readEntries, withValue } from '../../storage/journal-reader.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 import { Execution, type Fault, type FunctionCall } from './execution.js'
+import { isCancellation } from './handlers.js'
 import { repairOf, replayTurns, verifyEnding } from './replay.js'
 
 /** A report takes no further turn once its turns have this size. */
 const TURNS_BYTES_TARGET = 64 * 1024
-const TURNS_PER_REPORT_MAX = 200
 /** The assumed size of a turn in the journal, apart from its steps and its outcome's value. */
 const TURN_BYTES = 256
 /** A large value counts this much less toward the limit of a round, because a replay reads only one at a time. */
@@ -34,7 +34,7 @@ const LARGE_VALUE_DISCOUNT = 16
 const LARGE_VALUES_CACHE_SHARE = 1 / 4
 
 /** An outcome that the function can receive now. Undefined stands for the start of the function. */
-type Delivery = (StoredOutcome & { readonly isEarly?: true }) | undefined
+type Delivery = (ReadyOutcome & { readonly isEarly?: true }) | undefined
 
 /** What a function's current job lends to its `JournaledExecution`. */
 export interface JobLink {
@@ -74,7 +74,9 @@ export class JournaledExecution {
       // Code between steps gets no more time from the watchdog than an entity's handler does.
       timeoutMs: 0,
       // Whether Node.js reports a rejection depends on real time, which a replay does not repeat.
-      onUnhandledRejection: (error) => logUnhandledRejection(ports.logger, description, error),
+      onUnhandledRejection: (error) => {
+        if (!isCancellation(error)) logUnhandledRejection(ports.logger, description, error)
+      },
     }
   }
 
@@ -123,11 +125,12 @@ export class JournaledExecution {
     const taken: JournalTurn[] = []
     let bytes = 0
     for (const delivery of deliveries.slice(0, TURNS_PER_REPORT_MAX)) {
-      if (execution.fault !== null || execution.ending !== null || bytes > TURNS_BYTES_TARGET) break
+      if (execution.fault !== null || !execution.takesTurns || bytes > TURNS_BYTES_TARGET) break
       if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
-      const outcome = delivery?.isSpilled
-        ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
-        : delivery
+      const outcome =
+        delivery?.isSpilled && delivery.encoded === undefined
+          ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
+          : delivery
       const loaded = outcome && isLargeValue(outcome.value) ? await this.#loadOutcome(outcome) : outcome
       const actions = await this.#runUserCode(() => execution.takeTurn(nowMs(), loaded))
       if (actions === undefined || execution.fault !== null) break
@@ -143,10 +146,9 @@ export class JournaledExecution {
         ...(delivery && { node: delivery.node }),
         ...(delivery?.isEarly && { isEarly: true }),
       })
-      bytes += actions.steps.reduce(
-        (sum, step) => sum + step.bytes,
-        TURN_BYTES + (delivery?.isSpilled ? 0 : (delivery?.bytes ?? 0)),
-      )
+      // An ending removes the handlers, whose signals may be among the outcomes at hand.
+      if (actions.ending !== undefined) break
+      bytes += sizeOfTurn(actions, delivery)
     }
     this.entries += reports.length
     return reports
@@ -237,4 +239,10 @@ export class JournaledExecution {
 
 function nameOf(key: ValueKey): string {
   return JSON.stringify(key)
+}
+
+function sizeOfTurn({ steps, published = [], answers = [] }: TurnActions, delivery: Delivery): number {
+  const outcomeBytes = delivery?.isSpilled ? 0 : (delivery?.bytes ?? 0)
+  const sizes = [...steps, ...published].map(({ bytes }) => bytes).concat(answers.map(({ outcome }) => outcome.length))
+  return sizes.reduce((sum, bytes) => sum + bytes, TURN_BYTES + outcomeBytes)
 }

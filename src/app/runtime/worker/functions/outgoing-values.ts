@@ -5,7 +5,7 @@ import {
   scopeOfNextRound,
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
-import type { SizedValue } from '../../../model/workflow/run.js'
+import type { SizedValue } from '../../../model/workflow/steps/node.js'
 import { toRunValue } from '../../storage/values/run-values.js'
 import type { PendingValue } from '../../storage/values/storage.js'
 

@@ -40,7 +40,7 @@ export async function replayJournal(
   pause: Pause,
 ): Promise<Fault | null> {
   // The run's `onFailure` matters only for a turn that has ended with a failure.
-  const failsOnUncaught = turns.at(-1)?.ending === 'failed'
+  const failsOnUncaught = turns.some(({ ending }) => ending === 'failed')
   const execution = await replay({ ...code, workflow, runId: id, input, failsOnUncaught }, turns, pause)
   return execution.fault
 }
@@ -55,7 +55,7 @@ export async function verifyEnding(
   for (let count = 0; count < replays; count++) {
     const execution = await replay(call, turns, pause)
     if (execution.fault !== null) return execution.fault
-    if (isEqualValue(execution.ending!.value, ending.value)) continue
+    if (isEqualValue(execution.ending?.value, ending.value)) continue
     const causes = 'the time, a random value or a variable that a step has assigned'
     const message = divergence(turns.at(-1)!, `a replay returns another value, which may depend on ${causes}`)
     return { type: 'diverged', error: faultError('DivergenceError', message) }
@@ -78,8 +78,8 @@ export async function repairOf(
 ): Promise<{ step: string; withdraws?: number } | null> {
   const turns = validTurns(entries)
   const [withdraws, delivery] = turns.find(([, turn]) => turn.outcome?.step === step) ?? []
-  if (withdraws === undefined) return { step }
-  if (delivery!.steps.length > 0) return null
+  if (withdraws === undefined || delivery === undefined) return { step }
+  if (delivery.steps.length > 0 || delivery.cancels || delivery.closes) return null
   const others = turns.filter(([index]) => index !== withdraws).map(([, turn]) => turn)
   const trial = await replay(call, others, pause)
   return trial.fault === null ? { step, withdraws } : null

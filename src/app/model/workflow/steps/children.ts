@@ -1,21 +1,13 @@
 /** The bookkeeping of the steps that start child runs: child and map. No operation here visits all items. */
-import { encode } from '../entity/values.js'
-import { childIdFrom } from './child-protocol.js'
-import { CHILDREN_MAX } from './graph.js'
-import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from './large-values.js'
-import {
-  awaitDecision,
-  awaitsLastPage,
-  type Child,
-  type Children,
-  inputValue,
-  isStopping,
-  type NodeState,
-  type RunState,
-  recordError,
-  type SizedValue,
-  setStatus,
-} from './run.js'
+
+import { encode } from '../../entity/values.js'
+import { childIdFrom } from '../child-protocol.js'
+import { CHILDREN_MAX } from '../graph.js'
+import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from '../large-values.js'
+import { asKind, inputValue, inputValues, isStopping, nodeAt, type RunState, undoneBy } from '../run.js'
+import { awaitDecision, recordError } from './errors.js'
+import { type Child, type Children, type ChildrenNode, type NodeState, noChildren, type SizedValue } from './node.js'
+import { awaitsLastPage, setStatus, touch } from './status.js'
 
 /** A result that has been checked against the run's size limit. */
 export interface ChildResult extends SizedValue {
@@ -31,16 +23,15 @@ export function childId(parent: string, { startedAt }: RunState, node: number, [
 }
 
 /** Prepares a node that has become ready, or is being retried. */
-export function prepareChildren(run: RunState, node: NodeState): void {
+export function prepareChildren(run: RunState, node: ChildrenNode): void {
   const { type, compensates } = node.spec
-  node.children ??= noChildren()
   const { children } = node
   delete children.repeatedByRetry
   if (type !== 'map') return
   const items = itemsOf(run, node)
   const length = lengthOf(items)
   if (length !== undefined && length <= CHILDREN_MAX) {
-    children.total = compensates === undefined ? length : run.nodes[compensates]!.children!.next
+    children.total = compensates === undefined ? length : undoneMapOf(run, node).next
     if (compensates !== undefined) children.deferred ??= [...uncertainItemsToUndo(run, node)]
     return skipUncompletedItems(run, node)
   }
@@ -50,28 +41,28 @@ export function prepareChildren(run: RunState, node: NodeState): void {
 }
 
 /** Makes a compensating map that has ended run again for the given items, and for no others. */
-export function reopenItems(run: RunState, node: NodeState, items: readonly number[]): void {
-  const total = run.nodes[node.spec.compensates!]!.children!.next
-  const completed = Math.max(0, (node.children?.completed ?? 0) - items.length)
+export function reopenItems(run: RunState, node: ChildrenNode, items: readonly number[]): void {
+  const total = undoneMapOf(run, node).next
+  const completed = Math.max(0, node.children.completed - items.length)
   const failed = items.map((item): Child => [item, node.jobNumber])
   node.children = { ...noChildren(), total, next: total, completed, failed, deferred: [] }
 }
 
 /** Returns the item that a running node may start now, or null. */
-export function nextItem(run: RunState, node: NodeState): number | null {
-  const { open, failed, next, total } = node.children!
+export function nextItem(run: RunState, node: ChildrenNode): number | null {
+  const { open, failed, next, total } = node.children
   if (node.error !== null || node.dueAt !== null || isStopping(run, node)) return null
   if (open.length >= (node.spec.concurrency ?? 1)) return null
   return failed[0]?.[0] ?? (next < total ? next : null)
 }
 
-export function childInput(run: RunState, node: NodeState, item: number): unknown {
+export function childInput(run: RunState, node: ChildrenNode, item: number): unknown {
   if (node.spec.type === 'map') return itemAt(itemsOf(run, node), item)
-  return inputValue(run, node.spec.inputs[0]!)
+  return inputValues(run, node)[0]
 }
 
-export function openChild(run: RunState, node: NodeState, item: number): void {
-  const children = node.children!
+export function openChild(run: RunState, node: ChildrenNode, item: number): void {
+  const children = node.children
   children.open.push([item, node.jobNumber])
   if (item < children.next) return void children.failed.shift()
   children.next++
@@ -103,8 +94,8 @@ export function keepKeyOrigin(children: Children, [item, attempt]: Child, starte
   if (children.keyOrigins.every(([each]) => each !== item)) children.keyOrigins.push([item, attempt, startedAt])
 }
 
-export function storeResult(node: NodeState, item: number, result: ChildResult, at: number): void {
-  const children = node.children!
+export function storeResult(node: ChildrenNode, item: number, result: ChildResult, at: number): void {
+  const children = node.children
   if (result.ends !== undefined) finishChildren(node, result, at)
   else if (collectsResults(node)) {
     children.results[item] = result.value
@@ -130,12 +121,13 @@ export function addPage(
 }
 
 /** Ends a running node once it has no open child, and will start no more. */
-export function advanceChildren(run: RunState, node: NodeState, at: number): void {
-  const { open, failed, next, total, deferred } = node.children!
-  if (open.length > 0) return
+export function advanceChildren(run: RunState, node: ChildrenNode, at: number): void {
+  const { open, failed, next, total, deferred } = node.children
+  if (node.status !== 'running' || open.length > 0) return
+  touch(node)
   const isExhausted = next >= total && failed.length === 0
   if (node.error !== null) {
-    node.count++
+    node.failures++
     setStatus(node, 'stuck', at)
   } else if (isExhausted && deferred?.length) {
     if (node.spec.onUnknown !== 'run') awaitDecision(run, node, at, { items: deferred })
@@ -152,43 +144,59 @@ export function completedItems({ next, failed }: Children): number[] {
 }
 
 /** Lists the items that a compensating map has to deal with although they have not completed. */
-export function uncertainItemsToUndo({ nodes }: RunState, { spec }: NodeState): readonly number[] {
-  return spec.onUnknown === 'skip' ? [] : (nodes[spec.compensates!]!.children!.uncertain ?? [])
+export function uncertainItemsToUndo(run: RunState, node: ChildrenNode): readonly number[] {
+  return node.spec.onUnknown === 'skip' ? [] : (undoneMapOf(run, node).uncertain ?? [])
 }
 
 /** Sets the value of a node, which replaces its intermediate results. */
-export function finishChildren(node: NodeState, result: ChildResult, at: number): void {
+export function finishChildren(node: ChildrenNode, result: ChildResult, at: number): void {
   setStatus(node, result.ends ?? 'completed', at, result)
-  node.children!.results = []
-  node.children!.bytes = 0
-  delete node.children!.largeBytes
-  delete node.children!.lastPage
+  node.children.results = []
+  node.children.bytes = 0
+  delete node.children.largeBytes
+  delete node.children.lastPage
 }
 
-function collectedResults(node: NodeState): SizedValue {
-  const { results, bytes, lastPage, largeBytes, total } = node.children!
+function collectedResults(node: ChildrenNode): SizedValue {
+  const { results, bytes, lastPage, largeBytes, total } = node.children
   if (lastPage === undefined) return { value: collectsResults(node) ? results : undefined, bytes: bytes || 1 }
   const value: LargeValue = { $largeValue: { key: [...lastPage], bytes: largeBytes!, length: total, isPaged: true } }
   return { value, bytes: encode(value).length }
 }
 
-function noChildren(): Children {
-  return { total: 1, next: 0, completed: 0, open: [], failed: [], toStop: [], results: [], bytes: 0 }
-}
-
-function collectsResults({ spec }: NodeState): boolean {
+function collectsResults({ spec }: ChildrenNode): boolean {
   return spec.type === 'map' && spec.collect !== false
 }
 
 /** A map that compensates another map uses that map's list. */
-function itemsOf(run: RunState, { spec }: NodeState): unknown {
-  const { inputs } = spec.compensates === undefined ? spec : run.nodes[spec.compensates]!.spec
+function itemsOf(run: RunState, { spec }: ChildrenNode): unknown {
+  const { inputs } = spec.compensates === undefined ? spec : nodeAt(run, spec.compensates).spec
   return inputValue(run, inputs[0]!)
 }
 
 /** A compensating map passes over the items that did not complete: they have undone themselves, or are deferred. */
-function skipUncompletedItems(run: RunState, { spec, children }: NodeState): void {
+function skipUncompletedItems(run: RunState, { spec, children }: ChildrenNode): void {
   if (spec.type !== 'map' || spec.compensates === undefined) return
-  const { failed } = run.nodes[spec.compensates]!.children!
-  while (failed.some(([item]) => item === children!.next)) children!.next++
+  const { failed } = asKind('children', run.nodes[spec.compensates]).children
+  while (failed.some(([item]) => item === children.next)) children.next++
+}
+
+export function countCompleted({ children, dueAt }: ChildrenNode, item: number): void {
+  // A child's outcome can overtake the reply to its start.
+  if (dueAt === null) delete children.refusal
+  children.lastCompleted = closeChild(children, item)
+  children.completed++
+  if (children.keyOrigins) children.keyOrigins = children.keyOrigins.filter(([each]) => each !== item)
+  if (children.uncertain) children.uncertain = children.uncertain.filter((each) => each !== item)
+}
+
+/** Returns the children of the map that `node` compensates. */
+export function undoneMapOf(run: RunState, node: ChildrenNode): Children {
+  return asKind('children', undoneBy(run, node)).children
+}
+
+/** Makes a step tell its open children, if it has any, to stop. */
+export function stopChildren(node: NodeState): void {
+  if (node.kind === 'children') node.children.toStop = [...node.children.open]
+  touch(node)
 }

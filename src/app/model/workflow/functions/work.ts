@@ -1,0 +1,97 @@
+/** What the owner of a run tells the job of its function: the outcomes to deliver, and the inline steps to run. */
+
+import { encode } from '../../entity/values.js'
+import { outcomeOf } from '../compensation.js'
+import { isCurrentJob } from '../jobs.js'
+import { indexOf } from '../node-index.js'
+import { unreportedStarts } from '../permits.js'
+import { cachedRowOf } from '../results.js'
+import { type FunctionRun, functionNodeOf, inputValues, isFinished, nodeAt, type RunState } from '../run.js'
+import { stepErrorOf } from '../steps/errors.js'
+import type { NodeState, WorkerNode } from '../steps/node.js'
+import { isActionNode, isSettled } from '../steps/status.js'
+import { signalFor } from './inbox.js'
+import type { StoredOutcome } from './journal.js'
+import type { FunctionReply, FunctionReport, FunctionStart, InlineAttempt, ReadyOutcome } from './protocol.js'
+
+/** A job gets this many outcomes at a time, and takes no more turns for one report. */
+export const TURNS_PER_REPORT_MAX = 200
+
+export function functionStartOf(run: FunctionRun, claimId: string): FunctionStart {
+  const { round, entries, unwinding } = run.function
+  const ready = readyOutcomes(run)
+  // The row of a spilled value may not be committed yet, so its outcome waits for the reply to the first report.
+  const unread = ready.findIndex(({ isSpilled, encoded }) => isSpilled && encoded === undefined)
+  return {
+    claimId,
+    input: roundInputOf(run),
+    failsOnUncaught: run.onFailure === 'fail',
+    round,
+    entries,
+    ready: unread < 0 ? ready : ready.slice(0, unread),
+    isUnwinding: unwinding !== undefined,
+  }
+}
+
+export function roundInputOf(run: RunState): unknown {
+  const values = inputValues(run, functionNodeOf(run))
+  return values.length === 0 ? run.input : values[0]
+}
+
+export function replyTo(run: FunctionRun, { jobId }: FunctionReport, refusal?: string): FunctionReply {
+  const { entries, unwinding } = run.function
+  if (!isCurrentJob(run, jobId)) {
+    const isSuspended = run.stop === undefined && !isFinished(run.status)
+    return { entries, work: null, ...(isSuspended && { isSuspended }) }
+  }
+  const work = {
+    ready: readyOutcomes(run),
+    attempts: indexOf(run)
+      .members('runningInline')
+      .map((node) => attemptOf(run, node)),
+    isUnwinding: unwinding !== undefined,
+    isStopping: run.stop !== undefined,
+  }
+  return { entries, work, ...(refusal && { refusal }) }
+}
+
+/** Returns the outcome of a step that has ended, as the function receives it and the journal stores it. */
+export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutcome {
+  const { name: step, number: node, status, outcomeEntry, spilledBytes, cancelReason } = ended
+  if (outcomeEntry !== undefined) return { step, node, bytes: 0, isSpilled: true, entry: outcomeEntry }
+  if (cancelReason !== undefined && status !== 'completed')
+    return { step, node, bytes: 0, cancelled: { reason: cancelReason, mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
+  if (isActionNode(ended) && status !== 'completed')
+    return { step, node, bytes: 0, error: { ...stepErrorOf(ended), mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
+  if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
+  const signal = signalFor(run, ended)
+  const { value, bytes } = signal ?? ended
+  return { step, node, bytes, ...(value !== undefined && { value }), ...(signal?.update && { update: signal.update }) }
+}
+
+function mayHaveBeenApplied(node: NodeState): boolean {
+  return isActionNode(node) && (!isSettled(node) || outcomeOf(node).status !== 'failed')
+}
+
+function readyOutcomes(run: FunctionRun): ReadyOutcome[] {
+  return run.function.ready.slice(0, TURNS_PER_REPORT_MAX).map((number) => {
+    const node = nodeAt(run, number)
+    const outcome = storedOutcomeOf(run, node)
+    const encoded = node.outcomeEntry === undefined ? cachedRowOf(node) : undefined
+    return encoded === undefined ? outcome : { ...outcome, encoded }
+  })
+}
+
+function attemptOf(run: RunState, node: WorkerNode): InlineAttempt {
+  const { startedAt } = run
+  const { name, jobNumber, execution, failures, deferrals, progress } = node
+  return {
+    name,
+    jobId: { startedAt, node: node.number, jobNumber, execution },
+    attempt: failures + 1,
+    ...(node.spec.limits && unreportedStarts(run, node.number).length > 0 && { reportsStart: true }),
+    ...(deferrals > 0 && { deferrals }),
+    ...(node.cancelReason && { isCancelled: true }),
+    ...(progress && { progress: encode([progress.value]) }),
+  }
+}

@@ -1,0 +1,23 @@
+import type { Listing } from '../entity/definition.js'
+import { indexOf } from './node-index.js'
+import { isFinished, nodesOf, type RunEntityState, type RunState } from './run.js'
+
+/** The index status of an id that received a call but was never started. Retention deletes it like a finished run. */
+export const ABSENT = 'absent'
+
+/** Describes how a run appears in its shard's indexes and counters. */
+export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
+  if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
+  const { status, updatedAt, fairnessKey } = run
+  const index = indexOf(run)
+  const isBusy = index.total('runningTasks') + index.size('awaitingLastPage') + index.size('awaitingResolution') > 0
+  const busyKey = isBusy ? fairnessKey : null
+  if (isFinished(status)) return { status, updatedAt, busyKey, tags: () => [] }
+  if (run.function === undefined) return { status, updatedAt, busyKey, tags: () => allTasksOf(run) }
+  const tags = index.openTasks()
+  return { status, updatedAt, busyKey, tags: () => tags, tagsKey: tags.join() }
+}
+
+function allTasksOf(run: RunState): Set<string> {
+  return new Set(nodesOf(run).flatMap(({ spec }) => (spec.type === 'task' ? [spec.target] : [])))
+}

@@ -1,0 +1,137 @@
+/** The transitions that all steps which do work share. */
+
+import { loseJob } from '../functions/state.js'
+import { setMayHaveStarted } from '../permit-state.js'
+import { asFunctionRun, asKind, isFunctionRun, LOSSES_UNTIL_SUSPECT, type RunState } from '../run.js'
+import { retryableItems } from '../stuck.js'
+import { advanceChildren, countCompleted, finishChildren, forgetStuck, prepareChildren } from './children.js'
+import { type AttemptFailure, recordError } from './errors.js'
+import { type ActionNode, type ChildrenNode, FUNCTION_NODE, NO_VALUE, type NodeState, type SizedValue } from './node.js'
+import { isInDoubt, isSettled, runsOnWorker, setStatus } from './status.js'
+import { completeTransaction } from './transaction.js'
+
+const RESULT_IDS_MAX = 3
+
+export interface NodeEvent {
+  readonly at: number
+  readonly node: number
+}
+
+export interface AttemptInfo {
+  readonly host?: string
+  readonly durationMs?: number
+  /** See `ActionNode.resultIds`. */
+  readonly resultId?: string
+}
+
+/** The result of a step, or only its size if it was written to a row of the journal. */
+export interface StepResult extends SizedValue {
+  readonly spilledBytes?: number
+}
+
+export const actionEvents = {
+  completed(node: ActionNode, e: NodeEvent & StepResult & AttemptInfo): void {
+    if (node.kind === 'children') finishChildren(node, e, e.at)
+    else setStatus(node, 'completed', e.at, e)
+    if (e.spilledBytes !== undefined) node.spilledBytes = e.spilledBytes
+    if (node.kind === 'transaction') completeTransaction(node)
+    rememberResult(node, e)
+  },
+  /** An attempt failed. The step is retried at `dueAt`, or is stuck if that is null. */
+  failed(
+    node: ActionNode,
+    e: NodeEvent & AttemptInfo & AttemptFailure & { dueAt: number | null },
+    run: RunState,
+  ): void {
+    setStatus(node, e.dueAt === null ? 'stuck' : 'retrying', e.at)
+    node.failures++
+    node.dueAt = e.dueAt
+    if (runsOnWorker(node)) {
+      if (e.isDeferral) node.deferrals++
+      // Retry as a suspect. Otherwise the next kills would be blamed on whichever suspect runs beside the task.
+      node.losses = e.killedHost ? LOSSES_UNTIL_SUSPECT : 0
+    }
+    if (e.isResultLost) node.isResultLost = true
+    else delete node.isResultLost
+    recordError(run, node, e)
+    rememberResult(node, e)
+  },
+  /** A command or child has succeeded, but the run has no room for its result. */
+  resultLost(node: ActionNode, e: NodeEvent & AttemptFailure & { item?: number; child?: string }, run: RunState): void {
+    if (e.item === undefined) setStatus(node, 'stuck', e.at)
+    else countCompleted(asKind('children', node), e.item)
+    recordError(run, node, e)
+    node.isResultLost = true
+  },
+  /** `isDefinite` says that no worker ever had the attempt. */
+  noWorker(node: ActionNode, e: NodeEvent & { error: string; isDefinite?: true }, run: RunState): void {
+    if (e.isDefinite) setMayHaveStarted(run, e.node, false)
+    if (isFunctionRun(run) && e.node === FUNCTION_NODE) loseJob(run, e.at)
+    node.hasNoWorker = true
+    if (runsOnWorker(node)) delete node.overdueOn
+  },
+  /** A message that had found no host has arrived, or a child has started after a refusal. */
+  delivered(node: ActionNode, _: NodeEvent): void {
+    node.hasNoWorker = false
+    // Another item of a map may just have been refused.
+    if (node.kind === 'children' && node.dueAt === null) delete node.children.refusal
+  },
+  /** With `inChildren`, the step keeps running, and its stuck children are retried. */
+  retried(node: ActionNode, { at, inChildren }: NodeEvent & { inChildren?: true }, run: RunState): void {
+    if (inChildren) retryChildren(run, asKind('children', node))
+    else resetAction(node, at)
+  },
+}
+
+export function startAction(run: RunState, node: ActionNode, at: number): void {
+  if (node.spec.limits === undefined) beginAttempt(run, node, at)
+  else setStatus(node, 'waiting', at)
+  delete node.awaitsDecision
+  if (node.kind === 'command') node.isSent = false
+  else if (node.kind === 'children') prepareChildren(run, node)
+  else node.crashes = 0
+}
+
+export function beginAttempt(run: RunState, node: ActionNode, at: number): void {
+  setStatus(node, 'running', at)
+  node.startedAt ??= at
+  node.jobNumber++
+  if (node.kind === 'transaction') node.isInDoubt = true
+  if (node.spec.type === 'step') asFunctionRun(run).function.wakeups++
+}
+
+/** Makes a node start again. It keeps its progress and completed children, and what is known about its effects. */
+export function resetAction(node: ActionNode, at: number): void {
+  setStatus(node, 'pending', at, NO_VALUE)
+  node.failures = 0
+  if (!runsOnWorker(node)) return
+  node.deferrals = 0
+  node.losses = 0
+}
+
+/** Ends a node, unless it has work in progress elsewhere. */
+export function stopNode(run: RunState, node: NodeState, at: number): void {
+  if (node.kind === 'children') advanceChildren(run, node, at)
+  const isInProgress = node.status === 'running' ? hasLeftRun(run, node) : node.status === 'stuck' && isInDoubt(node)
+  if (isInProgress || isSettled(node) || node.status === 'cancelled') return
+  setStatus(node, node.status === 'stuck' ? 'failed' : 'cancelled', at)
+}
+
+/** Whether the work of a running node may have begun. Only a job that the run has accepted starts inline steps. */
+function hasLeftRun(run: RunState, node: NodeState): boolean {
+  if (node.spec.type === 'step') return run.function?.job !== undefined
+  return node.kind !== 'command' || node.isSent
+}
+
+export function rememberResult(node: ActionNode, { resultId }: AttemptInfo): void {
+  if (resultId !== undefined) node.resultIds = [...(node.resultIds ?? []), resultId].slice(-RESULT_IDS_MAX)
+}
+
+/** The children count as running from now on, so that a caller can wait for the result right after the retry. */
+function retryChildren(run: RunState, node: ChildrenNode): void {
+  const children = node.children
+  const items = new Set(retryableItems(run, node))
+  forgetStuck(children, (item) => items.has(item))
+  for (const [item] of children.toRetry ?? []) items.add(item)
+  children.toRetry = children.open.filter(([item]) => items.has(item))
+}

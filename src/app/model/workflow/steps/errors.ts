@@ -1,0 +1,72 @@
+/** Stores why steps have failed, within the room that a run has for that. */
+
+import { encode } from '../../entity/values.js'
+import { shrinkFailure, toStepError } from '../failure.js'
+import { indexOf } from '../node-index.js'
+import { type RunState, undoneBy } from '../run.js'
+import type { StepError, TaskFailure } from '../types.js'
+import { type ActionNode, FUNCTION_NODE, type NodeState } from './node.js'
+import { setStatus, touch } from './status.js'
+
+const ERRORS_LENGTH_MAX = 30_000
+const FAILURES_BYTES_MAX = 32 * 1024
+
+export interface AttemptFailure {
+  readonly error: string
+  readonly failure?: TaskFailure
+  /** The watchdog killed the host because of this attempt. */
+  readonly killedHost?: true
+  /** See `JobNode.deferrals`. */
+  readonly isDeferral?: true
+  /** The handler has succeeded, but its result cannot be stored. */
+  readonly isResultLost?: true
+  /** The attempt is known to have had no effect. */
+  readonly isDefinite?: boolean
+}
+
+export function recordError(run: RunState, node: ActionNode, { error, failure, isDefinite }: AttemptFailure): void {
+  const index = indexOf(run)
+  const steps = index.total('nodes')
+  node.error = error.slice(0, ERRORS_LENGTH_MAX / steps).toWellFormed()
+  if (!isDefinite) node.isUncertain = true
+  delete node.failure
+  if (failure !== undefined && hasRoomFor(run, failure)) node.failure = failure
+  // The steps after a catch may branch on the name or the code.
+  else if (failure !== undefined && isCaught(run, node)) node.failure = shrinkFailure(failure, steps)
+  touch(node)
+}
+
+function hasRoomFor(run: RunState, failure: TaskFailure): boolean {
+  let bytes = encode(failure).length
+  const firstExcess = indexOf(run).find('withFailure', (other) => {
+    bytes += encode([other.failure]).length
+    return bytes > FAILURES_BYTES_MAX
+  })
+  return firstExcess === undefined && bytes <= FAILURES_BYTES_MAX
+}
+
+/** Leaves a compensation to an operator, because a guess would either refund what was never charged, or keep what was. */
+export function awaitDecision(
+  run: RunState,
+  node: ActionNode,
+  at: number,
+  { finding = 'may have taken effect', items }: { finding?: string; items?: readonly number[] } = {},
+): void {
+  const advice = `retry ${node.name} by name to undo it, or complete ${node.name} if there is nothing to undo`
+  const error = `${undoneBy(run, node).name} ${finding}; ${advice}`
+  setStatus(node, 'stuck', at)
+  recordError(run, node, { error: items ? `${error} (item indexes: ${items.join(', ')})` : error, isDefinite: true })
+  node.awaitsDecision = true
+}
+
+export function stepErrorOf({ name, error, failure }: ActionNode): StepError {
+  return toStepError(name, failure ?? { name: 'Error', message: error ?? '' })
+}
+
+export function isCaught(run: RunState, node: NodeState): boolean {
+  // The function decides once it has received the failure.
+  if (run.function !== undefined) return node.number !== FUNCTION_NODE
+  return indexOf(run)
+    .dependentsOf(node)
+    .some(({ spec }) => spec.type === 'catch')
+}

@@ -1,0 +1,50 @@
+/** The transitions of steps that run on workers. jobs.ts turns the reports of workers into these events. */
+
+import { loseJob } from '../functions/state.js'
+import { setMayHaveStarted } from '../permit-state.js'
+import { isFunctionRun, type RunState } from '../run.js'
+import type { AttemptInfo, NodeEvent } from './action.js'
+import { FUNCTION_NODE, type SizedValue, type WorkerNode } from './node.js'
+import { setStatus } from './status.js'
+
+type JobEvent = NodeEvent & AttemptInfo
+
+export const jobEvents = {
+  /** A handler is still running long after its attempt has failed. */
+  overdue(node: WorkerNode, { host }: JobEvent & { host: string }): void {
+    node.overdueOn = host
+    node.isUncertain = true
+  },
+  progressed(node: WorkerNode, { value, bytes, reportedAt }: JobEvent & SizedValue & { reportedAt: number }): void {
+    node.progress = { value, bytes, at: reportedAt }
+  },
+  /** A cancelled job has ended without an outcome. `isDefinite` says that no worker ever had the attempt. */
+  aborted(node: WorkerNode, { at, isDefinite }: JobEvent & { isDefinite?: true }, run: RunState): void {
+    if (isDefinite) setMayHaveStarted(run, node.number, false)
+    setStatus(node, 'cancelled', at)
+    if (!isDefinite) node.isUncertain = true
+  },
+  /** The task threw `SkipBranch`. */
+  skipped(node: WorkerNode, { at }: JobEvent & { error?: string }): void {
+    setStatus(node, 'skipped', at)
+  },
+  reassigned(node: WorkerNode, { at, wasLost }: NodeEvent & { error: string; wasLost: boolean }, run: RunState): void {
+    if (isFunctionRun(run) && node.number === FUNCTION_NODE) loseJob(run, at)
+    if (wasLost && node.notice !== 'interrupted') node.losses++
+    if (wasLost && node.notice === 'suspected') node.crashes++
+    delete node.notice
+    delete node.overdueOn
+    node.isUncertain = true
+    node.hasNoWorker = false
+    // The earlier copy may have used up its start, or the task has released its permits for lack of a worker.
+    if (node.spec.limits !== undefined) setStatus(node, 'waiting', at)
+  },
+  /** A worker is about to start the job as its only suspect. */
+  suspected(node: WorkerNode, _: JobEvent): void {
+    node.notice = 'suspected'
+  },
+  /** A worker has aborted the job in order to shut down. */
+  interrupted(node: WorkerNode, _: JobEvent): void {
+    node.notice = 'interrupted'
+  },
+}

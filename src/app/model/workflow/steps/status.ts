@@ -1,0 +1,126 @@
+/** Sets and interprets the status of a step of any kind. */
+
+import { processWide } from '../../../../common/base/process-wide.js'
+import type { ActionNode, Children, NodeState, SizedValue, WorkerNode } from './node.js'
+
+const listeners = processWide('nodeListeners', new WeakMap<NodeState, { onChange(node: NodeState): void }>())
+
+export function watchNode(node: NodeState, listener: { onChange(node: NodeState): void }): void {
+  listeners.set(node, listener)
+}
+
+/** Tells the run's `NodeIndex` that a node has changed. `setStatus` does that, and so does each event for its own node. */
+export function touch(node: NodeState): void {
+  listeners.get(node)?.onChange(node)
+}
+
+export function setStatus(
+  node: NodeState,
+  status: NodeState['status'],
+  at: number,
+  { value, bytes }: SizedValue = node,
+): void {
+  touch(node)
+  node.status = status
+  node.updatedAt = at
+  node.dueAt = null
+  // No step can use the result of a compensation, so only the history has it. A run that is full can thus be undone.
+  if (node.spec.compensates === undefined) {
+    node.value = value
+    node.bytes = bytes
+  }
+  if (node.kind === 'wait') {
+    delete node.expiredAt
+    return
+  }
+  const hasSucceeded = status === 'completed' || status === 'skipped'
+  node.hasNoWorker = false
+  if (hasSucceeded || status === 'pending') {
+    node.error = null
+    delete node.failure
+  }
+  if (!runsOnWorker(node)) return
+  delete node.notice
+  delete node.overdueOn
+  if (hasSucceeded) delete node.progress
+}
+
+export function isActionNode(node: NodeState | undefined): node is ActionNode {
+  return node !== undefined && node.kind !== 'wait'
+}
+
+export function runsOnWorker(node: NodeState | undefined): node is WorkerNode {
+  return node?.kind === 'job' || node?.kind === 'transaction'
+}
+
+export function childrenOf(node: NodeState | undefined): Children | undefined {
+  return node?.kind === 'children' ? node.children : undefined
+}
+
+export function hasCompensation(node: NodeState): boolean {
+  return isActionNode(node) && node.isCompensated === true
+}
+
+export function hasValue({ status }: NodeState): boolean {
+  return status === 'completed' || status === 'triggered'
+}
+
+export function isSettled(node: NodeState): boolean {
+  if (isInDoubt(node)) return false
+  return hasValue(node) || node.status === 'skipped' || node.status === 'failed' || node.status === 'cancelled'
+}
+
+export function isInDoubt(node: NodeState | undefined): boolean {
+  return node?.kind === 'transaction' && node.isInDoubt
+}
+
+/** Whether the attempt of a transaction step has ended, and the owner has yet to find out if it has committed. */
+export function awaitsResolution(node: NodeState): boolean {
+  return isInDoubt(node) && node.status !== 'running'
+}
+
+export function isRunningTask({ status, spec }: NodeState): boolean {
+  return status === 'running' && spec.type === 'task'
+}
+
+export function isRunningInline({ status, spec }: NodeState): boolean {
+  return status === 'running' && spec.type === 'step'
+}
+
+export function isOverdue(node: NodeState): boolean {
+  return runsOnWorker(node) && node.overdueOn !== undefined
+}
+
+/** Whether a node has failed and can be repaired. */
+export function hasFailed({ status }: NodeState): boolean {
+  return status === 'retrying' || status === 'stuck'
+}
+
+/** Whether a step is waiting for a host that can build its next child with the required versions. */
+export function isRefused(node: NodeState): boolean {
+  return node.status === 'running' && childrenOf(node)?.refusal !== undefined
+}
+
+/** Whether a node is started again by a repair that does not name it. */
+export function isSafeToRetry(node: ActionNode): boolean {
+  return hasFailed(node) && !node.isResultLost && !node.awaitsDecision && retryWarningOf(node) === undefined
+}
+
+/** Says what a retry of a failed node would do for the second time, if anything. */
+export function retryWarningOf(node: NodeState): string | undefined {
+  const repeated = hasFailed(node) ? childrenOf(node)?.repeatedByRetry : undefined
+  return repeated && `retrying ${node.name} would repeat ${repeated}, which may have taken effect and was not undone`
+}
+
+/** Whether a map has all its results, and completes once those that the run still holds are stored with the others. */
+export function awaitsLastPage(node: NodeState): boolean {
+  const children = childrenOf(node)
+  if (node.status !== 'running' || children?.largeBytes === undefined) return false
+  return children.completed === children.total && children.bytes > 0
+}
+
+/** The size of the values that a node holds. */
+export function heldBytesOf(node: NodeState): number {
+  const partial = runsOnWorker(node) ? node.progress : childrenOf(node)
+  return node.bytes + (partial?.bytes ?? 0)
+}

@@ -1,0 +1,49 @@
+/** The transitions of the steps that only wait. functions/inbox.ts decides when those of a function end. */
+
+import { dueTimeOf } from '../../../../common/base/deadline.js'
+import { downstreamOf, type RunState, reopen } from '../run.js'
+import { type NodeEvent, resetAction } from './action.js'
+import { NO_VALUE, type NodeState, noChildren, type SizedValue, type WaitNode } from './node.js'
+import { runsOnWorker, setStatus } from './status.js'
+
+export const waitEvents = {
+  /** A graph's signal was sent. It stays pending until its inputs are ready, and until `dueAt` if that is set. */
+  signaled(node: WaitNode, e: NodeEvent & SizedValue & { dueAt?: number }): void {
+    setStatus(node, 'pending', e.at, e)
+    node.dueAt = e.dueAt ?? null
+  },
+  /** A graph's restart input was set, so everything downstream of it starts again. */
+  restartedFromInput(input: WaitNode, e: NodeEvent & SizedValue, run: RunState): void {
+    setStatus(input, 'triggered', e.at, e)
+    input.restarts = (input.restarts ?? 0) + 1
+    run.restarts++
+    input.execution = run.restarts
+    reopen(run, e.at)
+    for (const node of downstreamOf(run, e.node)) {
+      node.execution = run.restarts
+      forgetExecution(node, e.at)
+    }
+  },
+}
+
+/** Starts the clock of a pending wait whose inputs are ready, or ends it if it has its value already. */
+export function advanceWait(node: WaitNode, at: number): void {
+  node.startedAt ??= at
+  if (node.dueAt !== null || node.expiredAt !== undefined) return
+  if (node.bytes > 0) setStatus(node, 'triggered', at)
+  else if (node.spec.ms !== undefined) node.dueAt = dueTimeOf(node.spec, at)
+}
+
+/** Ends a wait whose time has run out. */
+export function expireWait(node: WaitNode, at: number): void {
+  setStatus(node, node.spec.type === 'timer' ? 'triggered' : 'skipped', at)
+}
+
+function forgetExecution(node: NodeState, at: number): void {
+  delete node.startedAt
+  if (node.kind === 'wait') return setStatus(node, 'pending', at, NO_VALUE)
+  resetAction(node, at)
+  delete node.isResultLost
+  if (node.kind === 'children') node.children = noChildren()
+  if (runsOnWorker(node)) delete node.progress
+}

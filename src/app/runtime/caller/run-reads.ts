@@ -1,0 +1,68 @@
+/** The caller's side of the requests that wait for a workflow function. */
+
+import { expectOptions } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { expectName } from '../../model/entity/definition.js'
+import type { PublishedReply } from '../../model/workflow/functions/reads.js'
+import type { EntityAddress } from '../base/messages.js'
+import { onceStarted } from './await-start.js'
+import type { AppContext } from './built-in.js'
+import { awaitPoll } from './poll.js'
+
+/** Waits for the answer to an update that the run has queued, so no error may suggest that it had no effect. */
+export async function awaitAnswer(
+  context: AppContext,
+  request: EntityAddress & { update: string },
+  timeoutMs: number | null,
+): Promise<unknown> {
+  const unknown = (reason: string, cause?: unknown) => {
+    const problem = `${request.type}/${request.id} has the update, but its answer did not arrive: ${reason}`
+    const advice = 'check that the function has a handler for it; with an idempotencyKey, the call is safe to repeat'
+    return new HoldfastError('OUTCOME_UNKNOWN', `${problem}; ${advice}`, { cause })
+  }
+  let end = () => {}
+  try {
+    const pending = context.requests.query({ op: 'answer', ...request }, timeoutMs)
+    end = () => pending.fail({ code: 'CANCELLED', message: 'the app was closed' })
+    context.polls.add(end)
+    return await pending.promise
+  } catch (error) {
+    throw error instanceof HoldfastError ? unknown(error.message, error) : error
+  } finally {
+    context.polls.delete(end)
+  }
+}
+
+export function readPublished(context: AppContext, run: EntityAddress, name: string): Promise<PublishedReply> {
+  const { clock, requests, timeoutMs } = context
+  expectName('the name of the published value', name)
+  const request = { op: 'published', ...run, name, after: null } as const
+  return onceStarted(
+    clock,
+    timeoutMs,
+    (elapsedMs) => requests.query(request, Math.max(1, timeoutMs - elapsedMs)).promise as Promise<PublishedReply>,
+  )
+}
+
+export async function* watchPublished(
+  context: AppContext,
+  run: EntityAddress,
+  name: string,
+  options: { readonly signal?: AbortSignal | undefined },
+): AsyncGenerator<unknown> {
+  expectOptions(options, { signal: 'an AbortSignal or undefined' })
+  const { signal } = options
+  const isStopped = () => context.isClosed || signal?.aborted === true
+  let after = 0
+  let reply: PublishedReply | null = await readPublished(context, run, name)
+  while (reply !== null && !isStopped()) {
+    if (reply.version !== after && reply.version !== 0) yield reply.value
+    if (reply.isFinal || isStopped()) return
+    after = reply.version
+    reply = await awaitPoll<PublishedReply>(
+      context,
+      signal,
+      context.requests.query({ op: 'published', ...run, name, after }, null),
+    )
+  }
+}

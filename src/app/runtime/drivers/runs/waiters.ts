@@ -1,0 +1,113 @@
+import { type Outcome, type RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
+import type { RowKey } from '../../../model/entity/rows.js'
+import { encode } from '../../../model/entity/values.js'
+import { workflowOf } from '../../../model/workflow/definition.js'
+import { journalKeys } from '../../../model/workflow/functions/journal.js'
+import { forgottenAnswer, publishedOutcome, updateOutcome } from '../../../model/workflow/functions/reads.js'
+import { type FunctionRun, isFunctionRun, type RunEntityState } from '../../../model/workflow/run.js'
+import { expectDeclared } from '../../../model/workflow/run-schemas.js'
+import { runOutcome } from '../../../model/workflow/run-views.js'
+import { failure, failureOf, type HostReply, type Respond, type WaitRequest } from '../../base/messages.js'
+import type { Activation } from '../../owner/activation.js'
+import type { Shard } from '../../owner/shard.js'
+
+/** A waiting caller must repeat its request after this time, so callers that have gone away do not accumulate. */
+const WAIT_MS = 20_000
+const NOT_YET = failure({ code: 'UNAVAILABLE', message: 'the run has not finished yet' })
+
+interface Waiter {
+  readonly request: WaitRequest
+  readonly respond: Respond
+  /** The time of the run's last commit when the request arrived. */
+  readonly commitMs: number
+}
+
+/**
+ * Holds the long polls of one shard for results, answers to updates and published values. A waiter does not keep its
+ * run in memory.
+ */
+export class RunWaiters {
+  readonly #shard: Shard
+  readonly #waiting = new Map<string, { readonly sinceMs: number; readonly waiters: Set<Waiter> }>()
+
+  constructor(shard: Shard) {
+    this.#shard = shard
+  }
+
+  serve(activation: Activation, request: WaitRequest, respond: Respond): void {
+    const waiter = { request, respond, commitMs: activation.machine?.timeMs ?? 0 }
+    if (this.#maybeRespond(activation, waiter)) return
+    const waiting = this.#waiting.get(request.id) ?? {
+      sinceMs: this.#shard.host.ports.clock.monotonicMs(),
+      waiters: new Set(),
+    }
+    waiting.waiters.add(waiter)
+    this.#waiting.set(request.id, waiting)
+  }
+
+  onChange(activation: Activation): void {
+    const { waiters } = this.#waiting.get(activation.key.id) ?? {}
+    if (waiters === undefined) return
+    for (const waiter of waiters) if (this.#maybeRespond(activation, waiter)) waiters.delete(waiter)
+    if (waiters.size === 0) this.#waiting.delete(activation.key.id)
+  }
+
+  /** Expires old long polls. Returns whether any remain. */
+  sweep(nowMs: number): boolean {
+    for (const [id, { sinceMs, waiters }] of this.#waiting) {
+      if (nowMs - sinceMs < WAIT_MS) return true
+      this.#waiting.delete(id)
+      for (const { respond } of waiters) respond(NOT_YET)
+    }
+    return false
+  }
+
+  #maybeRespond({ key, machine }: Activation, { request, respond, commitMs }: Waiter): boolean {
+    const state = machine?.state as RunEntityState
+    const { run } = state
+    if (request.op === 'result' || run === undefined)
+      return this.#maybeSend(runOutcome(request.type, key.id, state), respond)
+    if (!isFunctionRun(run))
+      return this.#maybeSend(
+        { rejected: 'INVALID_STATE', details: `${key.id} is a run of a graph, which publishes no values` },
+        respond,
+      )
+    if (request.op === 'published')
+      return this.#maybeSend(this.#refusalOf(run, request.name) ?? publishedOutcome(run, request, commitMs), respond)
+    const outcome = updateOutcome(key.id, run, request.update)
+    if (outcome !== 'answered') return this.#maybeSend(outcome, respond)
+    const row = journalKeys.answer({ run: key, startedAt: run.startedAt }, request.update)
+    this.#shard.afterConfirmedCommit(() => this.#sendAnswer(key.id, row, respond))
+    return true
+  }
+
+  /** A run of an earlier version or deploy may have names that the workflow no longer declares. */
+  #refusalOf(run: FunctionRun, name: string): Outcome | null {
+    const { type, runSchemas, workflowVersion } = workflowOf(this.#shard.definition)
+    if (run.version !== workflowVersion || run.function.published.some((each) => each.name === name)) return null
+    try {
+      expectDeclared(type, runSchemas, 'published', name)
+      return null
+    } catch (error) {
+      return rejectionOutcome(error as RejectedError)
+    }
+  }
+
+  #maybeSend(outcome: Outcome | null, respond: Respond): boolean {
+    if (outcome === null) return false
+    const reply = replyWith(outcome)
+    this.#shard.afterConfirmedCommit(() => respond(reply))
+    return true
+  }
+
+  #sendAnswer(id: string, row: RowKey, respond: Respond): void {
+    this.#shard.read(() => this.#shard.host.ports.db.get<Outcome>(row), {
+      done: (outcome) => respond(replyWith(outcome ?? forgottenAnswer(id))),
+      failed: (error) => respond(failureOf(error)),
+    })
+  }
+}
+
+function replyWith(outcome: Outcome): HostReply {
+  return { type: 'outcomes', outcomes: [encode(outcome)] }
+}

@@ -1,0 +1,124 @@
+import type { LeveledLogger } from '../../../../common/base/logger.js'
+import type { Handler } from '../../../model/entity/definition.js'
+import { messageOf, type Outcome, RejectedError, rejectionOutcome } from '../../../model/entity/outcome.js'
+import { validate } from '../../../model/entity/schema.js'
+import { describeFailure, toStepError } from '../../../model/workflow/failure.js'
+import { CancelledError } from '../../../model/workflow/functions/cancelled-error.js'
+import { addressOfWait } from '../../../model/workflow/functions/inbox.js'
+import type { UpdateAnswer } from '../../../model/workflow/functions/protocol.js'
+import type { NodeSpec } from '../../../model/workflow/graph.js'
+import { encodeRunValue } from '../../../model/workflow/large-values.js'
+import type { RunSchemas } from '../../../model/workflow/run-schemas.js'
+import type { StepTarget } from './step-target.js'
+
+const ANSWER_BYTES_MAX = 64 * 1024
+
+/** What the step of a handler resolves to. */
+export interface Received {
+  readonly value: unknown
+  readonly update: string | undefined
+}
+
+interface HandlersDeps extends StepTarget {
+  readonly log: LeveledLogger
+  isOpen(step: string): boolean
+  onHandlerError(error: unknown): void
+  addAnswer(answer: UpdateAnswer): void
+}
+
+interface Registration {
+  readonly spec: Omit<NodeSpec, 'inputs'>
+  readonly handler: Handler
+  /** The wait for the next signal. */
+  step: string
+}
+
+/** The handlers of signals and updates. Each is a wait that is renewed by the turn that ends it (decision 0122). */
+export class Handlers {
+  /** The number of calls that have not ended. */
+  running = 0
+  readonly #target: HandlersDeps
+  readonly #schemas: RunSchemas | undefined
+  readonly #byAddress = new Map<string, Registration>()
+
+  constructor(target: HandlersDeps, schemas: RunSchemas | undefined) {
+    this.#target = target
+    this.#schemas = schemas
+  }
+
+  /** Returns a function that removes the handler. */
+  set(spec: Registration['spec'], handler: Handler): () => void {
+    const earlier = this.#byAddress.get(addressOfWait(spec))
+    if (earlier !== undefined) this.#stopWaiting(earlier)
+    const registration = { spec, handler, step: '' }
+    this.#byAddress.set(addressOfWait(spec), registration)
+    this.#wait(registration)
+    return () => this.#target.guard(labelOf(registration), () => this.#stopWaiting(registration))
+  }
+
+  /** The callback has the async context of `set`, and so its scope. A wait that is cancelled is not renewed. */
+  #wait(registration: Registration): void {
+    const { name, promise } = this.#target.addStep(registration.spec, [])
+    registration.step = name
+    promise.then(
+      (received) => this.#call(registration, received as Received),
+      () => {},
+    )
+  }
+
+  #stopWaiting({ step }: Registration): void {
+    if (this.#target.isOpen(step)) this.#target.closeWait({ name: step, status: 'cancelled' })
+  }
+
+  async #call(registration: Registration, { value, update }: Received): Promise<void> {
+    const target = this.#target
+    const { handler, spec } = registration
+    const guard = (action: () => void) => target.guard(labelOf(registration), action)
+    guard(() => this.#wait(registration))
+    this.running++
+    let outcome: Uint8Array | undefined
+    try {
+      const returned = handler(value)
+      // A handler that does not await has finished before any code that it has woken continues.
+      const reply = returned instanceof Promise ? await returned : returned
+      if (update !== undefined)
+        outcome = encodeAnswer({
+          reply: validate('the answer', this.#schemas?.updates.get(spec.target)?.output, reply),
+        })
+    } catch (error) {
+      if (update !== undefined) outcome = this.#encodeError(spec.target, error)
+      else if (!isCancellation(error)) target.onHandlerError(error)
+    }
+    this.running--
+    // The guard also notices a signal's handler that has awaited something other than a step.
+    guard(() => {
+      if (update !== undefined && outcome !== undefined) target.addAnswer({ update, outcome })
+    })
+  }
+
+  #encodeError(name: string, error: unknown): Uint8Array {
+    if (isCancellation(error)) return encodeAnswer({ rejected: 'CANCELLED', details: messageOf(error) })
+    if (error instanceof RejectedError) {
+      try {
+        return encodeAnswer(rejectionOutcome(error))
+      } catch (encodingError) {
+        return this.#encodeError(name, encodingError)
+      }
+    }
+    this.#target.log.warn(`the handler of the update ${name} failed: ${messageOf(error)}`)
+    return encodeAnswer({ rejected: 'FAILED', details: toStepError(name, describeFailure(error)) })
+  }
+}
+
+/** `Promise.any` wraps the rejections of its steps. */
+export function isCancellation(error: unknown): boolean {
+  return error instanceof CancelledError || (error instanceof AggregateError && error.errors.some(isCancellation))
+}
+
+function encodeAnswer(outcome: Outcome): Uint8Array {
+  return encodeRunValue('the answer', outcome, ANSWER_BYTES_MAX)
+}
+
+function labelOf({ spec }: Registration): string {
+  return `${spec.isUpdate ? 'onUpdate' : 'onSignal'}('${spec.target}')`
+}

@@ -1,0 +1,100 @@
+import { addressOfWait } from '../../../model/workflow/functions/inbox.js'
+import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graph.js'
+import { takesSignals } from '../../../model/workflow/node-groups.js'
+import type { TaskDefinition } from '../../../model/workflow/task.js'
+import type { Scope } from './scopes.js'
+import type { StepPromise } from './step-promise.js'
+
+const BRANCH_ADVICE =
+  'await every branch, as in await Promise.all(items.map(async …)) instead of items.forEach(async …)'
+const RACE_ADVICE = 'use ctx.race instead of Promise.race, give the wait a timeout, or await its promise again'
+
+export interface OpenStep {
+  readonly name: string
+  readonly spec: NodeSpec
+  readonly scope: Scope
+  readonly promise: StepPromise
+  body: TaskDefinition | undefined
+  /** The step has lost a race, and its outcome is yet to come. */
+  isCancelled: boolean
+}
+
+/** The steps whose outcomes a function has not received. It notices when the function is about to lose an outcome. */
+export class OpenSteps {
+  readonly #byName = new Map<string, OpenStep>()
+  /** By address: the open wait or handler, and the last wait that has received a signal. */
+  readonly #listeners = new Map<string, OpenStep>()
+  readonly #served = new Map<string, OpenStep>()
+
+  get size(): number {
+    return this.#byName.size
+  }
+
+  /** Whether code is still running that a return must not cut off. */
+  get hasCleanup(): boolean {
+    for (const { spec, isCancelled } of this.#byName.values())
+      if (spec.type !== 'handler' && (isCancelled || spec.isNonCancellable)) return true
+    return false
+  }
+
+  get(name: string): OpenStep | undefined {
+    return this.#byName.get(name)
+  }
+
+  add(step: OpenStep): void {
+    if (takesSignals(step) && !step.isCancelled) this.#listen(step)
+    this.#byName.set(step.name, step)
+    for (const { steps } of step.scope.branches) steps.add(step.name)
+  }
+
+  remove(step: OpenStep, { hasSignal }: { hasSignal: boolean }): void {
+    this.#byName.delete(step.name)
+    for (const { steps } of step.scope.branches) steps.delete(step.name)
+    if (!takesSignals(step) || step.isCancelled) return
+    this.#listeners.delete(addressOfWait(step.spec))
+    if (hasSignal) this.#served.set(addressOfWait(step.spec), step)
+  }
+
+  /** Describes the signals that went to waits which had lost `Promise.race`. */
+  ignoredSignals(): string[] {
+    return [...this.#served.values()].filter(({ promise }) => promise.isIgnored).map(ignoredSignal)
+  }
+
+  /**
+   * A branch that waits for a step never continues once the function has returned. If it has asked for work in this very
+   * turn and awaits it, the function has forgotten the branch. An older step may belong to the loser of a race, and a
+   * timer or a callback to a timeout, so those are not certain to be mistakes.
+   */
+  abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
+    const waiting = [...this.#byName.values()]
+      .filter(({ spec }) => isAction(spec) || spec.type === 'timer')
+      .filter(({ name, promise }) => (newSteps.has(name) ? promise.isObserved : promise.isAwaited))
+    const forgotten = waiting.find(
+      ({ name, spec, promise }) => newSteps.has(name) && isAction(spec) && promise.isAwaited,
+    )
+    const step = forgotten ?? waiting[0]
+    if (step === undefined) return null
+    const problem = `the function has returned while a branch of it awaits the step ${step.name}`
+    if (step === forgotten)
+      return { message: `${problem}, and would never continue; ${BRANCH_ADVICE}`, isMistake: true }
+    return {
+      message: `${problem}, and will not continue; unless it has lost a race, ${BRANCH_ADVICE}`,
+      isMistake: false,
+    }
+  }
+
+  /** A second wait must not join the first, or a signal that comes between two races would vanish. */
+  #listen(step: OpenStep): void {
+    const address = addressOfWait(step.spec)
+    const earlier = this.#listeners.get(address)
+    const served = this.#served.get(address)
+    if (earlier?.spec.type === 'handler') throw invalid('this signal has a handler; remove that, or use ctx.condition')
+    if (earlier !== undefined) throw invalid(`an earlier wait for this signal is still open; ${RACE_ADVICE}`)
+    if (served?.promise.isIgnored) throw invalid(ignoredSignal(served))
+    this.#listeners.set(address, step)
+  }
+}
+
+function ignoredSignal({ spec }: OpenStep): string {
+  return `the signal ${spec.target} went to an earlier wait that had lost a race, so the function has not seen it; ${RACE_ADVICE}`
+}

@@ -1,0 +1,46 @@
+import { isEqualValue } from '../../../model/entity/equality.js'
+import { validate } from '../../../model/entity/schema.js'
+import { decode } from '../../../model/entity/values.js'
+import type { PublishedValue } from '../../../model/workflow/functions/protocol.js'
+import { cloneRunValue, encodeRunValue } from '../../../model/workflow/large-values.js'
+import type { RunSchemas } from '../../../model/workflow/run-schemas.js'
+import { sizeOf } from '../../../model/workflow/sizes.js'
+
+/** The values of `ctx.publish`. A replay does not compare them, so a deploy can change what a function publishes. */
+export class Publications {
+  readonly #schemas: RunSchemas | undefined
+  readonly #getters = new Map<string, () => unknown>()
+  /** The values that this execution knows the run to have. */
+  readonly #reported = new Map<string, unknown>()
+
+  constructor(schemas: RunSchemas | undefined) {
+    this.#schemas = schemas
+  }
+
+  set(name: string, valueOrGetter: unknown): void {
+    if (typeof valueOrGetter === 'function') this.#getters.set(name, valueOrGetter as () => unknown)
+    else {
+      const copy = cloneRunValue(valueOrGetter)
+      this.#getters.set(name, () => copy)
+    }
+  }
+
+  /** Must be called for a replayed turn, in which another execution may have published anything. */
+  forgetReported(): void {
+    this.#reported.clear()
+  }
+
+  /** @throws Whatever a getter throws, or HoldfastError if a value is invalid. */
+  takeChanges(): PublishedValue[] {
+    const changes: PublishedValue[] = []
+    for (const [name, getter] of this.#getters) {
+      const what = `the published value ${name}`
+      const current = validate(what, this.#schemas?.published.get(name), getter())
+      const [value] = decode<[unknown]>(encodeRunValue(what, [current]))
+      if (this.#reported.has(name) && isEqualValue(this.#reported.get(name), value)) continue
+      this.#reported.set(name, value)
+      changes.push({ name, value, bytes: sizeOf(what, value) })
+    }
+    return changes
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * Cancellation scopes (decision 0120). Each branch of `ctx.race` has one, and so has each `ctx.nonCancellable`. A scope
+ * follows the async context, so it includes the steps of helpers, whichever `ctx` they use.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+
+export interface Branch {
+  /** The names of its open steps, including those of nested branches. */
+  readonly steps: Set<string>
+  hasLost: boolean
+  /** How many steps it has asked for since it lost. */
+  refusals: number
+}
+
+export interface Scope {
+  /** The branches that can cancel this code: all around it, up to the nearest `ctx.nonCancellable`. */
+  readonly branches: readonly Branch[]
+  /** Whether the code goes on when the run is cancelled. */
+  readonly isNonCancellable: boolean
+}
+
+const ROOT: Scope = { branches: [], isNonCancellable: false }
+const SHIELDED: Scope = { branches: [], isNonCancellable: true }
+const scopeStorage = new AsyncLocalStorage<{ readonly owner: Scopes; readonly scope: Scope }>()
+
+export function lostBranchOf({ branches }: Scope): Branch | undefined {
+  return branches.find(({ hasLost }) => hasLost)
+}
+
+/** The scopes of one execution. */
+export class Scopes {
+  readonly #cancel: (steps: readonly string[]) => void
+
+  constructor(cancel: (steps: readonly string[]) => void) {
+    this.#cancel = cancel
+  }
+
+  get current(): Scope {
+    const stored = scopeStorage.getStore()
+    return stored?.owner === this ? stored.scope : ROOT
+  }
+
+  nonCancellable(body: () => unknown): Promise<unknown> {
+    return this.#run(SHIELDED, body)
+  }
+
+  /** The losers are cancelled before the caller continues, so that it can wait for their signals again. */
+  async race(bodies: readonly (() => unknown)[]): Promise<unknown> {
+    const outer = this.current
+    const entrants = bodies.map((body) => {
+      const branch: Branch = { steps: new Set(), hasLost: false, refusals: 0 }
+      return { branch, outcome: this.#run({ ...outer, branches: [...outer.branches, branch] }, body) }
+    })
+    const winner = await Promise.race(entrants.map((each) => Promise.allSettled([each.outcome]).then(() => each)))
+    const losers = entrants.filter((each) => each !== winner)
+    for (const { branch } of losers) branch.hasLost = true
+    this.#cancel(losers.flatMap(({ branch }) => [...branch.steps]))
+    return winner.outcome
+  }
+
+  #run(scope: Scope, body: () => unknown): Promise<unknown> {
+    return scopeStorage.run({ owner: this, scope }, async () => await body())
+  }
+}

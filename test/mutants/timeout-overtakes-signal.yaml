@@ -1,0 +1,11 @@
+breaks: a timeout is delivered after the signals that came before it
+standsFor: a vote that came in time, and is not counted
+killedBy:
+  test: test/app/runtime/workflows/inbox
+  title: are delivered before a timeout that is later than they are
+edits:
+  - file: src/app/model/workflow/functions/inbox.ts
+    text: |-
+      if (next !== undefined && next.signal.at
+    replacement: |-
+      if (next?.node === node && next.signal.at
