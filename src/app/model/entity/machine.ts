@@ -38,7 +38,7 @@ import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
-import { callView, type ViewInvocation } from './view.js'
+import { callView, type ViewCall } from './view.js'
 
 const HANDLER_ADVICE = 'commands and views reject a call by throwing RejectedError'
 const TICK_ADVICE = "a live state outlasts a deploy, so raise the entity's version if you have changed its fields"
@@ -499,7 +499,7 @@ export class EntityMachine {
   }
 
   /** Evaluates a view and returns its encoded `Outcome`, which shares nothing with the state. */
-  view(invocation: ViewInvocation): Uint8Array {
+  view(invocation: ViewCall): Uint8Array {
     try {
       const view = handlerOf(this.definition, 'views', invocation.view)
       const run = (state: unknown) => callView(view, state, invocation)
@@ -515,7 +515,7 @@ export class EntityMachine {
    * Evaluates a view for watchers. The value is frozen, and shares its unchanged parts with `previous`. Its size is not
    * checked, because that would take time in proportion to it.
    */
-  watchedView(invocation: ViewInvocation, previous: unknown): Outcome {
+  watchedView(invocation: ViewCall, previous: unknown): Outcome {
     // Built-in types have no deltas, with which a frozen copy could follow them.
     if (this.definition.category !== 'entity') return decode(this.view(invocation))
     try {

@@ -22,6 +22,15 @@ export interface ViewInvocation {
   readonly args: Uint8Array
 }
 
+/** Calls a view, and throws if it has to interrupt it. */
+export type TimeLimit = (call: () => unknown) => unknown
+
+/** An invocation that is about to run. */
+export interface ViewCall extends ViewInvocation {
+  /** Set for a view that has blocked a host. */
+  readonly timeLimit?: TimeLimit | undefined
+}
+
 /** Validates the option `views` or `live.views`, which `option` names. */
 export function viewMap(
   option: string,
@@ -40,10 +49,11 @@ export function viewMap(
 }
 
 /** Validates the arguments of a view, and runs it on a read-only state. */
-export function callView(view: ViewDefinition, state: unknown, { caller, args }: ViewInvocation): unknown {
+export function callView(view: ViewDefinition, state: unknown, { caller, args, timeLimit }: ViewCall): unknown {
   const values = validateArguments(view.name, view.schemas, decodeArguments(args))
   const first = view.isPerCaller ? { state, caller } : state
-  return expectSynchronous('it', view.handler(first, ...values))
+  const call = () => view.handler(first, ...values)
+  return expectSynchronous('it', timeLimit === undefined ? call() : timeLimit(call))
 }
 
 /** Drops the caller unless the view can see it, so that invocations with the same value are equal. */

@@ -4,6 +4,7 @@ import type { Principal } from '../../../common/access/principal.js'
 import type { Clock, Logger, Random } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
+import type { TimeLimit } from '../../model/entity/view.js'
 import type { TaskIsolation } from './isolation.js'
 import type { HostMetrics } from './metrics.js'
 import type { Tracer } from './tracing.js'
@@ -59,6 +60,8 @@ export interface Invocation {
   readonly input: Uint8Array | string
   /** Set for timers and ticks. No client has chosen their input, so if they hang, the release is at fault. */
   readonly isScheduled?: true
+  /** Set if the code will be interrupted before it blocks its host. */
+  readonly timeLimit?: TimeLimit | undefined
 }
 
 /**
@@ -69,6 +72,8 @@ export interface UserCodeRunner {
   /** Runs the synchronous code of an entity. Calls do not nest. */
   runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T
   runHandler<T>(scope: HandlerScope, action: () => T): T
+  /** Missing where code cannot be interrupted, as in the simulator. */
+  readonly viewTimeLimit?: TimeLimit
 }
 
 /** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0087). */

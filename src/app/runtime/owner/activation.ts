@@ -27,7 +27,13 @@ import {
   suspensionRows,
 } from '../../model/entity/rows.js'
 import { decodeArguments, encode, encodeChecked } from '../../model/entity/values.js'
-import { inputOf, normalizeInvocation, type ViewInvocation } from '../../model/entity/view.js'
+import {
+  inputOf,
+  normalizeInvocation,
+  type TimeLimit,
+  type ViewCall,
+  type ViewInvocation,
+} from '../../model/entity/view.js'
 import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../base/log.js'
 import {
   type DiscardMessagesRequest,
@@ -434,16 +440,24 @@ export class Activation implements ActiveEntity {
     return this.shard.host.ports.userCode.runEntity(this.key, action, invocation)
   }
 
+  timeLimitOf(handler: string): TimeLimit | undefined {
+    const hasBlockedHost = this.#quarantine?.quarantined?.some((each) => each.handler === handler)
+    return hasBlockedHost ? this.shard.host.ports.userCode.viewTimeLimit : undefined
+  }
+
   evaluateWatchedView(machine: EntityMachine, request: ViewInvocation, previous: unknown): Outcome {
-    return this.#runView(request, () => machine.watchedView(request, previous))
+    return this.#runView(request, (call) => machine.watchedView(call, previous))
   }
 
   /** Returns a failure instead if the view is quarantined. */
-  #runView<T>(request: ViewInvocation, run: () => T): T | Outcome {
+  #runView<T>(request: ViewInvocation, run: (call: ViewCall) => T): T | Outcome {
     const input = inputOf(normalizeInvocation(this.shard.definition.views.get(request.view), request))
-    const invocation = { handler: `the view ${request.view}`, input }
+    const handler = `the view ${request.view}`
+    const timeLimit = this.timeLimitOf(handler)
+    const invocation = { handler, input, timeLimit }
     const refusal = this.#refusalOf(invocation)
-    return refusal === null ? this.runUserCode(run, invocation) : { failed: refusal.code, message: refusal.message }
+    if (refusal !== null) return { failed: refusal.code, message: refusal.message }
+    return this.runUserCode(() => run({ ...request, timeLimit }), invocation)
   }
 
   #watch(machine: EntityMachine, request: EventsRequest | WatchRequest, respond: Respond): void {
@@ -820,7 +834,7 @@ export class Activation implements ActiveEntity {
     const { revision, limits } = machine
     const { load, slice } = this.shard.host
     if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(type))
-    const result = this.#runView(request, () => machine.view(request))
+    const result = this.#runView(request, (call) => machine.view(call))
     const outcome = result instanceof Uint8Array ? result : encode(result)
     this.shard.trackViewBytes(outcome.length)
     const send = () => {

@@ -21,7 +21,7 @@ export function quarantineError(
   invocation: Invocation,
 ): HoldfastError | null {
   const hashes = quarantined.filter(({ handler }) => handler === invocation.handler).map(({ hash }) => hash)
-  const isDisabled = hashes.length >= INPUTS_MAX
+  const isDisabled = hashes.length >= INPUTS_MAX && invocation.timeLimit === undefined
   if (hashes.length === 0 || !(isDisabled || hashes.includes(fingerprintOf(invocation).hash))) return null
   const name = entityName(entity)
   const cause = `it blocked a host with ${isDisabled ? `${hashes.length} different inputs` : 'the same input'}`

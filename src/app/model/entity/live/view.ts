@@ -6,11 +6,11 @@ import { protectBuiltIns } from '../isolation/built-ins.js'
 import { freeze, isWriteError, lend } from '../isolation/freeze.js'
 import { messageOf, RejectedError } from '../outcome.js'
 import { type EntityKey, entityName } from '../rows.js'
-import { callView, type ViewInvocation } from '../view.js'
+import { callView, type ViewCall } from '../view.js'
 import { liveViewOf } from './definition.js'
 
 /** One live view of one entity, as one caller sees it. */
-export interface LiveViewTarget extends ViewInvocation {
+export interface LiveViewTarget extends ViewCall {
   readonly definition: EntityDefinition
   readonly key: EntityKey
 }

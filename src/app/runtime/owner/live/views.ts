@@ -80,8 +80,10 @@ export class LiveViews implements PollRules {
 
   readonly #evaluate = (request: ViewInvocation, previous: unknown): Outcome => {
     const { shard, key } = this.#activation
-    const target = { definition: shard.definition, key, ...request }
-    const invocation = { handler: `the live view ${request.view}`, input: inputOf(request) }
+    const handler = `the live view ${request.view}`
+    const timeLimit = this.#activation.timeLimitOf(handler)
+    const target = { definition: shard.definition, key, ...request, timeLimit }
+    const invocation = { handler, input: inputOf(request), timeLimit }
     const run = () => evaluateLiveView(target, this.#state!, previous)
     try {
       return { reply: this.#activation.runUnlessQuarantined(run, invocation) }

@@ -1,0 +1,280 @@
+// Each template, deployed unchanged, under a bounded set of attacks. Visitors use different addresses of loopback.
+
+import { once } from 'node:events'
+import { appendFileSync } from 'node:fs'
+import { connect as connectTcp } from 'node:net'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { TEMPLATES, type TemplateName } from '../../../../cli/new/templates.js'
+import { createServer } from '../../../../examples/shop/server.js'
+import { proxyPreamble } from '../../../../src/app/http/admission/connections.js'
+import { createApp } from '../../../../src/app/index.js'
+import { connect } from '../../../../src/client/index.js'
+import { silentLogger } from '../../../../src/common/base/ports.js'
+import { readAppStatus } from '../../../../src/platform/deploy/status.js'
+import { startRunnerService } from '../../../../src/platform/runner/node/service.js'
+import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
+import { CliHarness } from '../../../cli/harness.js'
+import { root } from '../../../conventions/project.js'
+import { ProjectFolder } from '../../../support/project-folder.js'
+import { upTo } from '../../runtime/entities/fixtures.js'
+import { type Answer, type Target, TRANSPORTS, Visitor } from './visitor.js'
+
+/** Only Linux answers on all of 127.0.0.0/8. */
+const hasAddresses = process.platform === 'linux'
+const NAMES = Object.keys(TEMPLATES) as TemplateName[]
+/** Generous, because the attacker shares the honest visitor's process, and the server's cores. */
+const VISIT_MS_MAX = 8_000
+const MANY_OBJECTS = `[[${'{},'.repeat(690_000)}{}]]`
+
+let cluster: LocalCluster
+let runner: Awaited<ReturnType<typeof startRunnerService>>
+let visitors = 1
+
+beforeAll(async () => {
+  cluster = await startLocalCluster({ nodes: 1 })
+  const options = { apps: null, listen: '127.0.0.1', insecure: false, memoryMb: 8_192, spares: 0, logger: silentLogger }
+  const http = new Map([...NAMES, 'fragile'].map((name) => [name, 0]))
+  runner = await startRunnerService(cluster.db, { ...options, http })
+})
+afterAll(async () => {
+  await runner.close(0)
+  await cluster.stop()
+})
+
+async function cli(line: string): Promise<string> {
+  const { exit, out, err } = await new CliHarness(connect).run([...line.split(' '), '-e', cluster.endpoints.join()])
+  expect(exit, err).toBe(0)
+  return out
+}
+
+const deploy = (file: string, app: string) => cli(`deploy ${file} --app ${app} --min-healthy-time 0 --timeout 2m`)
+const statusOf = async (app: string) => (await readAppStatus(cluster.db, app, Date.now()))!
+
+/** How a template's page uses its app. */
+interface Site {
+  readonly login?: (name: string) => [path: string, body: string]
+  readonly view: (user: string) => Target
+  readonly command: (user: string) => Target
+  /** The command's answers that show that it has reached its entity. */
+  readonly rejection?: string
+}
+
+const SITES: Record<TemplateName, Site> = {
+  minimal: {
+    view: () => ({ type: 'counter', id: 'visits', name: 'count' }),
+    command: () => ({ type: 'counter', id: 'visits', name: 'add', args: '[1]' }),
+  },
+  agent: {
+    login: () => ['/login', ''],
+    view: (id) => ({ type: 'conversation', id, name: 'chat' }),
+    command: (id) => ({ type: 'conversation', id, name: 'say', args: '["The lamp in order 1042 arrived broken."]' }),
+    rejection: 'BUSY',
+  },
+  game: {
+    login: (name) => ['/login', name],
+    view: () => ({ type: 'lobby', id: 'main', name: 'hall' }),
+    command: () => ({ type: 'lobby', id: 'main', name: 'cancel' }),
+  },
+  shop: {
+    login: (name) => ['/customers', JSON.stringify({ name, email: `${name}@example.com`, password: 'desk-goods' })],
+    view: (id) => ({ type: 'cart', id, name: 'contents' }),
+    command: (id) => ({ type: 'cart', id, name: 'setQuantity', args: '["mug", 1]' }),
+  },
+}
+
+/** Logs a new visitor in, from an address of its own. */
+async function arrive(url: string, site: Site) {
+  visitors++
+  const localAddress = `127.0.0.${visitors}`
+  const name = `guest${visitors}`
+  const response = site.login && (await new Visitor(url, { localAddress }).send('POST', ...site.login(name)))
+  const cookie = response?.headers['set-cookie']?.[0]?.split(';')[0] ?? ''
+  const { user = name } = (response?.statusCode === 200 ? await json(response) : {}) as { user?: string }
+  return {
+    visitor: new Visitor(url, { localAddress, headers: { cookie } }),
+    view: site.view(user),
+    command: site.command(user),
+  }
+}
+
+type Guest = Awaited<ReturnType<typeof arrive>>
+
+async function repeat<T>(count: number, action: (n: number) => Promise<T>): Promise<T[]> {
+  const numbers = upTo(count).values()
+  const results: T[] = []
+  const work = async () => {
+    for (const n of numbers) results.push(await action(n))
+  }
+  await Promise.all(upTo(100).map(work))
+  return results
+}
+
+interface Attack {
+  readonly what: string
+  /** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
+  readonly needsGateway?: true
+  run(eve: Guest): Promise<Answer[]>
+}
+
+const ATTACKS: Attack[] = [
+  {
+    what: 'twelve POSTs of 690,000 objects',
+    run: ({ visitor, command }) => repeat(12, () => TRANSPORTS['a POST'](visitor, { ...command, args: MANY_OBJECTS })),
+  },
+  {
+    what: 'forty POSTs just below the limits',
+    run({ visitor, command }) {
+      const bodies = [`[[${'{},'.repeat(49_000)}{}]]`, `["${'x'.repeat(2e6)}"]`, `[${'9'.repeat(2e6)}]`]
+      return repeat(40, (n) => TRANSPORTS['a POST'](visitor, { ...command, args: bodies[n % bodies.length]! }))
+    },
+  },
+  {
+    what: '10,000 event streams',
+    run: ({ visitor, view }) => repeat(10_000, () => TRANSPORTS['an event stream'](visitor, view)),
+  },
+  {
+    what: '1,010 event streams with different arguments',
+    run: ({ visitor, view }) =>
+      repeat(1_010, (n) => TRANSPORTS['an event stream'](visitor, { ...view, args: `[${n}]` })),
+  },
+  {
+    what: '200 watches with an argument of 800 KB',
+    needsGateway: true,
+    run: ({ visitor, view }) =>
+      repeat(200, (n) => TRANSPORTS["a socket's watch"](visitor, { ...view, args: `["${n}${'x'.repeat(800_000)}"]` })),
+  },
+  {
+    what: '20,000 watches on 40 sockets',
+    needsGateway: true,
+    run({ visitor, view }) {
+      const sockets = upTo(40).map(() => visitor.openSocket())
+      return Promise.all(sockets.flatMap((socket) => upTo(500).map(() => socket.ask('watch', view))))
+    },
+  },
+  {
+    what: '4,500 connections that send nothing',
+    needsGateway: true,
+    async run({ visitor }) {
+      const answers: Answer[] = []
+      await repeat(4_500, () => visitor.openIdle(() => answers.push({ code: 'CLOSED' })))
+      await expect.poll(() => answers.length).toBeGreaterThanOrEqual(500)
+      return answers
+    },
+  },
+]
+
+describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
+  const site = SITES[name]
+  const hasGateway = name !== 'shop'
+  let url: string
+
+  beforeAll(async () => {
+    await deploy(join(root, TEMPLATES[name].folder, 'app.ts'), name)
+    url = runner.urls.get(name)!
+    if (hasGateway) return undefined
+    const app = await createApp(cluster.db, { name })
+    const server = createServer(cluster.db, app)
+    url = `${await server.listen({ host: '127.0.0.1', port: 0 })}/api`
+    return () => server.close().finally(() => app.close())
+  })
+  afterAll(() => cli(`app stop ${name}`))
+
+  /** Opens the page's view and clicks, on new connections. */
+  async function expectServed({ visitor, view, command }: Guest): Promise<void> {
+    const startedMs = performance.now()
+    expect(await TRANSPORTS[hasGateway ? "a socket's watch" : 'an event stream'](visitor, view)).toEqual({ code: 'OK' })
+    const answer = await TRANSPORTS[hasGateway ? "a socket's call" : 'a POST'](visitor, command)
+    expect(['OK', site.rejection], answer.message).toContain(answer.code)
+    expect(performance.now() - startedMs).toBeLessThan(VISIT_MS_MAX)
+    if (process.env.ADM)
+      appendFileSync(
+        process.env.ADM,
+        `${expect.getState().currentTestName}\t${Math.round(performance.now() - startedMs)}\n`,
+      )
+    visitor.leave()
+  }
+
+  const attacks = ATTACKS.filter(({ needsGateway }) => hasGateway || !needsGateway)
+  it.each(attacks)('serves an honest visitor during $what', async ({ run }) => {
+    const ann = await arrive(url, site)
+    const attack = run(await arrive(url, site))
+    do await expectServed(ann)
+    while ((await Promise.race([attack, sleep(200, null)])) === null)
+    await expectServed(await arrive(url, site))
+    expect((await attack).some(({ code }) => code !== 'OK')).toBe(true)
+    expect(await cli(`logs ${name}`)).not.toContain('the host ended')
+  })
+
+  if (name === 'agent')
+    it('does not take a name from the URL', async () => {
+      expect((await fetch(`${url}/conversation/ann@acme/chat?user=ann@acme`)).status).toBe(403)
+    })
+})
+
+const FRAGILE = `
+import { defineApp, entity, expose } from 'holdfast/app'
+const anything = { '~standard': { validate: (value) => ({ value }) } }
+export const Sums = entity('sums', { shards: 1, initialState: () => ({}), events: {} }, {
+  schemas: { upTo: [anything], fill: [anything] },
+  commands: {},
+  views: {
+    upTo(_, last) { let sum = 0; for (let n = 1; n <= last; n++) sum += n; return sum },
+    fill(_, count) { const rows = []; while (rows.length < Math.min(count, 700)) rows.push(Buffer.alloc(2 ** 20, 1)); while (rows.length < count); },
+  },
+})
+export default defineApp({
+  minHosts: 1,
+  maxHosts: 1,
+  expose: [expose(Sums, { views: ['upTo', 'fill'] })],
+  fetch: ({ url }, { address }) =>
+    url.endsWith('/throw') ? new Promise(() => setTimeout(() => JSON.parse('{'))) : Response.json(address),
+})`
+
+describe.runIf(hasAddresses)('a new release with code that an input can crash', () => {
+  const visit = (headers = {}) => new Visitor(runner.urls.get('fragile')!, { localAddress: '127.0.1.1', headers })
+  const untilServed = (id: string) =>
+    expect.poll(() => visit().ask('GET', `/sums/${id}/upTo?args=[3]`)).toMatchObject({ code: 'OK' })
+
+  beforeAll(async () => {
+    const project = new ProjectFolder()
+    for (const release of [1, 2])
+      await deploy(project.write('app.ts', `${FRAGILE}\nconsole.log(${release})`), 'fragile')
+    return () => project.remove()
+  })
+
+  it("sees a visitor's own address behind the runner", async () => {
+    expect(await json(await visit({ 'x-forwarded-for': '10.6.6.6' }).send('GET', '/'))).toBe('127.0.1.1')
+  })
+
+  it('closes a connection that only pretends to come from a runner', async () => {
+    const { httpAddress } = (await statusOf('fragile')).hosts.at(-1)!
+    const socket = connectTcp(Number(httpAddress!.split(':')[1]), '127.0.0.1').resume()
+    socket.write(`${proxyPreamble('0'.repeat(32), '10.6.6.6')}GET / HTTP/1.0\r\nHost: localhost\r\n\r\n`)
+    await once(socket, 'close')
+    expect(socket.bytesRead).toBe(0)
+  })
+
+  it.each([
+    ['loop', (n: number) => `/sums/loop${n}/upTo?args=[1e12]`],
+    ['use up the memory', (n: number) => `/sums/fill${n}/fill?args=[1e12]`],
+    ['throw from a timer', () => '/throw'],
+  ])('is not rolled back by three requests that %s', async (_, pathOf) => {
+    for (const n of upTo(3)) {
+      expect(await visit().ask('GET', pathOf(n))).toEqual({ code: 'CLOSED' })
+      await untilServed('other')
+    }
+    expect(await statusOf('fragile')).toMatchObject({ release: 2, failedRelease: null })
+  })
+
+  it('loses only one host to the inputs of one view, and goes on serving that view', async () => {
+    const codes = []
+    for (const n of upTo(4)) {
+      codes.push((await visit().ask('GET', `/sums/a/upTo?args=[${n}e12]`)).code)
+      await untilServed('a')
+    }
+    expect(codes).toEqual(['CLOSED', 'COMMAND_FAILED', 'COMMAND_FAILED', 'COMMAND_FAILED'])
+  })
+})
