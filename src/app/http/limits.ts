@@ -11,6 +11,8 @@ export const gatewayLimits = {
   connectionsMax: 12_000,
   /** The sockets and event streams of all clients. The other connections are for ordinary requests. */
   streamsMax: 11_000,
+  /** Besides its sockets and event streams, one address may have this many connections to a gateway. */
+  requestConnectionsMax: 2_000,
   /**
    * The total memory of open requests: bodies, unsent responses, the last value of each patch stream, and
    * `requestBytes` of overhead each.

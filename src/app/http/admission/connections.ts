@@ -11,8 +11,6 @@ import { networkOf, type TrustedProxies } from './client-address.js'
 /** Neither HTTP nor TLS can start with a zero byte. */
 const PREAMBLE_START = '\0holdfast-proxy.v1 '
 const PREAMBLE_BYTES = 128
-/** Besides its sockets and streams, an address may have this many connections for ordinary requests. */
-const REQUEST_CONNECTIONS_MAX = 2_000
 
 /** What a runner sends before a client's bytes. It resembles the PROXY protocol, but the key proves who has sent it. */
 export function proxyPreamble(key: string, clientAddress: string): string {
@@ -84,7 +82,7 @@ export class GatewayConnections {
 
   /** Counts a connection until it closes or the returned function is called. It destroys one that exceeds the limit. */
   #count(socket: Socket, address: string | undefined, kind: 'silent' | 'client'): () => void {
-    const { admission, proxies, metrics } = this.#deps
+    const { admission, proxies, metrics, limits } = this.#deps
     if (address === undefined || proxies.includes(address)) return () => {}
     const key = `${kind} ${networkOf(address)}`
     const uncount = () => {
@@ -93,7 +91,7 @@ export class GatewayConnections {
     }
     socket.on('close', uncount)
     const count = this.#changeCount(key, 1)
-    if (count > admission.quotas.address.connections + REQUEST_CONNECTIONS_MAX) {
+    if (count > admission.quotas.address.connections + limits.requestConnectionsMax) {
       metrics?.onClientLimit('address', 'connections')
       socket.destroy()
     }

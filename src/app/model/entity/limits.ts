@@ -56,8 +56,9 @@ const defaults = {
   /**
    * Maximum number of feeds of one entity: distinct views and arguments, and callers of a `perCaller` view. Each is
    * recomputed after every change. Durable and live views are counted separately.
+   * It exceeds what one address may watch through four hosts, which is the default of `maxHosts`.
    */
-  entityFeedsMax: 1_000,
+  entityFeedsMax: 3_000,
   /** Maximum number of long polls waiting on one host. */
   watchersMax: 100_000,
   /**

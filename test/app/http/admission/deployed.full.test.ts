@@ -25,6 +25,8 @@ import { type Answer, type Target, TRANSPORTS, Visitor } from './visitor.js'
 /** Only Linux answers on all of 127.0.0.0/8. */
 const hasAddresses = process.platform === 'linux'
 const NAMES = Object.keys(TEMPLATES) as TemplateName[]
+/** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
+const WITH_GATEWAY: TemplateName[] = NAMES.filter((name) => name !== 'shop')
 /** Generous, because the attacker shares the honest visitor's process, and the server's cores. */
 const VISIT_MS_MAX = 8_000
 const MANY_OBJECTS = `[[${'{},'.repeat(690_000)}{}]]`
@@ -58,7 +60,7 @@ interface Site {
   readonly login?: (name: string) => [path: string, body: string]
   readonly view: (user: string) => Target
   readonly command: (user: string) => Target
-  /** The command's answers that show that it has reached its entity. */
+  /** A rejection by the entity itself, which also shows that the visitor is served. */
   readonly rejection?: string
 }
 
@@ -114,8 +116,8 @@ async function repeat<T>(count: number, action: (n: number) => Promise<T>): Prom
 
 interface Attack {
   readonly what: string
-  /** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
-  readonly needsGateway?: true
+  /** The default is every template. */
+  readonly templates?: readonly TemplateName[]
   run(eve: Guest): Promise<Answer[]>
 }
 
@@ -132,7 +134,13 @@ const ATTACKS: Attack[] = [
     },
   },
   {
-    what: '10,000 event streams',
+    what: '1,010 event streams of one guest',
+    templates: ['agent', 'game', 'shop'],
+    run: ({ visitor, view }) => repeat(1_010, () => TRANSPORTS['an event stream'](visitor, view)),
+  },
+  {
+    what: '10,000 anonymous event streams',
+    templates: ['minimal'],
     run: ({ visitor, view }) => repeat(10_000, () => TRANSPORTS['an event stream'](visitor, view)),
   },
   {
@@ -142,13 +150,13 @@ const ATTACKS: Attack[] = [
   },
   {
     what: '200 watches with an argument of 800 KB',
-    needsGateway: true,
+    templates: WITH_GATEWAY,
     run: ({ visitor, view }) =>
       repeat(200, (n) => TRANSPORTS["a socket's watch"](visitor, { ...view, args: `["${n}${'x'.repeat(800_000)}"]` })),
   },
   {
     what: '20,000 watches on 40 sockets',
-    needsGateway: true,
+    templates: WITH_GATEWAY,
     run({ visitor, view }) {
       const sockets = upTo(40).map(() => visitor.openSocket())
       return Promise.all(sockets.flatMap((socket) => upTo(500).map(() => socket.ask('watch', view))))
@@ -156,7 +164,7 @@ const ATTACKS: Attack[] = [
   },
   {
     what: '4,500 connections that send nothing',
-    needsGateway: true,
+    templates: WITH_GATEWAY,
     async run({ visitor }) {
       const answers: Answer[] = []
       await repeat(4_500, () => visitor.openIdle(() => answers.push({ code: 'CLOSED' })))
@@ -168,7 +176,7 @@ const ATTACKS: Attack[] = [
 
 describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
   const site = SITES[name]
-  const hasGateway = name !== 'shop'
+  const hasGateway = WITH_GATEWAY.includes(name)
   let url: string
 
   beforeAll(async () => {
@@ -197,16 +205,19 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
     visitor.leave()
   }
 
-  const attacks = ATTACKS.filter(({ needsGateway }) => hasGateway || !needsGateway)
-  it.each(attacks)('serves an honest visitor during $what', async ({ run }) => {
-    const ann = await arrive(url, site)
-    const attack = run(await arrive(url, site))
-    do await expectServed(ann)
-    while ((await Promise.race([attack, sleep(200, null)])) === null)
-    await expectServed(await arrive(url, site))
-    expect((await attack).some(({ code }) => code !== 'OK')).toBe(true)
-    expect(await cli(`logs ${name}`)).not.toContain('the host ended')
-  })
+  const attacks = ATTACKS.filter(({ templates = NAMES }) => templates.includes(name))
+  it.each(attacks.map(({ what, run }) => [what, run] as const))(
+    'serves an honest visitor during %s',
+    async (_, run) => {
+      const ann = await arrive(url, site)
+      const attack = run(await arrive(url, site))
+      do await expectServed(ann)
+      while ((await Promise.race([attack, sleep(200, null)])) === null)
+      await expectServed(await arrive(url, site))
+      expect((await attack).some(({ code }) => code !== 'OK')).toBe(true)
+      expect(await cli(`logs ${name}`)).not.toContain('the host ended')
+    },
+  )
 
   if (name === 'agent')
     it('does not take a name from the URL', async () => {

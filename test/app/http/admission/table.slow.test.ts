@@ -185,6 +185,15 @@ it.each([
   expect((await visitor(null).send('GET', path)).headers['retry-after']).toBe('1')
 })
 
+it('closes the connections of an address beyond its limit, although they send nothing', async () => {
+  const options = { trustedProxies: [], clientLimits: { perAddress: { connections: 2 } } }
+  const { visitor, metrics } = await startGateway(options, { requestConnectionsMax: 1, stallMs: 600_000 })
+  const closed: number[] = []
+  for (const n of [1, 2, 3, 4]) await visitor(null).openIdle(() => closed.push(n))
+  await expect.poll(() => closed).toEqual([4])
+  expect(await metrics.render()).toContain('{scope="address",limit="connections",app="shop"} 1')
+})
+
 interface Guard {
   readonly what: string
   readonly code: string
