@@ -10,6 +10,8 @@ import { messageOf } from '../model/entity/outcome.js'
 
 /** Arguments are spread into a function call, so too many would overflow the stack. */
 const ARGUMENTS_MAX = 256
+/** The time to parse or print an integer grows faster than its length. A million digits would take seconds. */
+const INTEGER_DIGITS_MAX = 4_096
 
 /**
  * Prevents DNS rebinding: any website can reach loopback under its own name, by making that name resolve to this
@@ -70,10 +72,24 @@ export function parseValue(what: string, text: string | Buffer): unknown {
   try {
     if (typeof text !== 'string' && !isUtf8(text)) throw new SyntaxError('it is not UTF-8')
     // The parser appends to strings character by character, which takes 32 bytes for each until the string is copied.
-    return valueFromJson(structuredClone(parseJson(text.toString())))
+    return valueFromClient(structuredClone(parseJson(text.toString())))
   } catch (error) {
     throw new HoldfastError('INVALID_ARGUMENT', `${what} can't be read as JSON: ${messageOf(error)}`)
   }
+}
+
+/** Like `valueFromJson`, for JSON that a client has sent. */
+export function valueFromClient(json: unknown): unknown {
+  expectShortIntegers(json)
+  return valueFromJson(json)
+}
+
+function expectShortIntegers(json: unknown): void {
+  if (typeof json !== 'object' || json === null) return
+  const { $bigint: digits } = json as { $bigint?: unknown }
+  if (typeof digits === 'string' && digits.length > INTEGER_DIGITS_MAX)
+    throw new HoldfastError('INVALID_ARGUMENT', `an integer has over ${INTEGER_DIGITS_MAX} digits; send it as a string`)
+  for (const child of Object.values(json)) expectShortIntegers(child)
 }
 
 /** Parses a JSON array of arguments. Empty text means no arguments. */

@@ -1,6 +1,5 @@
 /** The requests that a socket accepts. Each passes the same checks as its HTTP route. */
 import type { RequestFields } from '../../../browser/protocol.js'
-import { valueFromJson } from '../../../client/data/value-json.js'
 import type { AppVerb } from '../../../common/access/permissions.js'
 import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
@@ -21,7 +20,7 @@ import {
   publicRunError,
   sendSignal,
 } from '../operations.js'
-import { expectArguments, scopedKey } from '../request.js'
+import { expectArguments, scopedKey, valueFromClient } from '../request.js'
 import { serveInput } from './live.js'
 import type { SocketRequest } from './request.js'
 import { followWithRetries } from './view-retries.js'
@@ -210,7 +209,7 @@ function targetOf({ message: { type, id, name } }: SocketRequest): { type: strin
 
 function bodyOf({ message }: SocketRequest): unknown {
   try {
-    return valueFromJson(message.body)
+    return valueFromClient(message.body)
   } catch (error) {
     throw new HoldfastError('INVALID_ARGUMENT', `the body can't be read: ${messageOf(error)}`)
   }

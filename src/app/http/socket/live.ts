@@ -1,11 +1,11 @@
 /** The request by which a socket holds its caller's input for a live state. */
-import { valueFromJson } from '../../../client/data/value-json.js'
 import { onAbort } from '../../../common/base/abort.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type EntityDefinition, expectId } from '../../model/entity/definition.js'
 import { encodeInput } from '../../model/entity/live/inputs.js'
 import type { EntityAddress } from '../../runtime/base/messages.js'
 import { callSynchronously } from '../hooks.js'
+import { valueFromClient } from '../request.js'
 import type { SocketRequest } from './request.js'
 import { toWireError } from './wire-error.js'
 
@@ -37,7 +37,7 @@ export async function serveInput(request: SocketRequest, definition: EntityDefin
 /** A refused value removes the input before it, as would a reconnect, which resends only the refused one. */
 function checkInput({ access: { shared } }: SocketRequest, definition: EntityDefinition, body: unknown) {
   try {
-    const input = callSynchronously(shared, 'a schema', () => encodeInput(definition, valueFromJson(body)))
+    const input = callSynchronously(shared, 'a schema', () => encodeInput(definition, valueFromClient(body)))
     return { input, error: null }
   } catch (error) {
     return { input: null, error: toWireError(shared, error) }

@@ -1,7 +1,6 @@
 // Each template, deployed unchanged, under a bounded set of attacks. Visitors use different addresses of loopback.
 
 import { once } from 'node:events'
-import { appendFileSync } from 'node:fs'
 import { connect as connectTcp } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
@@ -91,7 +90,8 @@ const SITES: Record<TemplateName, Site> = {
 async function arrive(url: string, site: Site) {
   visitors++
   const localAddress = `127.0.0.${visitors}`
-  const name = `guest${visitors}`
+  // The shop allows only letters in a name.
+  const name = `guest${visitors}`.replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)]!)
   const response = site.login && (await new Visitor(url, { localAddress }).send('POST', ...site.login(name)))
   const cookie = response?.headers['set-cookie']?.[0]?.split(';')[0] ?? ''
   const { user = name } = (response?.statusCode === 200 ? await json(response) : {}) as { user?: string }
@@ -197,11 +197,6 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
     const answer = await TRANSPORTS[hasGateway ? "a socket's call" : 'a POST'](visitor, command)
     expect(['OK', site.rejection], answer.message).toContain(answer.code)
     expect(performance.now() - startedMs).toBeLessThan(VISIT_MS_MAX)
-    if (process.env.ADM)
-      appendFileSync(
-        process.env.ADM,
-        `${expect.getState().currentTestName}\t${Math.round(performance.now() - startedMs)}\n`,
-      )
     visitor.leave()
   }
 

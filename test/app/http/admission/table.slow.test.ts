@@ -231,6 +231,7 @@ const GUARDS: Guard[] = [
     // A browser does not let the page read the response to a GET that had cookies.
     transports: ALL.filter((name) => name !== 'a GET' && name !== 'an event stream'),
   },
+  { what: 'an integer of 5,000 digits', code: 'INVALID_ARGUMENT', argument: { $bigint: '9'.repeat(5_000) } },
   { what: 'long arguments of a view', code: 'TOO_LARGE', argument: 'x'.repeat(9_000), transports: VIEWS },
   { what: 'too many JSON values', code: 'TOO_LARGE', argument: Array(100_001).fill(0), transports: COMMANDS },
 ]
