@@ -260,6 +260,7 @@ const restrictedPackages: readonly {
       'src/app/process/watchdog-worker.ts',
       'src/platform/console/assets.ts',
       'src/app/http/assets.ts',
+      'src/app/process/input-report.ts',
       'src/platform/deploy/bundle.ts',
       'src/platform/deploy/packaging/',
       'src/platform/runner/node/',

@@ -3,6 +3,6 @@ standsFor: an app that finds the runner's password in its variables
 edits:
   - file: src/platform/runner/node/child-process.ts
     text: |-
-      const child = spawnNodeGroup(args, env)
+      const child = spawnNodeGroup(args, env, ['pipe'])
     replacement: |-
-      const child = spawnNodeGroup(args, { ...process.env, ...env })
+      const child = spawnNodeGroup(args, { ...process.env, ...env }, ['pipe'])

@@ -4,12 +4,12 @@ import { logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { HandlerScope, Invocation, UserCodeRunner } from '../runtime/base/ports.js'
 import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'
 import { handlesOneInput, reportInput } from './input-report.js'
-import { viewTimeLimit } from './view-time-limit.js'
+import { createViewTimeLimit } from './view-time-limit.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
 
 /** The production `UserCodeRunner`. It adds listeners to the process only once user code has run. */
 export class ProcessUserCodeRunner implements UserCodeRunner {
-  readonly viewTimeLimit = viewTimeLimit
+  readonly viewTimeLimit = createViewTimeLimit()
   readonly #watchdog: WatchdogThread | null
   readonly #logger: Logger
   readonly #runnerFd: number | undefined

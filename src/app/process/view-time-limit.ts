@@ -1,13 +1,19 @@
 import { type Context, createContext, runInContext } from 'node:vm'
+import type { TimeLimit } from '../model/entity/view.js'
 
 /** Well below the second after which callers fail over to another host. */
 const LIMIT_MS = 250
 
-let context: Context | undefined
+/** An interruption skips `finally` blocks, so the limit suits only code that changes nothing. */
+export function createViewTimeLimit(): TimeLimit {
+  let context: Context | undefined
+  return (call) => {
+    context ??= createContext()
+    return callWithinLimit(context, call)
+  }
+}
 
-/** Implements `TimeLimit`. An interruption skips `finally` blocks, so this suits only code that changes nothing. */
-export function viewTimeLimit(call: () => unknown): unknown {
-  context ??= createContext()
+function callWithinLimit(context: Context, call: () => unknown): unknown {
   context.call = call
   try {
     return runInContext('call()', context, { timeout: LIMIT_MS, displayErrors: false })
