@@ -81,7 +81,8 @@ export interface MemoryOptions {
    * How many of those bytes are kept as objects, which take about three times the space. Beyond this, rarely used
    * states are decoded for each call.
    *
-   * @defaultValue 16 MiB
+   * @defaultValue A sixteenth of the host's memory beyond 128 MiB, and at least 16 MiB. That memory is the least of the
+   * machine's, the container's, the heap limit and a deployed app's `memoryMb`. In a simulation, always 16 MiB.
    */
   readonly maxDecodedBytes?: number | undefined
   /**

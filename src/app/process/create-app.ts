@@ -24,13 +24,14 @@ import { HANDLER_OPTION_TYPES, HTTP_OPTION_TYPES, type HttpHandlerOptions, type 
 import { HttpService } from '../http/service.js'
 import type { App, AppOptions } from '../model/app-types.js'
 import { definitionsIn, listedDefinitions } from '../model/entity/definition.js'
-import { type AppLimits, appLimits } from '../model/entity/limits.js'
+import type { AppLimits } from '../model/entity/limits.js'
 import { schedulesIn } from '../model/schedule/schedule.js'
 import { tasksIn } from '../model/workflow/task.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Assignment } from '../runtime/base/ports.js'
 import { APP_OPTION_TYPES, openApp, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
+import { hostLimits } from './host-limits.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { openTracer } from './monitoring/opentelemetry.js'
 import { replaceHosts } from './process-hosts.js'
@@ -187,7 +188,7 @@ export function createApp(db: Holdfast, options: CreateAppOptions): Promise<Runn
     const { core } = connectionOf(db)
     expectOptions(options, OPTION_TYPES)
     const names = hostedNames(listedDefinitions(options))
-    if (names.length === 0 || options.replaceHost === false) return (await startApp(db, options, appLimits)).app
+    if (names.length === 0 || options.replaceHost === false) return (await startApp(db, options, hostLimits())).app
     const cluster = core.ready().then(
       (hello) => hello.cluster,
       () => null,
@@ -196,7 +197,7 @@ export function createApp(db: Holdfast, options: CreateAppOptions): Promise<Runn
       const what = `this host of ${options.name} replaces an earlier host in the same process`
       if (replaced.length > 0)
         loggerOf(options).log('warn', `${what}; to run both, pass replaceHost: false to createApp`)
-      const host = await startApp(db, options, appLimits)
+      const host = await startApp(db, options, hostLimits())
       const { close } = host.app
       host.app.close = async () => {
         await close().finally(onClosed)

@@ -2,10 +2,10 @@ import { randomBytes } from 'node:crypto'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { inspect } from 'node:util'
-import { type AppLimits, appLimits } from '../../../../app/model/entity/limits.js'
 import { ownTextOf } from '../../../../app/model/entity/outcome.js'
 import { onlyTasks } from '../../../../app/model/workflow/task.js'
 import { startApp } from '../../../../app/process/create-app.js'
+import { deployedHostLimits } from '../../../../app/process/host-limits.js'
 import type { HostMetrics } from '../../../../app/runtime/base/metrics.js'
 import { hostLoadOf, stopHostingOf } from '../../../../app/runtime/host/app.js'
 import { connect } from '../../../../client/index.js'
@@ -28,8 +28,6 @@ const REPORT_INTERVAL_MS = 1_000
 const DRAIN_REPORT_INTERVAL_MS = 100
 /** Requests in flight get this long before the host stops serving entities, in case no other host is left to do that. */
 const REQUEST_HEAD_START_MS = 1_000
-/** The memory for which the default limits of a host are meant. */
-const FULL_MEMORY_MB = 2_048
 
 type Send = (message: FromChild) => void
 
@@ -59,7 +57,7 @@ export async function runHost(
       shutdownGracePeriod: request.graceMs,
       logger: toLeveledLogger(hostLogger(send)),
     },
-    limitsFor(settings.memoryMb),
+    deployedHostLimits(settings.memoryMb),
     {
       generation,
       assignment,
@@ -104,18 +102,6 @@ export async function runHost(
   await app.close()
   if (onStop !== undefined) await runOnStop(onStop)
   await db.close()
-}
-
-/** Shrinks a host's caches and buffers, so that it applies backpressure before it is killed for its memory. */
-function limitsFor(memoryMb: number): AppLimits {
-  const scale = (limit: number) => Math.ceil(limit * Math.min(1, memoryMb / FULL_MEMORY_MB))
-  return {
-    ...appLimits,
-    activationsMax: scale(appLimits.activationsMax),
-    activationBytesMax: scale(appLimits.activationBytesMax),
-    hostBytesMax: scale(appLimits.hostBytesMax),
-    callerBytesMax: scale(appLimits.callerBytesMax),
-  }
 }
 
 /** Audit records go to the runner's own log, because the app's log is rate-limited. */

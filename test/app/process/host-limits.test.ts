@@ -1,0 +1,24 @@
+import { describe, expect, it, vi } from 'vitest'
+import { deployedHostLimits, hostLimits } from '../../../src/app/process/host-limits.js'
+import { withMemoryOptions } from '../../../src/app/runtime/owner/memory.js'
+
+const MiB = 1024 * 1024
+
+describe('the budget for decoded states', () => {
+  it.each([
+    [128, 16],
+    [512, 24],
+    [1_024, 56],
+  ])('of a deployed host with %i MiB is %i MiB', (memoryMb, budgetMb) => {
+    expect(deployedHostLimits(memoryMb).unpackedBytesMax).toBe(budgetMb * MiB)
+  })
+
+  it("follows the limit of the host's container", () => {
+    vi.spyOn(process, 'constrainedMemory').mockReturnValueOnce(640 * MiB)
+    expect(hostLimits().unpackedBytesMax).toBe(32 * MiB)
+  })
+
+  it('is maxDecodedBytes if that is set', () => {
+    expect(withMemoryOptions(hostLimits(4_096), { maxDecodedBytes: 5 }).unpackedBytesMax).toBe(5)
+  })
+})
