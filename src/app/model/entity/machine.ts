@@ -46,7 +46,7 @@ const TICK_ADVICE = "a live state outlasts a deploy, so raise the entity's versi
 const NO_REPLY = encode({}).slice()
 /** The built-in timer behind `expireAfter`. A user's timer cannot start with a colon. */
 export const EXPIRY_TIMER = ':expiry'
-/** A snapshot is due after this many reducer operations. They bound the work of a load, which the watchdog limits. */
+/** A snapshot is due once the deltas take this many operations to apply. That bounds a load, which the watchdog limits. */
 const REPLAY_OPERATIONS_MAX = 500_000
 /** Once a query has read this many values through proxies, later ones get a frozen copy of the state. */
 const FROZEN_READS_MIN = 200

@@ -196,21 +196,12 @@ describe('a reducer', () => {
     fc.assert(fc.property(fc.array(fc.array(fc.constantFrom(...changes))), agrees), { numRuns: 500, seed: 1 })
   })
 
-  it('costs no more in a large state', () => {
-    const [small, large] = [1, 10_000].map((length) => {
-      const cost = { addedBytes: 0, operations: 0 }
-      reduce({ players: Array.from({ length }, () => ({ chips: 0 })) }, cost, (s) => (s as State).players[0]!.chips++)
-      return cost
-    })
-    expect(large).toEqual(small)
-  })
-
-  it('that reads a lot causes earlier snapshots, which keep replays short', () => {
+  it('that reads a lot causes no earlier snapshot, because a load does not run it', () => {
     const Box = define((s) => Array.from({ length: 200_000 }, () => s.value))
     const machine = new EntityMachine(definitionOf(Box), { shard: ['test', 'box', 0], id: 'a' }, null, appLimits)
     const call = { id: '', issuedAt: 0, name: 'reduce', caller: null, args: encode([]) }
     const writesSnapshot = () => machine.call(call, 0).step.rows.some(({ key }) => key.at(-1) === 'state')
-    expect(Array.from({ length: 5 }, writesSnapshot)).toEqual([true, false, false, true, false])
+    expect(Array.from({ length: 5 }, writesSnapshot)).toEqual([true, false, false, false, false])
   })
 })
 

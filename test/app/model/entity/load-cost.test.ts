@@ -44,8 +44,8 @@ function snapshotsAfter<S extends object>(
 // Without a snapshot, thousands of such deltas would add up to a load that the watchdog kills.
 it('small deltas that move a whole array lead to a snapshot, even if the entity is evicted between calls', () => {
   const initialState = () => ({ list: Array.from({ length: 50_000 }, (_, at) => at) })
-  const slide = (s: { list: number[] }) => void Object.assign(s, { list: [...s.list.slice(1), 0] })
-  expect(snapshotsAfter(12, 1, initialState, slide)).toBe(2)
+  const slide = (s: { list: number[] }) => void s.list.push(s.list.shift()!)
+  expect(snapshotsAfter(12, 16, initialState, slide)).toBe(2)
 })
 
 it('small deltas that copy a whole text lead to a snapshot', () => {

@@ -1,6 +1,6 @@
 import { isBuffer } from '../../../../client/data/buffers.js'
 import { bytesEqual } from '../../../../common/base/bytes.js'
-import { type DeltaCost, DeltaTag, type Edits, REMOVAL, replacementBy, spliceCost } from './format.js'
+import { type DeltaCost, DeltaTag, type Edits, moveCost, REMOVAL, replacementBy, spliceCost } from './format.js'
 import { piecesOf, spliceOf } from './sequences.js'
 import { hasKey, type UndoLog, valueAt } from './undo-log.js'
 
@@ -11,7 +11,7 @@ const SPLICE_LENGTH_MIN = 32
 
 /** How a reducer has used one container of the state. */
 export interface Usage {
-  /** Includes every key from which the reducer has read an object. */
+  /** Includes every key whose object the reducer may have changed. */
   readonly usedKeys: ReadonlyMap<unknown, unknown> | null
   /** Null if the reducer has not written to the container itself. */
   readonly undoLog: UndoLog | null
@@ -34,7 +34,7 @@ export class DeltaBuilder {
   readonly #trace: ReducerTrace
   readonly #cost: DeltaCost
 
-  /** Adds the cost of its splices to `cost`. The reducer's own operations already cover the items that it has moved. */
+  /** Adds to `cost` what a load will pay to apply the delta. */
   constructor(trace: ReducerTrace, cost: DeltaCost) {
     this.#trace = trace
     this.#cost = cost
@@ -53,7 +53,7 @@ export class DeltaBuilder {
     if (before instanceof Date || before instanceof Uint8Array)
       return this.#leafDelta(this.#trace.originalOf(before), after)
     const usage = this.#trace.usageOf(before)
-    if (before === after) return usage === undefined ? UNCHANGED : this.#changedInPlace(after, usage)
+    if (before === after) return usage?.usedKeys ? this.#changedInPlace(after, usage) : UNCHANGED
     const undoLog = usage?.undoLog ?? null
     if (Array.isArray(before) && Array.isArray(after)) {
       const items = originalItems(before, undoLog, { start: 0, end: undoLog?.length ?? before.length })
@@ -65,6 +65,7 @@ export class DeltaBuilder {
 
   #changedInPlace(container: object, { usedKeys, undoLog }: Usage): unknown {
     if (undoLog?.wasCleared) return container
+    if (undoLog?.itemsBeforeMove) return this.#moved(undoLog.itemsBeforeMove, container as unknown[], usedKeys)
     if (Array.isArray(container)) return this.#arrayChangedInPlace(container, { usedKeys, undoLog })
     const edits: Edits = []
     for (const key of usedKeys?.keys() ?? []) {
@@ -85,7 +86,7 @@ export class DeltaBuilder {
     const oldLength = undoLog?.length ?? array.length
     const start = written[0] ?? 0
     const end = (written.at(-1) ?? -1) + 1
-    // Methods such as `shift`, `splice` and `sort` overwrite every item of a span, mostly with its neighbours.
+    // A loop that moves items, or `copyWithin`, overwrites every item of a span, mostly with its neighbours.
     const mayHaveMoved = written.length > 1 && start < oldLength && 2 * written.length > end - start
     const edits: Edits = []
     for (const key of usedKeys?.keys() ?? []) {
@@ -106,6 +107,22 @@ export class DeltaBuilder {
     return editDelta(edits)
   }
 
+  /** Compares an array with its items before a method such as `shift` or `sort` moved them. */
+  #moved(before: readonly unknown[], array: readonly unknown[], usedKeys: Usage['usedKeys']): unknown {
+    const { length } = array
+    const isInPlace = (at: number) => at < before.length && Object.is(before[at], array[at])
+    let start = 0
+    while (start < length && isInPlace(start)) start++
+    let end = length
+    while (end > start && isInPlace(end - 1)) end--
+    const edits: Edits = []
+    for (const key of usedKeys?.keys() ?? []) {
+      if (typeof key === 'number' && (key < start || key >= end)) this.#addInnerEdit(edits, key, array[key])
+    }
+    if (start === end && length === before.length) return editDelta(edits)
+    return this.#rearranged(before.slice(start), array.slice(start, end), { start, length }, edits)
+  }
+
   /** `before` and `after` are the items from `start` on that may differ, and `length` is that of the whole array. */
   #rearranged(before: unknown[], after: unknown[], { start, length }: { start: number; length: number }, edits: Edits) {
     const pieces = piecesOf(before, after, start)
@@ -115,6 +132,7 @@ export class DeltaBuilder {
       const from = runs[run]!
       for (let at = from; at < from + runs[run + 1]!; at++) this.#addInnerEdit(edits, at, before[at - start])
     }
+    this.#cost.operations += moveCost(after.length)
     return [DeltaTag.rearrange, start, length, pieces, ...edits]
   }
 
@@ -163,6 +181,7 @@ function editDelta(edits: Edits): unknown {
 }
 
 function originalItems(array: readonly unknown[], undoLog: UndoLog | null, span: { start: number; end: number }) {
+  if (undoLog?.itemsBeforeMove) return undoLog.itemsBeforeMove.slice(span.start, span.end)
   const items: unknown[] = []
   for (let at = span.start; at < span.end; at++) {
     const original = undoLog?.originals.get(at)

@@ -28,6 +28,8 @@ export const REMOVAL: readonly never[] = []
 
 /** Copying this many characters or bytes takes about as long as one operation of a reducer. */
 const COPIED_PER_OPERATION = 256
+/** The same for moving the items of an array. */
+const MOVED_PER_OPERATION = 16
 
 /** Counts the work of applying deltas. A delta of a few bytes can move a whole array, or copy a whole text. */
 export interface DeltaCost {
@@ -38,6 +40,11 @@ export interface DeltaCost {
 export function spliceCost(before: string | Uint8Array, length: number): number {
   const isInPlace = typeof before !== 'string' && before.length === length
   return isInPlace ? 0 : Math.floor(length / COPIED_PER_OPERATION)
+}
+
+/** Returns the number of operations that it takes to rearrange this many items. */
+export function moveCost(count: number): number {
+  return Math.floor(count / MOVED_PER_OPERATION)
 }
 
 /** Returns the delta that replaces any value with this one. */
@@ -62,7 +69,7 @@ export function applyDelta(value: unknown, delta: unknown, cost: DeltaCost): unk
       const items = itemsOf(pieces, array)
       for (let at = 0; at < items.length; at++) array[start + at] = items[at]
       array.length = length
-      cost.operations += items.length
+      cost.operations += moveCost(items.length)
       return array
     }
     case DeltaTag.splice: {

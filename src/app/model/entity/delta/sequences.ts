@@ -3,6 +3,8 @@ import { DeltaTag, type Pieces } from './format.js'
 
 /** An item that occurs more often than this is looked for only in its first places. */
 const OCCURRENCES_MAX = 8
+/** Building an index of an array takes longer than this many searches. */
+const SEARCHES_MAX = 16
 /** Texts and bytes are compared in blocks of this length. For texts, that is far faster than one unit at a time. */
 const BLOCK_LENGTH = 512
 
@@ -13,11 +15,11 @@ const BLOCK_LENGTH = 512
  * @param offset - The index of the first item of `before` in the whole array.
  */
 export function piecesOf(before: readonly unknown[], after: readonly unknown[], offset: number): Pieces {
-  const occurrences = occurrencesIn(before)
+  const finder = new ItemFinder(before)
   const pieces: Pieces = []
   for (let at = 0; at < after.length; ) {
     let longest = { from: 0, count: 0 }
-    for (const from of [at, at + before.length - after.length, ...(occurrences.get(after[at]) ?? [])]) {
+    for (const from of [at, at + before.length - after.length, ...finder.placesOf(after[at])]) {
       const countMax = from < 0 ? 0 : Math.min(before.length - from, after.length - at)
       let count = 0
       while (count < countMax && Object.is(before[from + count], after[at + count])) count++
@@ -30,6 +32,34 @@ export function piecesOf(before: readonly unknown[], after: readonly unknown[], 
     at += Math.max(1, longest.count)
   }
   return pieces
+}
+
+/** Most changes have only a few pieces, so this searches at first, and builds an index only for many. */
+class ItemFinder {
+  readonly #items: readonly unknown[]
+  #searches = 0
+  #index: Map<unknown, number[]> | undefined
+
+  constructor(items: readonly unknown[]) {
+    this.#items = items
+  }
+
+  placesOf(item: unknown): readonly number[] {
+    this.#searches++
+    if (this.#searches <= SEARCHES_MAX && !Number.isNaN(item)) return this.#search(item)
+    this.#index ??= occurrencesIn(this.#items)
+    return this.#index.get(item) ?? []
+  }
+
+  #search(item: unknown): number[] {
+    const places: number[] = []
+    let at = this.#items.indexOf(item)
+    while (at >= 0 && places.length < OCCURRENCES_MAX) {
+      places.push(at)
+      at = this.#items.indexOf(item, at + 1)
+    }
+    return places
+  }
 }
 
 function occurrencesIn(items: readonly unknown[]): Map<unknown, number[]> {

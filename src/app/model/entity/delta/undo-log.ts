@@ -25,6 +25,8 @@ export class UndoLog {
   readonly length: number
   /** Set if a map or set was cleared. `originals` is then incomplete. */
   wasCleared = false
+  /** All original items of an array, once some have been moved. `originals` is then meaningless. */
+  itemsBeforeMove: unknown[] | null = null
   readonly #container: object
 
   constructor(container: object) {
@@ -43,6 +45,13 @@ export class UndoLog {
     if (!original.wasRemoved || hasKey(container, key)) return
     this.originals.delete(key)
     this.originals.set(key, original)
+  }
+
+  onMove(): void {
+    if (this.itemsBeforeMove !== null) return
+    const items = (this.#container as unknown[]).slice(0, this.length)
+    for (const [at, { value }] of this.originals as Map<number, Original>) if (at < this.length) items[at] = value
+    this.itemsBeforeMove = items
   }
 
   onRemove(key: unknown): void {

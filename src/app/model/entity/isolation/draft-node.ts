@@ -4,6 +4,8 @@ import { StateNode } from './state-proxy.js'
 /** The proxy handler that a reducer gets. It keeps the undo log from which the reducer's delta is derived. */
 export class DraftNode extends StateNode {
   undoLog: UndoLog | null = null
+  /** Whether the validation after the reducer has found this object. If it finds it again, that is an alias. */
+  isVisited = false
 
   protected override beforeChange(kind: 'set' | 'add' | 'delete' | 'clear', key: unknown, value?: unknown): void {
     this.undoLog ??= new UndoLog(this.target)

@@ -5,10 +5,11 @@ import { DeltaBuilder, type ReducerTrace, UNCHANGED } from '../delta/builder.js'
 import { valueAt } from '../delta/undo-log.js'
 import { cloneValue, encode } from '../values.js'
 import { type Contents, hasContents, restoreContents } from './contents.js'
+import { type DraftAccess, DraftArray } from './draft-array.js'
 import { DraftNode } from './draft-node.js'
 import { copyOfLeaf, isLeaf } from './read-only.js'
 import { addRecord, changedConstantError, findRecord } from './shared-objects.js'
-import { isObject, type StateAccess, type StateNode, stateError, targetOf } from './state-proxy.js'
+import { isObject, type StateNode, stateError, targetOf } from './state-proxy.js'
 
 /** Below the codec's limit, because snapshots and replies add levels around the state. */
 const DEPTH_MAX = 100
@@ -19,7 +20,7 @@ const PART_BYTES_MAX = 16
 export interface ReducerCost {
   /** An upper bound on the growth of the encoded state. */
   addedBytes: number
-  /** See `StateAccess.operations`. */
+  /** The work of applying their deltas. What a reducer only reads costs a load nothing. */
   operations: number
 }
 
@@ -34,10 +35,9 @@ export interface ReducerCost {
 export function reduce(state: object, cost: ReducerCost, reducer: (draft: object) => void): Uint8Array | null {
   const draft = new Draft()
   try {
-    reducer(draft.nodeOf(state, 0).proxy)
+    reducer(draft.wrap(state, 0))
     draft.finish(state)
     cost.addedBytes += draft.addedBytes
-    cost.operations += draft.operations
   } finally {
     draft.close()
   }
@@ -49,6 +49,8 @@ export function reduce(state: object, cost: ReducerCost, reducer: (draft: object
 interface OwnLeaf {
   readonly node: StateNode
   readonly key: unknown
+  /** `key` is stale once `movesOf(node)` differs from this. */
+  readonly moves: number
   readonly original: Date | Uint8Array
 }
 
@@ -60,7 +62,7 @@ interface OwnLeaf {
  * state refers to the object itself, as in plain JavaScript. Then `finish` replaces it with a copy, and `close` undoes
  * the reducer's changes to the original.
  */
-class Draft implements StateAccess, ReducerTrace {
+class Draft implements DraftAccess, ReducerTrace {
   operations = 0
   addedBytes = 0
   readonly #nodes = new Map<object, DraftNode>()
@@ -69,38 +71,40 @@ class Draft implements StateAccess, ReducerTrace {
   #ownLeaves: Map<object, OwnLeaf> | null = null
   #isClosed = false
   #hasChangedConstant = false
-  /** The objects that `finish` has visited, and its current position. */
+  /** The objects without a node that `finish` has visited, and its current position. */
   readonly #visited = new Set<object>()
   readonly #path: string[] = ['state']
 
-  nodeOf(target: object, depth: number): StateNode {
+  wrap(target: object, depth: number): object {
+    if (this.#external.size > 0 && this.#external.has(target)) return target
     let node = this.#nodes.get(target)
     if (node === undefined) {
-      node = new DraftNode(this, target, depth)
+      node = Array.isArray(target) ? new DraftArray(this, target, depth) : new DraftNode(this, target, depth)
       this.#nodes.set(target, node)
     }
-    return node
+    return node.proxy
   }
 
-  read(node: StateNode, key: unknown, value: object): object {
+  read(node: StateNode, property: unknown, value: object): object {
     if (this.#external.has(value)) return value
+    const key = keyIn(node, property)
     node.usedKeys ??= new Map()
     if (!node.usedKeys.has(key)) node.usedKeys.set(key, false)
     if (isLeaf(value)) {
       this.#ownLeaves ??= new Map()
-      if (!this.#ownLeaves.has(value)) this.#ownLeaves.set(value, { node, key, original: copyOfLeaf(value) })
+      if (!this.#ownLeaves.has(value))
+        this.#ownLeaves.set(value, { node, key, moves: movesOf(node), original: copyOfLeaf(value) })
       // A date that is changed in place may need a longer encoding.
       this.addedBytes += PART_BYTES_MAX
       return value
     }
-    return this.nodeOf(value, node.depth + 1).proxy
+    return this.wrap(value, node.depth + 1)
   }
 
   write(node: StateNode, key: unknown, value?: unknown): unknown {
     if (this.#isClosed) throw stateError('the state was changed after its reducer returned; keep no reference to it')
-    this.operations++
     node.usedKeys ??= new Map()
-    node.usedKeys.set(key, true)
+    node.usedKeys.set(keyIn(node, key), true)
     return isObject(value) ? this.#admit(value) : value
   }
 
@@ -149,7 +153,6 @@ class Draft implements StateAccess, ReducerTrace {
 
   /** Validates the value at `#path`, and returns what to store there: a copy if it is external, otherwise itself. */
   #visit(value: unknown): unknown {
-    this.operations++
     if (!isObject(value)) {
       this.addedBytes += PART_BYTES_MAX + (typeof value === 'string' ? 3 * value.length : 0)
       if (typeof value !== 'number') expectStorablePart(value, this.#path)
@@ -157,13 +160,14 @@ class Draft implements StateAccess, ReducerTrace {
     }
     const object = this.#admit(value)
     if (this.#ownLeaves?.has(object)) return this.#placeOwnLeaf(object as Date | Uint8Array)
-    if (this.#visited.has(object)) {
+    const node = this.#nodes.get(object)
+    if (node?.isVisited ?? this.#visited.has(object)) {
       const advice = 'after a restart they would be two objects. Store an id, or a copy from cloneValue()'
       throw stateError(`the object at ${formatPath(this.#path)} is also in another place of the state; ${advice}`)
     }
-    const node = this.#nodes.get(object)
     if (node === undefined) return this.#copy(object)
-    this.#visited.add(object)
+    node.isVisited = true
+    if (node instanceof DraftArray) this.#visitScanned(node)
     this.#visitUsedKeys(node)
     if (this.#path.length > node.depth + 1) this.#expectDepth(object, this.#path.length)
     return object
@@ -171,10 +175,28 @@ class Draft implements StateAccess, ReducerTrace {
 
   /** A date or bytes that have moved keep their identity, so that the delta can move them too. Other places get copies. */
   #placeOwnLeaf(leaf: Date | Uint8Array): object {
-    const { node, key } = this.#ownLeaves!.get(leaf)!
-    const hasMoved = node.usedKeys!.get(key) === true && !this.#visited.has(leaf)
+    const { node, key, moves } = this.#ownLeaves!.get(leaf)!
+    const hasLeftKey = moves !== movesOf(node) || node.usedKeys!.get(key) === true
+    const hasMoved = hasLeftKey && !this.#visited.has(leaf)
     this.#visited.add(leaf)
     return hasMoved ? leaf : this.#copy(leaf)
+  }
+
+  /**
+   * From most items, a scan such as `find` reads only primitives. Those are just marked, so that an alias is still found.
+   * The others become used keys.
+   */
+  #visitScanned(array: DraftArray): void {
+    const { target, scanned } = array
+    if (scanned === null) return
+    array.usedKeys ??= new Map()
+    for (let at = scanned.start; at < scanned.end; at++) {
+      const node = this.#nodes.get(target[at] as object)
+      if (node === undefined || array.usedKeys.has(at)) continue
+      const needsVisit = node.isVisited || node.usedKeys !== null || node instanceof DraftArray
+      if (needsVisit) array.usedKeys.set(at, false)
+      else node.isVisited = true
+    }
   }
 
   /** Visits only the keys that the reducer has used. It cannot have changed or aliased values that it never read. */
@@ -226,7 +248,6 @@ class Draft implements StateAccess, ReducerTrace {
 
   /** Checks the nesting limit for a subtree that the reducer has moved deeper into the state. */
   #expectDepth(value: unknown, depth: number): void {
-    this.operations++
     if (!isObject(value) || isLeaf(value)) return
     if (depth > DEPTH_MAX) throw this.#tooDeep()
     for (const inner of value instanceof Map ? value.values() : Object.values(value))
@@ -236,4 +257,15 @@ class Draft implements StateAccess, ReducerTrace {
   #tooDeep(): Error {
     return stateError(`the state would be nested over ${DEPTH_MAX} deep, at ${formatPath(this.#path)}; use a flat list`)
   }
+}
+
+/** A proxy gets the indexes of an array as strings. */
+function keyIn(node: StateNode, property: unknown): unknown {
+  return node instanceof DraftArray && typeof property === 'string' && property !== 'length'
+    ? Number(property)
+    : property
+}
+
+function movesOf(node: StateNode): number {
+  return node instanceof DraftArray ? node.moves : 0
 }

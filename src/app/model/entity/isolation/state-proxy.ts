@@ -1,5 +1,6 @@
 import { PROXY_TARGET } from '../../../../client/data/encodable.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
+import { ARRAY_READS, methodOf } from './array-reads.js'
 
 /** Decides what user code sees of a state, and what it may change. */
 export interface StateAccess {
@@ -35,7 +36,7 @@ export class StateNode implements ProxyHandler<object> {
   readonly proxy: object
   /** The distance from the root of the state, when the node was first read. */
   readonly depth: number
-  /** The keys that a reducer has written (true), or from which it has only read an object (false). */
+  /** The keys that a reducer has written (true), or from which it has only read an object (false). Indexes are numbers. */
   usedKeys: Map<unknown, boolean> | null = null
   /**
    * For an array, its shortest length since the proxy was created. If it has grown since, it may have holes from there
@@ -43,11 +44,9 @@ export class StateNode implements ProxyHandler<object> {
    */
   minLength: number
   readonly #access: StateAccess
-  readonly #isCollection: boolean
 
   constructor(access: StateAccess, target: object, depth: number) {
     this.#access = access
-    this.#isCollection = target instanceof Map || target instanceof Set
     this.target = target
     this.depth = depth
     this.minLength = Array.isArray(target) ? target.length : 0
@@ -58,14 +57,21 @@ export class StateNode implements ProxyHandler<object> {
     if (key === PROXY_TARGET) return target
     if (key === '__proto__') throw protoKeyError()
     const value = this.#read(key, (target as Properties)[key])
-    if (!this.#isCollection || typeof value !== 'function' || key in Object.prototype) return value
-    return this.#collectionMethod(key, value as () => unknown)
+    if (typeof value !== 'function' || key in Object.prototype) return value
+    if (isCollection(target)) return this.#collectionMethod(key, value as () => unknown)
+    const shortcut = Array.isArray(target) ? ARRAY_READS.get(key) : undefined
+    return shortcut === undefined ? value : methodOf(this, shortcut, value)
+  }
+
+  /** Returns what user code gets for an item of an array. */
+  itemAt(index: number): unknown {
+    return this.#read(index, (this.target as unknown[])[index])
   }
 
   set(target: object, key: string | symbol, value: unknown): boolean {
     if (key === '__proto__') throw protoKeyError()
     const isArray = Array.isArray(target)
-    if (typeof key === 'symbol' || this.#isCollection || (isArray && key !== 'length' && !isIndex(key)))
+    if (typeof key === 'symbol' || isCollection(target) || (isArray && key !== 'length' && !isIndex(key)))
       throw stateError(`the state can't be stored with a property ${String(key)} on this ${target.constructor.name}`)
     const properties = target as Properties
     const stored = this.#access.write(this, key, value)
@@ -154,6 +160,10 @@ export class StateNode implements ProxyHandler<object> {
   *#iterate(map: Map<unknown, unknown>, withKeys: boolean): Generator<unknown> {
     for (const [key, value] of map) yield withKeys ? [key, this.#read(key, value)] : this.#read(key, value)
   }
+}
+
+function isCollection(target: object): boolean {
+  return target instanceof Map || target instanceof Set
 }
 
 function isIndex(key: string): boolean {
