@@ -145,7 +145,7 @@ function fieldProblems({ added, removed, retyped }: FieldChanges): string[] {
   return [...renamed, ...changed]
 }
 
-/** A higher version creates the live state again, so any change to it is fine then. */
+/** A higher version can migrate the live state, which its first tick checks. */
 function liveProblems(next: ManifestType, previous: EntityTypeRow): string[] {
   if (next.schemaVersion > previous.schemaVersion) return []
   const renamed = newMembers(next, previous).filter((member) => member.startsWith('live field '))
@@ -168,6 +168,7 @@ async function updateRegistration({ db, app }: DeployContext, change: TypeChange
     ...row,
     schemaVersion,
     migrations: row.migrations?.filter((version) => version < schemaVersion) ?? [],
+    liveMigrations: row.liveMigrations?.filter((version) => version < schemaVersion) ?? [],
     members: [...new Set([...row.members, ...next.members])],
     fields: mergeFields(row.fields ?? [], next.fields ?? []),
     backfills: [...(row.backfills ?? []), ...backfillsOf(change)],

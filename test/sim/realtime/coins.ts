@@ -142,7 +142,7 @@ export class CoinWorkload implements Workload {
           interval: INTERVAL_MS,
           checkpoint: CHECKPOINT_MS,
           input: z.string(),
-          initialState: (_, old) => (old as Field | undefined) ?? fieldOf(undefined),
+          initialState: () => fieldOf(undefined),
           tick: (ctx, field) => {
             const unstored = field.ticks - this.#stored().ticks
             if (unstored > UNSTORED_TICKS_MAX) world.report([`a crash would lose ${unstored} ticks`])

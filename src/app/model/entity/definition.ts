@@ -202,7 +202,7 @@ export function entity<
     views: viewMap('views', views, schemas),
     onRejected: behavior.onRejected as Handler | undefined,
     presence: (behavior.presence ?? behavior.live) && presenceDefinition((behavior.presence ?? {}) as never),
-    live: behavior.live && liveDefinitionOf(behavior.live),
+    live: behavior.live && liveDefinitionOf(behavior.live, schemaVersion),
   }
   return Object.assign(definition, { [BRAND]: COPY_VERSION })
 }

@@ -305,6 +305,8 @@ export interface EntityTypeRow {
   readonly backfills?: readonly Backfill[]
   /** The versions for which some host has had a migration. */
   readonly migrations?: readonly number[]
+  /** The same for `live.migrations`. */
+  readonly liveMigrations?: readonly number[]
 }
 
 /** A row to put, with its encoded value, or to delete (null). */

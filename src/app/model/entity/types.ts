@@ -239,10 +239,21 @@ export interface LiveOptions<S, E, W, I, LV> {
   readonly input?: Schema<I>
   /**
    * Creates the live state from the durable one: an object or array of values that `db.put` accepts, at most 256 KiB
-   * encoded. It runs again when the entity's `version` increases, and then gets the last live state as `old`. It is also
-   * called whenever a checkpoint is loaded, which gains the fields that a deploy has added to the result.
+   * encoded. It is also called whenever a checkpoint is loaded, which gains the fields that a deploy has added to the
+   * result.
    */
-  initialState(state: Immutable<S>, old: unknown): W
+  initialState(state: Immutable<S>): W
+  /**
+   * `migrations[n]` converts a live state from version n of the entity type to version n + 1, or returns null to start
+   * again from `initialState`. Without an entry, the live state is kept. `state` is the current durable state. If a
+   * migration throws, the ticks fail and the checkpoint stays as it is.
+   *
+   * @example
+   * ```ts
+   * const migrations = { 1: (old: { bullets: object[] }) => ({ ...old, bullets: old.bullets.map((b) => ({ damage: 1, ...b })) }) }
+   * ```
+   */
+  readonly migrations?: Readonly<Record<number, (old: never, state: Immutable<S>) => object | null>>
   /**
    * Changes the live state in place. It is never replayed, so it may use randomness. A tick that throws changes nothing,
    * and is retried like a timer. It also fails if it leaves NaN, a value that cannot be stored, or one object in two

@@ -4,6 +4,7 @@ import { isConsumer } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { applicableBackfills, diffFields, fieldName, listFields, namesOf } from '../../model/entity/fields.js'
 import { recordInitialState } from '../../model/entity/isolation/shared-objects.js'
+import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
@@ -58,15 +59,19 @@ export async function registerEntityType(
     throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
   if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
+  const liveMigrations = [...new Set([...(stored.liveMigrations ?? []), ...(definition.live?.migrations.keys() ?? [])])]
   const isNewer =
     stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
   const { backfills } = stored
-  let hosted = definition
+  let hosted = requireLiveMigrations(definition, liveMigrations)
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
-  if (!isNewer && migrations.length === (stored.migrations?.length ?? 0)) return hosted
+  const hasNewMigration =
+    migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
+  if (!isNewer && !hasNewMigration) return hosted
   const row: EntityTypeRow = {
     ...(isNewer ? current : stored),
     ...(backfills && { backfills }),
+    ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),
   }
   if (entry === undefined && isConsumer(definition) && definition.isFromNow)
@@ -104,7 +109,7 @@ export function newMembers(next: EntityTypeRow, stored: EntityTypeRow): string[]
 export function adviceOnNewMembers(added: readonly string[], version: number): string {
   const raise = `set version: ${version + 1}`
   if (added.every((member) => member.startsWith('live field ')))
-    return `${raise}, so that live.initialState runs again, with the last live state as its second argument`
+    return `${raise}, and convert running live states with live.migrations: { ${version}: (old) => … }`
   return `${raise}, and add new fields to stored states with migrations: { ${version}: (old) => … }`
 }
 
@@ -199,7 +204,7 @@ function fieldsOf(state: unknown): string[] {
 /** Returns the fields that a tick of this code expects in a checkpoint. */
 function liveFieldsOf(live: EntityDefinition['live'], durableState: unknown): string[] {
   if (live === undefined) return []
-  const create = () => expectSynchronous('initialState', live.initialState(cloneValue(durableState), undefined))
+  const create = () => expectSynchronous('initialState', live.initialState(cloneValue(durableState)))
   try {
     const [first, second] = [create(), create()]
     // Indexes and random ids are not fields.

@@ -17,18 +17,26 @@ interface World {
 }
 
 interface Release {
+  readonly version?: number
+  readonly durableMigrations?: Record<number, (old: never) => unknown>
+  readonly migrations?: Record<
+    number,
+    (old: { world: World }, state: { readonly seats: readonly string[] }) => object | null
+  >
   readonly start: (seats: readonly string[]) => object
   /** Changes the world in the first tick of this release's host. */
   readonly play?: (world: World) => unknown
   readonly everyTick?: (world: World) => unknown
 }
 
-function roomOf({ start, play, everyTick }: Release) {
+function roomOf({ version = 1, durableMigrations = {}, migrations = {}, start, play, everyTick }: Release) {
   let hasPlayed = false
   return entity(
     'room',
     {
       shards: 1,
+      version,
+      migrations: durableMigrations,
       initialState: () => ({ seats: [] as string[] }),
       events: { seated: (state, name: string) => void state.seats.push(name) },
     },
@@ -36,6 +44,7 @@ function roomOf({ start, play, everyTick }: Release) {
       commands: { seat: (ctx, name: string) => ctx.emit('seated', name), close: (ctx) => ctx.delete() },
       live: {
         initialState: ({ seats }) => ({ ticks: 0, world: start(seats) as World }),
+        migrations,
         tick(_, state) {
           state.ticks++
           if (!hasPlayed) play?.(state.world)
@@ -181,5 +190,83 @@ describe('the ticks fail, and keep the live state,', () => {
       { start: moved.start },
     )
     expect(error).toBeUndefined()
+  })
+})
+
+describe('a higher version', () => {
+  const start = () => ({ runners: [] })
+  const first: Release = { start, play: (world) => world.runners.push({ x: 7 }) }
+  const mapRunners = (convert: (runner: World['runners'][number]) => object) => (old: { world: World }) => ({
+    ...old,
+    world: { runners: old.world.runners.map(convert) },
+  })
+  const refuel = mapRunners(({ x, fuel = 0 }) => ({ x, fuel: fuel + 5 }))
+  const double = mapRunners(({ x, fuel }) => ({ x, fuel: 2 * fuel! }))
+  const second: Release = { version: 2, start, migrations: { 1: refuel } }
+  const broken: Release = { ...second, migrations: { 1: (old) => JSON.parse(`${old.world.runners.pop()}`) } }
+
+  sweep(it).each<[string, Release[], object]>([
+    ['migrates the objects that ticks have created, once', [second, second], { runners: [{ x: 7, fuel: 5 }] }],
+    ['keeps the match without a migration', [{ version: 2, start }], { runners: [{ x: 7 }] }],
+    [
+      'runs the migrations of skipped versions in order',
+      [{ version: 4, start, migrations: { 1: refuel, 3: double } }],
+      { runners: [{ x: 7, fuel: 10 }] },
+    ],
+    [
+      'adds the new fields of initialState',
+      [{ ...second, start: () => ({ runners: [], wind: 1 }) }],
+      { runners: [{ x: 7, fuel: 5 }], wind: 1 },
+    ],
+    [
+      'gives a migration the durable state',
+      [{ ...second, migrations: { 1: (old, { seats }) => ({ ...old, world: { seats } }) } }],
+      { seats: ['ann', 'bob', 'cid'] },
+    ],
+    ['starts again if a migration returns null', [{ ...second, migrations: { 1: () => null } }], { runners: [] }],
+    ['continues once its migration is repaired', [broken, second], { runners: [{ x: 7, fuel: 5 }] }],
+    ['can be rolled back if its migration fails', [broken, { start }], { runners: [{ x: 7 }] }],
+  ])('%s', async (_, releases, world) => {
+    expect(await playThrough(first, ...releases)).toEqual({ world })
+  })
+
+  const migrating = (migrate: (old: object, state: { seats: string[] }) => unknown): Release => ({
+    ...second,
+    migrations: { 1: migrate as never },
+  })
+
+  sweep(it).each<[string, Release, string]>([
+    ['throws', broken, 'live.migrations[1] failed'],
+    ['returns nothing', migrating(() => {}), 'or null to start again'],
+    ['is asynchronous', migrating(async (old) => old), 'must be synchronous'],
+    ['changes the durable state', migrating((_, { seats }) => seats.pop()), 'only reducers may'],
+    ['is missing for a renamed field', { version: 2, start: () => ({ racers: [] }) }, 'may replace world.runners'],
+  ])('keeps the checkpoint if a migration %s', async (_, next, error) => {
+    expect(await playThrough(first, next)).toEqual({
+      world: { runners: [{ x: 7 }] },
+      error: expect.stringContaining(error),
+    })
+  })
+
+  it('does not skip a migration that has been removed', async () => {
+    const { error } = await playThrough(first, broken, { version: 2, start })
+    expect(error).toContain('live.migrations[1] failed: it has been removed')
+  })
+
+  it('does not leave a migrated match to a lower version', async () => {
+    expect(await playThrough(first, second, { start })).toEqual({
+      world: { runners: [{ x: 7, fuel: 5 }] },
+      error: expect.stringContaining('stored by version 2'),
+    })
+  })
+
+  it('finds new fields with the migrated durable state from the start of the match', async () => {
+    const durableMigrations = { 1: ({ seats }: { seats: string[] }) => ({ seats: seats.map((name) => `@${name}`) }) }
+    const next: Release = { version: 2, durableMigrations, start: (seats) => ({ runners: [], seats: [...seats] }) }
+    expect(await playThrough(first, next)).toEqual({ world: { runners: [{ x: 7 }], seats: ['@ann', '@bob'] } })
+  })
+
+  it('is needed for a migration', () => {
+    expect(() => roomOf({ ...second, version: 1 })).toThrow('a key of live.migrations')
   })
 })

@@ -13,7 +13,6 @@ export interface World {
   /** The number of points that ticks have committed. */
   points: number
   inputs: Record<string, string>
-  old?: unknown
 }
 
 /** Lets a test see and steer the code on the hosts. */
@@ -56,7 +55,7 @@ export function liveRoom(probe: Probe, version = 1) {
       views: { score: (state) => state.score },
       live: {
         input: z.string(),
-        initialState: (_, old): World => ({ ticks: 0, points: 0, inputs: {}, old }),
+        initialState: (): World => ({ ticks: 0, points: 0, inputs: {} }),
         tick(ctx, world) {
           if (probe.isIdle) return
           world.ticks++

@@ -283,18 +283,6 @@ it('a failing tick is reported, changes nothing, and is retried until it succeed
   }))
 
 describe('a deploy', () => {
-  it('of a higher version passes the last live state to initialState', () =>
-    inLiveRoom({}, async ({ app, hosts: [host], probe, sleep, checkpoint }) => {
-      join(app, 'ann')
-      await sleep(3_000)
-      await host!.close()
-      const old = await checkpoint()
-      await host!.restart({ modules: [liveRoom(probe, 2)] })
-      await sleep(10_000)
-      expect(old!.ticks).toBeGreaterThan(50)
-      expect((await checkpoint())!.old).toEqual(old)
-    }))
-
   it('without a live state deletes the checkpoint of a room in use', () =>
     inLiveRoom({}, async ({ app, hosts: [host], sleep, checkpoint }) => {
       join(app, 'ann')
@@ -326,7 +314,7 @@ describe('a deploy', () => {
   it.each<[string, InitialState, InitialState, RegExp]>([
     ['adds a live state', undefined, () => ({ x: 0 }), /a new option live/],
     ['adds a field', () => ({ x: 0 }), () => ({ x: 0, y: 0 }), /^$/],
-    ['renames a field', () => ({ x: 0 }), () => ({ y: 0 }), /a new live field y.*live.initialState runs again/],
+    ['renames a field', () => ({ x: 0 }), () => ({ y: 0 }), /a new live field y.*live.migrations/],
     ['removes a field', () => ({ x: 0, y: 0 }), () => ({ x: 0 }), /^$/],
     ['adds an optional field', () => ({ x: 0 }), () => ({ x: 0, y: undefined }), /^$/],
     ['starts with a longer list', () => [1], () => [1, 2], /^$/],

@@ -1,5 +1,5 @@
 /**
- * Fits a restored live state to code that has changed under the same version (decision 0110).
+ * Fits a restored live state to code that has changed (decision 0110).
  *
  * The checkpoint alone cannot show what is new: ticks delete keys, and lists start empty. So `live.initialState` is run
  * again on the durable state that it first got. Its result can then differ only by chance, or because the code has changed.
@@ -44,8 +44,7 @@ export function addNewFields(restored: object, before: unknown, create: () => un
   const changes = changesIn([first, ...Array.from({ length: SAMPLES - 1 }, create)])
   for (const change of changes) {
     if (change.type === 'unconvertible') {
-      const advice =
-        "raise the entity's version, and convert the last live state, which live.initialState gets as its second argument"
+      const advice = 'convert the live state in live.migrations, under a higher version than the one that stored it'
       throw stateError(`${change.problem}; ${advice}`)
     }
     if (change.type !== 'added') continue

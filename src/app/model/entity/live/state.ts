@@ -8,13 +8,14 @@ import type { EntityMachine, Step } from '../machine.js'
 import { messageOf } from '../outcome.js'
 import { checkpointRow, type EntityKey, liveOriginRow, type RowWrite } from '../rows.js'
 import { cloneValue, encode, encodeStrictly, expectSynchronous } from '../values.js'
+import { migrateCheckpoint, migrateOrigin } from './migrations.js'
 import { addNewFields, findNaN } from './new-fields.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from './types.js'
 import { WorkingCopy } from './working-copy.js'
 
 const STATE_BYTES_MAX = 256 * 1024
 const NAN_ADVICE =
-  "if it is computed from a field that a deploy has added, give that a default or raise the entity's version"
+  "if it is computed from a field that a deploy has added, raise the entity's version and add the field in live.migrations"
 
 /** The state on which ticks begin, and the row of its origin if that is new. */
 interface Start {
@@ -49,10 +50,10 @@ export class LiveState {
   constructor(key: EntityKey, schemaVersion: number, { checkpoint, origin }: StoredLiveState = {}) {
     this.#key = key
     this.#schemaVersion = schemaVersion
+    this.#unchecked = origin
     if (checkpoint?.schemaVersion === schemaVersion) {
       this.value = freeze(checkpoint.state)
       this.#saved = this.value
-      this.#unchecked = origin
     } else this.#foreign = checkpoint
   }
 
@@ -68,7 +69,7 @@ export class LiveState {
     let originRow = this.#originRow
     const handler = (ctx: HandlerContext) => {
       if (working === null) {
-        const start = this.value === null ? this.#create(machine, ctx.state) : this.#resume(machine, this.value)
+        const start = this.#start(machine, ctx.state)
         working = new WorkingCopy(start.state, this.#owner)
         originRow = start.originRow ?? originRow
       }
@@ -98,21 +99,32 @@ export class LiveState {
     return rows
   }
 
-  #create(machine: EntityMachine, durableState: unknown): Start {
+  #start(machine: EntityMachine, durableState: unknown): Start {
+    if (this.value !== null) return this.#resume(machine, this.value)
+    const migrated = this.#foreign && this.#migrate(machine, this.#foreign, durableState)
+    if (migrated) return migrated
     const state = this.#initialState(machine, durableState)
-    // A state that was converted from an older one does not show what this code starts with.
-    const initialState = this.#foreign === undefined ? state : sampleOf(machine, machine.state)
-    return { state, originRow: this.#encodeOrigin(machine, machine.state, initialState) }
+    return { state, originRow: this.#encodeOrigin(machine, machine.state, state) }
   }
 
   /** Gives a restored checkpoint the fields that the code has gained since it was written. */
   #resume(machine: EntityMachine, value: object): Start {
     if (this.#unchecked === undefined) return { state: value }
-    const { durableState, initialState } = this.#unchecked
-    applyBackfills(durableState, machine.state, machine.definition.backfills ?? [])
     const state = cloneValue(value)
-    const changed = addNewFields(state, initialState, () => sampleOf(machine, durableState))
-    return changed === null ? { state } : { state, originRow: this.#encodeOrigin(machine, durableState, changed) }
+    const changed = addFieldsSince(this.#unchecked, machine, state)
+    if (changed === null) return { state }
+    return { state, originRow: this.#encodeOrigin(machine, this.#unchecked.durableState, changed) }
+  }
+
+  /** Like `resume`, for a checkpoint of another version. Returns null if a migration has discarded it. */
+  #migrate(machine: EntityMachine, checkpoint: Checkpoint, durableState: unknown): Start | null {
+    const state = migrateCheckpoint(machine.definition, checkpoint, durableState)
+    if (state === null) return null
+    const origin = this.#unchecked && migrateOrigin(machine.definition, this.#unchecked, checkpoint.schemaVersion)
+    // This also finds a change for which a migration is missing.
+    if (origin !== undefined) addFieldsSince(origin, machine, state)
+    const source = origin?.durableState ?? machine.state
+    return { state, originRow: this.#encodeOrigin(machine, source, sampleOf(machine, source)) }
   }
 
   /** An origin that cannot be stored is deleted, and new fields of this live state are then not found. */
@@ -126,11 +138,8 @@ export class LiveState {
   }
 
   #initialState({ definition }: EntityMachine, durableState: unknown): object {
-    const { schemaVersion = 0, state: old } = this.#foreign ?? {}
-    if (schemaVersion > this.#schemaVersion)
-      throw stateError(`its live state was stored by version ${schemaVersion}; run that version or a later one`)
     try {
-      const state = expectSynchronous('it', definition.live!.initialState(durableState, cloneValue(old)))
+      const state = expectSynchronous('it', definition.live!.initialState(durableState))
       if (isObject(state)) return state
       throw invalidArgument('its result', state, 'an object or an array, which ticks can change')
     } catch (error) {
@@ -153,10 +162,16 @@ export class LiveState {
   }
 }
 
+/** Adds the fields that the code has gained since an origin to `state`. For the result, see `addNewFields`. */
+function addFieldsSince({ durableState, initialState }: LiveOrigin, machine: EntityMachine, state: object): unknown {
+  applyBackfills(durableState, machine.state, machine.definition.backfills ?? [])
+  return addNewFields(state, initialState, () => sampleOf(machine, durableState))
+}
+
 /** Returns what `live.initialState` makes of a durable state, or null if it fails, which a running game need not notice. */
 function sampleOf({ definition }: EntityMachine, durableState: unknown): unknown {
   try {
-    return cloneValue(expectSynchronous('it', definition.live!.initialState(cloneValue(durableState), undefined)))
+    return cloneValue(expectSynchronous('it', definition.live!.initialState(cloneValue(durableState))))
   } catch {
     return null
   }

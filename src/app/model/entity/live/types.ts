@@ -8,6 +8,8 @@ export type LiveHandler = (...args: unknown[]) => unknown
 export interface LiveDefinition {
   readonly input: Schema | undefined
   readonly initialState: LiveHandler
+  /** By the version that they convert from. */
+  readonly migrations: ReadonlyMap<number, LiveHandler>
   readonly tick: LiveHandler
   readonly views: ReadonlyMap<string, ViewDefinition>
   readonly intervalMs: number
@@ -23,7 +25,7 @@ export interface Checkpoint {
 
 /** A call of `live.initialState`, which a later release repeats to find its new fields. See new-fields.ts. */
 export interface LiveOrigin {
-  /** The durable state when the live state was created. */
+  /** The durable state when the live state was created, migrated to the version of the checkpoint. */
   readonly durableState: unknown
   /** The result of the release that last changed the fields. */
   readonly initialState: unknown
