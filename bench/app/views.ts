@@ -14,6 +14,7 @@ import { startSelfManaged } from '../lib/realtime/holdfast.js'
 import { Meter } from '../lib/realtime/meter.js'
 import { ROOM_PLAYERS } from '../lib/realtime/rules.js'
 import type { GameServer } from '../lib/realtime/server.js'
+import { measureReducers } from '../lib/reducer-costs.js'
 import { printTable } from '../lib/report.js'
 
 const SECONDS = 3
@@ -65,6 +66,11 @@ await runCommand(
         ['push and shift on 5,000 items', ms(move), `${(move / edit).toFixed(1)} times one edit`],
         ['the game of `realtime`, per player', `${gameBytes.toFixed(0)} bytes/s`, ''],
         [`a frame of 1,000 moving objects, ${ROOM_PLAYERS} views`, ms(frame), ''],
+        ...measureReducers().map(({ name, plainMs, reducerMs }) => [
+          `only the reducer, 5,000 items: ${name}`,
+          ms(reducerMs),
+          `${plainMs.toFixed(3)} ms on plain objects`,
+        ]),
       ],
     )
     return null

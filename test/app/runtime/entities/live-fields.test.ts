@@ -266,6 +266,12 @@ describe('a higher version', () => {
     expect(await playThrough(first, next)).toEqual({ world: { runners: [{ x: 7 }], seats: ['@ann', '@bob'] } })
   })
 
+  it('cannot convert the live state in a second argument of initialState', () => {
+    const live = { initialState: (_: unknown, old?: object) => old ?? {}, tick() {}, views: {} }
+    const model = { version: 2, initialState: () => ({}), events: {} }
+    expect(() => entity('room', model, { commands: {}, live })).toThrow('live.migrations')
+  })
+
   it('is needed for a migration', () => {
     expect(() => roomOf({ ...second, version: 1 })).toThrow('a key of live.migrations')
   })

@@ -307,7 +307,7 @@ describe('a deploy', () => {
   type InitialState = (() => object) | undefined
   const withLiveState = (initialState: InitialState, version = 1) => {
     const Room = liveRoom(new Probe(), version)
-    return { ...Room, live: initialState && { initialState, tick() {}, views: {} } }
+    return { ...Room, live: initialState && { initialState, migrations: new Map(), tick() {}, views: {} } }
   }
   const randomCoins = () => ({ [`coin ${Math.random()}`]: 1 })
 
