@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/storage/values/liveness.ts
     text: |-
-      if (child !== undefined) return !hasDropped(
+      key.slice(0, at))) continue
     replacement: |-
-      return child !== undefined && !hasDropped(
+      key.slice(0, at))) return false

@@ -3,6 +3,6 @@ standsFor: an endless function that fills the disk
 edits:
   - file: src/app/runtime/drivers/runs/journal-cleaner.ts
     text: |-
-      if (round < 2) return
+      if (round === 1) return
     replacement: |-
       if (round < 2_000_000) return

@@ -47,6 +47,8 @@ interface ContextEntity {
 export interface Sender {
   /** The entity's `type/id`. */
   readonly name: string
+  /** The revision of the current step's commit. */
+  readonly revision: number
   /** The size of the undelivered messages, including those of the current step. */
   readonly outboxBytes: number
   /** The size of the current step's messages. */
@@ -145,6 +147,7 @@ export class HandlerContext {
     const commitBytes = (commit.sends ?? []).reduce((sum, { bytes }) => sum + bytes, 0)
     const sender = {
       name: entityName(entity.key),
+      revision: entity.nextRevision,
       definition: entity.definition,
       key: entity.key,
       write: (row: RowWrite) => void entity.extraRows.push(row),

@@ -1,7 +1,7 @@
 import type { Duration } from '../../../common/base/duration.js'
 import type { Arguments, Entity, Result as Reply } from '../entity/types.js'
 import type { Task } from './task-types.js'
-import type { AnySignals, StepError, StepOutcome, Workflow } from './types.js'
+import type { AnySignals, ChildRunOptions, StepError, StepOutcome, Workflow } from './types.js'
 
 /** A placeholder for the future value of a step. To use the value, pass the `Ref` to a task. */
 export interface Ref<out T> {
@@ -109,7 +109,11 @@ export interface StepBuilder<Signals = AnySignals> {
    * Adds a child run, whose function gets the actual value of `input` and so can branch on it. The step fails
    * if the child fails, or if someone else cancels or terminates it.
    */
-  child<Input, Result>(workflow: Workflow<Input, Result>, input: NoInfer<Input | Ref<Input>>): Ref<Result>
+  child<Input, Result>(
+    workflow: Workflow<Input, Result>,
+    input: NoInfer<Input | Ref<Input>>,
+    options?: ChildRunOptions,
+  ): Ref<Result>
   /**
    * Adds a child run for each of up to 10,000 items. The results are in the order of the items. After a failure no more
    * children start, and `run.retry` does not repeat those that have completed.

@@ -1,6 +1,12 @@
 /** The builder with which a graph's function creates the graph of a run. */
 
-import { expectNoExtraArguments, expectOptions, invalidArgument, ONE_VALUE } from '../../../common/base/arguments.js'
+import {
+  canBeOptions,
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_VALUE,
+} from '../../../common/base/arguments.js'
 import { parseDeadline } from '../../../common/base/deadline.js'
 import type { Duration } from '../../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, expectId, type Handler } from '../entity/definition.js'
@@ -8,6 +14,7 @@ import { protectBuiltIns } from '../entity/isolation/built-ins.js'
 import { expectUnshared, type Owner } from '../entity/isolation/shared-objects.js'
 import { decode } from '../entity/values.js'
 import type { CompensationOptions, MapOptions, WaitForSignalOptions } from './builder-types.js'
+import { CHILD_ID_PREFIX } from './child-protocol.js'
 import {
   type Edge,
   type Graph,
@@ -19,7 +26,9 @@ import {
   tooMany,
 } from './graph.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue, exceedsLimit } from './large-values.js'
+import { expectIdReuse } from './start-options.js'
 import { isTask } from './task.js'
+import type { ChildRunOptions } from './types.js'
 
 export const ASYNC_ADVICE =
   'it must build the graph synchronously: await inside tasks, or define async code with workflow()'
@@ -152,9 +161,11 @@ export function stepBuilder(add: AddNode, self = 'w') {
           add({ type: 'command', target, command }, id, ...inputs)
       return Object.fromEntries([...commands.keys()].map((command) => [command, method(command)]))
     },
-    child(workflow: unknown, input: unknown, ...extra: unknown[]) {
+    child(workflow: unknown, input: unknown, ...rest: unknown[]) {
+      const hasOptions = rest[0] === undefined || canBeOptions(rest[0])
+      const [options = {}, ...extra] = hasOptions ? rest : [{}, ...rest]
       expectNoExtraArguments(`${self}.child`, extra, ONE_VALUE)
-      return add({ type: 'child', ...childWorkflow(workflow) }, input)
+      return add({ type: 'child', ...childWorkflow(workflow), ...chosenId(options as ChildRunOptions) }, input)
     },
     map(workflow: unknown, items: unknown, options: MapOptions & { collect?: boolean } = {}) {
       expectOptions(options, { concurrency: 'a positive integer or undefined', collect: 'true or false or undefined' })
@@ -197,6 +208,17 @@ export function compensationBuilder(
     add({ type: 'map', ...childWorkflow(workflow), concurrency: step.concurrency!, collect: false })
   }
   return { run, call, child, each }
+}
+
+function chosenId(options: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId'> {
+  expectOptions(options, { id: 'a string or undefined', reuseId: 'a string or undefined' })
+  const { id, reuseId } = options
+  if (id === undefined && reuseId === undefined) return {}
+  if (id === undefined || id.startsWith(CHILD_ID_PREFIX))
+    throw invalidArgument('the id of the child', id, `an id that does not start with ${CHILD_ID_PREFIX}`)
+  expectId('the id of the child', id)
+  expectIdReuse(reuseId)
+  return { childId: id, ...(reuseId && { reuseId }) }
 }
 
 function childWorkflow(value: unknown): Pick<NodeSpec, 'target' | 'version'> {

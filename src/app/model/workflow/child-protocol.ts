@@ -20,7 +20,7 @@ import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
 import type { Priority } from '../limit/types.js'
 import type { ValueKey } from './large-values.js'
-import type { StepError, StuckCause } from './types.js'
+import type { IdReuse, StepError, StuckCause } from './types.js'
 import type { VersionPins } from './versions.js'
 
 /** Only `startChild` accepts an id with this prefix, so no caller can take the place of a child. */
@@ -81,7 +81,14 @@ export interface KeyOrigin {
   readonly startedAt: number
 }
 
+/**
+ * What a run gives its child as the tag: the number of the step. A chosen id can belong to several runs in turn, so such
+ * a child is recognized by the id that it would otherwise have had.
+ */
+export type ChildTag = number | { readonly node: number; readonly generatedId: string }
+
 export interface ChildOptions {
+  readonly reuseId?: IdReuse
   /** Without this, the child uses the newest code. */
   readonly pins?: VersionPins
   /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
@@ -96,7 +103,7 @@ export interface ChildOptions {
 
 export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'tag'> {
   readonly workflow: string
-  /** Must start with `CHILD_ID_PREFIX`. */
+  /** Starts with `CHILD_ID_PREFIX`, unless the workflow's code has chosen it. */
   readonly id: string
   readonly input: unknown
   readonly fairnessKey: string

@@ -12,6 +12,7 @@ import { isEqualValue } from '../entity/equality.js'
 import { RejectedError } from '../entity/outcome.js'
 import type { Context } from '../entity/types.js'
 import { expectPriority } from '../limit/priority.js'
+import type { ChildTag } from './child-protocol.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import type { Edge, Graph } from './graph.js'
@@ -79,15 +80,18 @@ export function start(
   build: () => BuiltGraph,
   parent?: ParentLink,
 ): void {
-  if (ctx.id.startsWith(CHILD_ID_PREFIX) !== (parent !== undefined))
+  if (ctx.id.startsWith(CHILD_ID_PREFIX) && parent === undefined)
     throw rejection(
       'RESERVED_ID',
       `ids that start with ${CHILD_ID_PREFIX} belong to child runs; use another id than ${ctx.id}`,
     )
   if (ctx.state.run !== undefined) {
     if (isEqualValue(ctx.state.run.input, input) && isEqualValue(ctx.state.run.parent, parent)) return
-    const problem = `run ${ctx.id} was already started with an input other than ${formatArgument(input)}`
-    throw rejection('ALREADY_STARTED', `${problem}; use another id`)
+    const how = isEqualValue(ctx.state.run.parent, parent)
+      ? `with an input other than ${formatArgument(input)}`
+      : 'by another caller or step'
+    const problem = `run ${ctx.id} was already started ${how}`
+    throw rejection('ALREADY_STARTED', `${problem}; use another id, or the option reuseId once it has ended`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const { graph, versions, keyOrigin, parentScope, priority, owner, ancestorLimits } = build()
@@ -126,6 +130,11 @@ export function parentLink({ caller }: RunContext, depth: number, tag: unknown):
     )
   const slash = caller!.indexOf('/')
   return { type: caller!.slice(0, slash), id: caller!.slice(slash + 1), depth, tag }
+}
+
+/** A parent may stop its child before it learns that the chosen id belongs to another run, which must go on. */
+function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boolean {
+  return typeof tag === 'object' && tag?.generatedId !== undefined && !isEqualValue(parent?.tag, tag)
 }
 
 export const commands = {
@@ -213,6 +222,8 @@ export const commands = {
   retry(ctx: RunContext, name?: string, force?: boolean): number {
     const run = requireRun(ctx)
     if (name === undefined) {
+      // The SDK then starts the run over.
+      if (run.status === 'failed') expectOpen(ctx, run, 'its steps cannot be retried')
       const count = retrySafeSteps(ctx, run)
       // Tell the caller why nothing is retried.
       if (count === 0) for (const node of nodesOf(run)) expectNoRepeatedEffect(node)
@@ -261,8 +272,9 @@ export const commands = {
     ctx.emit('completed', { ...baseEvent, ...result })
   },
 
-  cancel(ctx: RunContext): void {
+  cancel(ctx: RunContext, tag?: ChildTag): void {
     const run = requireRun(ctx)
+    if (isForAnotherChild(run, tag)) return
     if (run.status === 'cancelled') return
     expectOpen(ctx, run, 'it cannot be cancelled')
     if (stopOf(run) !== undefined) return
@@ -270,8 +282,9 @@ export const commands = {
     ctx.emit('cancelRequested', { at: ctx.nowMs })
   },
 
-  terminate(ctx: RunContext): void {
+  terminate(ctx: RunContext, tag?: ChildTag): void {
     const run = requireRun(ctx)
+    if (isForAnotherChild(run, tag)) return
     if (run.status === 'terminated') return
     expectOpen(ctx, run, 'it cannot be terminated')
     ctx.emit('terminated', { at: ctx.nowMs })

@@ -17,8 +17,7 @@ import { limitSpecsOf } from '../limit/limit.js'
 import type { LimitSpec } from '../limit/protocol.js'
 import { ASYNC_ADVICE, buildGraph, copyIntoRun } from './builder.js'
 import type { GraphBuilder, Ref } from './builder-types.js'
-import type { ChildOptions } from './child-protocol.js'
-import { type BuiltGraph, commands, parentLink, type RunContext, rejection, requireRun, start } from './commands.js'
+import { type BuiltGraph, commands, type RunContext, rejection, requireRun } from './commands.js'
 import { fireDueTimers, withEffects } from './effects.js'
 import { restart } from './functions/restart.js'
 import { queueSignal, queueUpdate } from './functions/signals.js'
@@ -27,14 +26,15 @@ import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retr
 import { LargeStarts } from './large-start.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
 import { listingOf } from './listing.js'
-import { expectSameOwner, ownerOf } from './owner.js'
+import { ownerOf } from './owner.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
 import type { RunEntityState } from './run.js'
 import { expectDeclared, type FunctionSchemas, type RunSchemas, runSchemasOf } from './run-schemas.js'
 import { warningOf } from './run-views.js'
+import { startCommands } from './start-commands.js'
 import { optionsAndFunction, tasksIn } from './task.js'
-import type { AnySignals, GraphOptions, SchedulingOptions, Workflow } from './types.js'
+import type { AnySignals, GraphOptions, Workflow } from './types.js'
 import {
   applicablePins,
   expectPinnedVersions,
@@ -227,25 +227,29 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
   }
   const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
+  function sendSignal(
+    ctx: RunContext,
+    signal: string,
+    data: unknown,
+    atMs?: number,
+    idempotencyKey?: string,
+    question?: string,
+  ) {
+    const value = parseSignal(ctx, signal, data)
+    if (question !== undefined && requireRun(ctx).function === undefined)
+      throw rejection('NOT_WAITING', `${ctx.id} is a run of a graph, which asks no questions; omit the option question`)
+    if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)
+    expectDeclared(name, schemasOf(ctx), 'signals', signal)
+    queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey, question })
+  }
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
-    start(ctx, given: unknown, scheduling?: string | SchedulingOptions, graph?: Graph) {
-      const { fairnessKey = '', priority, owner } = schedulingOf(scheduling)
-      expectSameOwner(ctx, owner)
-      const { input, built } = largeStarts.resolve(ctx, given, 'root')
-      start(ctx, input, fairnessKey, () => ({ ...(built ?? buildRoot(input, graph)), priority, owner }))
-    },
-    startChild(ctx, given: unknown, key: string, depth: number, tag: unknown, options: ChildOptions = {}) {
-      const { pins = {}, ...inherited } = options
-      const { input, built } = largeStarts.resolve(ctx, given, 'child')
-      start(
-        ctx,
-        input,
-        key,
-        () => ({ ...inherited, ...(built ?? buildChild(input, pins)) }),
-        parentLink(ctx, depth, tag),
-      )
-    },
+    ...startCommands({
+      largeStarts,
+      buildRoot,
+      buildChild,
+      sendSignal: (ctx, signal) => sendSignal(ctx, signal.name, signal.data, undefined, signal.idempotencyKey),
+    }),
     permitGranted,
     childEnded,
     childStuck,
@@ -253,17 +257,7 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     childWrote,
     retryForParent,
     restart,
-    signal(ctx, signal: string, data: unknown, atMs?: number, idempotencyKey?: string, question?: string) {
-      const value = parseSignal(ctx, signal, data)
-      if (question !== undefined && requireRun(ctx).function === undefined)
-        throw rejection(
-          'NOT_WAITING',
-          `${ctx.id} is a run of a graph, which asks no questions; omit the option question`,
-        )
-      if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)
-      expectDeclared(name, schemasOf(ctx), 'signals', signal)
-      queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey, question })
-    },
+    signal: sendSignal,
     update(ctx, update: string, data: unknown, idempotencyKey: string) {
       expectDeclared(name, schemasOf(ctx), 'updates', update)
       const schema = (schemasOf(ctx) ?? newest.runSchemas).updates.get(update)?.input
@@ -285,17 +279,6 @@ function chosenLimits(choose: (input: unknown) => unknown, input: unknown): read
   if (typeof (chosen as PromiseLike<unknown> | null)?.then !== 'function') return limitSpecsOf(chosen ?? null)
   void (chosen as PromiseLike<unknown>).then(undefined, () => {})
   throw invalid('the limit function returned a promise; it must choose the limits from the input alone')
-}
-
-/** Interprets the second argument of `start`, which is a plain fairness key unless there are other options. */
-export function schedulingOf(argument: string | SchedulingOptions | undefined): SchedulingOptions {
-  if (typeof argument !== 'object') return { fairnessKey: argument }
-  expectOptions(argument, {
-    fairnessKey: 'a string or undefined',
-    priority: 'a number or undefined',
-    owner: 'a string or null or undefined',
-  })
-  return argument
 }
 
 /** Deep-copies a run's input. A graph's function might mutate it, and repeated starts are compared with it. */

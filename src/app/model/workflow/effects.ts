@@ -16,15 +16,16 @@ export function withEffects<T>(ctx: RunContext, handler: () => T, beforeMs = nex
   const result = handler()
   const { run } = ctx.state as RunEntityState
   if (run === undefined) return result
+  const isSameRun = run.startedAt === before?.startedAt
   // Each can give the other more to do: a step that fails in either may stop the run, or start the steps after a catch.
   let needsCommit: boolean
   do needsCommit = sendDueMessages(ctx, run)
   while (maybeResolveWaiter(ctx, run))
-  if (isFunctionRun(run)) applyFunctionEffects(ctx, run, wasFinished)
+  if (isFunctionRun(run)) applyFunctionEffects(ctx, run, isSameRun && wasFinished)
   syncPermits(ctx, run)
   resetRestartedSteps(ctx, run)
   if (maybeReportStuck(ctx, run)) needsCommit = true
-  if (run.parent !== undefined && !hadOutcome && hasOutcome(run)) reportToParent(ctx, run, run.parent)
+  if (run.parent !== undefined && !(isSameRun && hadOutcome) && hasOutcome(run)) reportToParent(ctx, run, run.parent)
   const dueMs = needsCommit ? ctx.nowMs : nextDueMs(ctx)
   if (dueMs === beforeMs) return result
   if (dueMs === null) ctx.cancelTimer('due')

@@ -6,7 +6,7 @@ import { type Outcome, unwrapOutcome } from '../entity/outcome.js'
 import { MESSAGE_EXPIRED, releaseOf } from '../entity/receipts.js'
 import type { PendingMessage } from '../entity/rows.js'
 import { LIMITER } from '../limit/protocol.js'
-import type { ChildOutcome, LateResultNotice, StuckReport } from './child-protocol.js'
+import type { ChildOutcome, ChildTag, LateResultNotice, StuckReport } from './child-protocol.js'
 import { type RunContext, requireRun, retrySafeSteps } from './commands.js'
 import { describeFailure, fromStepError } from './failure.js'
 import { COLLECTED_BYTES_MAX, INLINE_BYTES_MAX, isLargeValue } from './large-values.js'
@@ -16,7 +16,7 @@ import { onLimiterResponse } from './permits.js'
 import { placeValue } from './results.js'
 import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from './run.js'
 import { sizeLimitError, sizeOf } from './sizes.js'
-import { type ChildResult, childId, largeBytesOf } from './steps/children.js'
+import { type ChildResult, generatedChildId, largeBytesOf } from './steps/children.js'
 import { type ActionNode, type ChildrenNode, FUNCTION_NODE } from './steps/node.js'
 import { childrenOf, isActionNode, isRefused } from './steps/status.js'
 import { VERSION_CHANGED } from './versions.js'
@@ -40,7 +40,7 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   if (message.name === 'childStuck') return isUnknown ? reportStuck(ctx, run) : undefined
   // All other messages are idempotent, and a rejection means that their receiver has ended.
   if (message.name !== 'startChild') return isUnknown ? resend(ctx, message) : undefined
-  const event = openChildEvent(ctx, node, `${message.type}/${message.to}`)
+  const event = openChildEvent(ctx, startTagOf(message), `${message.type}/${message.to}`)
   if (event === null) return
   if ('rejected' in outcome && outcome.rejected === VERSION_CHANGED)
     return ctx.emit('childRefused', { ...event, error: String(outcome.details) })
@@ -49,12 +49,12 @@ export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Out
   else ctx.emit('childFailed', { ...event, ...failure, ...(isUnknown && { isExpected: true }) })
 }
 
-/** The command with which a child reports its outcome. Its tag is the index of its node. */
-export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number): void {
-  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+/** The command with which a child reports its outcome. */
+export function childEnded(ctx: RunContext, outcome: ChildOutcome, tag: ChildTag): void {
+  const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
-  const node = asKind('children', run.nodes[index])
+  const node = asKind('children', run.nodes[event.node])
   if (outcome.status === 'completed' && node.spec.collect === false)
     return ctx.emit('childCompleted', { ...event, value: undefined, bytes: 0 })
   if ('error' in outcome) {
@@ -81,16 +81,16 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, index: number
 }
 
 /** The command with which a child reports that it has begun to write output. */
-export function childWrote(ctx: RunContext, index: number): void {
-  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+export function childWrote(ctx: RunContext, tag: ChildTag): void {
+  const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event !== null) linkChildOutput(ctx, event)
 }
 
 /** The command with which a child reports whether it is stuck. */
-export function childStuck(ctx: RunContext, report: StuckReport | null, index: number): void {
-  const event = openChildEvent(ctx, index, ctx.caller ?? '')
+export function childStuck(ctx: RunContext, report: StuckReport | null, tag: ChildTag): void {
+  const event = openChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
-  const { stuck } = asKind('children', requireRun(ctx).nodes[index]).children
+  const { stuck } = asKind('children', requireRun(ctx).nodes[event.node]).children
   if (report !== null) ctx.emit('childStuck', { ...event, report })
   else if (stuck?.some(([item]) => item === event.item)) ctx.emit('childResumed', event)
 }
@@ -104,8 +104,8 @@ export function retryForParent(ctx: RunContext): void {
 }
 
 /** The command with which a child reports a late success. The run treats it like one of its own, and passes it on. */
-export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, index: number): void {
-  const event = anyChildEvent(ctx, index, ctx.caller ?? '')
+export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, tag: ChildTag): void {
+  const event = anyChildEvent(ctx, tag, ctx.caller ?? '')
   if (event === null) return
   const run = requireRun(ctx)
   const { execution, resultIds } = actionAt(run, event.node)
@@ -113,7 +113,7 @@ export function childSucceededLate(ctx: RunContext, notice: LateResultNotice, in
   // The message is repeated if its outcome is unknown.
   if (resultIds?.includes(resultId)) return
   // The outcome of a child that is still open will account for the effect.
-  const isHandled = notice.isHandled || openChildEvent(ctx, index, ctx.caller ?? '') !== null
+  const isHandled = notice.isHandled || openChildEvent(ctx, tag, ctx.caller ?? '') !== null
   const error = `its result was not used by the child run ${notice.run}`
   ctx.emit('discarded', { ...event, execution, error, resultId, ...(isHandled && { isHandled }) })
   reportLateResult(ctx, run, event.node, { ...notice, isHandled })
@@ -169,22 +169,24 @@ function resultBytes(run: RunState, node: ActionNode, value: unknown): number {
 }
 
 /** Returns the common fields of a child's events, or null unless the node is waiting for the run `workflow/id`. */
-function openChildEvent(ctx: RunContext, index: number, name: string) {
+function openChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
+  const { index, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
   const item = itemOf(name)
   if (run === undefined || node?.kind !== 'children' || node.status !== 'running') return null
   const open = node.children.open.find(([each]) => each === item)
   if (open === undefined) return null
-  const child = childId(HandlerContext.senderOf(ctx).name, run, index, open)
-  return name === `${node.spec.target}/${child}` ? { at: ctx.nowMs, node: index, item, child } : null
+  const generatedId = generatedChildId(HandlerContext.senderOf(ctx).name, run, index, open)
+  return name === `${node.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: index, item, child } : null
 }
 
 /**
  * Like `openChildEvent`, but accepts every child that the node has ever started. If the step has left the state of a
  * function's run, the event belongs to the function's own node.
  */
-function anyChildEvent(ctx: RunContext, index: number, name: string) {
+function anyChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
+  const { index, name, child } = identifyChild(tag, sender)
   const { run } = ctx.state as RunEntityState
   const node = run?.nodes[index]
   const item = itemOf(name)
@@ -193,10 +195,23 @@ function anyChildEvent(ctx: RunContext, index: number, name: string) {
   const workflow = node?.spec.target ?? name.slice(0, name.indexOf('/'))
   const lastAttempt = isActionNode(node) ? node.jobNumber : 0
   for (let attempt = hasLeft ? FORGOTTEN_ATTEMPTS_MAX : lastAttempt; attempt > 0; attempt--) {
-    const child = childId(HandlerContext.senderOf(ctx).name, run, index, [item, attempt])
-    if (name === `${workflow}/${child}`) return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
+    const generatedId = generatedChildId(HandlerContext.senderOf(ctx).name, run, index, [item, attempt])
+    if (name === `${workflow}/${generatedId}`)
+      return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
   }
   return null
+}
+
+/** `sender` is a child's `workflow/id`. In the returned `name`, a chosen id is replaced with the generated one. */
+function identifyChild(tag: ChildTag, sender: string): { index: number; name: string; child: string } {
+  const idStart = sender.indexOf('/') + 1
+  const child = sender.slice(idStart)
+  if (typeof tag === 'number') return { index: tag, name: sender, child }
+  return { index: tag.node, name: sender.slice(0, idStart) + tag.generatedId, child }
+}
+
+function startTagOf({ args: [_input, _fairnessKey, _depth, tag] }: PendingMessage): ChildTag {
+  return tag as ChildTag
 }
 
 function itemOf(childName: string): number {

@@ -25,7 +25,7 @@ import { MESSAGE_BYTES_MAX, OutboxRoom } from './outbox-room.js'
 import { heldLimitsOf } from './permit-state.js'
 import { hasOutcome, hasResult, inputValues, missingResultOf, type RunState, resultOf } from './run.js'
 import { sizeOf, tooLarge } from './sizes.js'
-import { childId, childInput, nextItem } from './steps/children.js'
+import { childId, childInput, childTag, nextItem } from './steps/children.js'
 import type { ActionNode, ChildrenNode } from './steps/node.js'
 import { stuckReportOf } from './stuck.js'
 import type { TaskFailure } from './types.js'
@@ -159,6 +159,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
       pins: pinsOf(run, node),
       keyOrigin: keyOriginOf(sender.name, run, node, item),
       ...inheritedFrom(run),
+      ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
       parentScope: scopeOf(sender.name, run),
     }
     const start = {
@@ -167,7 +168,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
       input,
       fairnessKey: run.fairnessKey,
       depth,
-      tag: node.number,
+      tag: childTag(sender.name, run, node, [item, node.jobNumber]),
       ...options,
     }
     sender.send({ node: node.number, ...startChildMessage(start) })
@@ -211,7 +212,7 @@ function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node:
       type: spec.target,
       to: childId(sender.name, run, node.number, child),
       name,
-      args: [],
+      args: spec.childId === undefined ? [] : [childTag(sender.name, run, node, child)],
       node: node.number,
     })
     count++

@@ -7,6 +7,7 @@ import { functionReducers, newFunctionRun } from './functions/reducers.js'
 import { type Graph, nodeNames } from './graph.js'
 import { outputReducers } from './output-events.js'
 import { permitReducers } from './permit-reducers.js'
+import type { Predecessor } from './run.js'
 import {
   actionAt,
   asKind,
@@ -63,6 +64,11 @@ export const reducers = {
   ...stepReducers(childEvents),
   ...stepReducers(waitEvents),
   ...stepReducers({ timerFired, overridden }),
+  /** The same commit starts the next run. */
+  replaced(state: RunEntityState, predecessor: Predecessor): void {
+    delete state.run
+    state.predecessor = predecessor
+  },
   started(state: RunEntityState, e: StartEvent): void {
     const { at, graph, fairnessKey, value: input, bytes } = e
     const names = nodeNames(graph.nodes)
@@ -72,7 +78,9 @@ export const reducers = {
       version,
       input,
       fairnessKey,
-      startedAt: at,
+      // This time identifies the run, so it must differ even if its predecessor started in the same millisecond.
+      startedAt: state.predecessor === undefined ? at : Math.max(at, state.predecessor.startedAt + 1),
+      ...(state.predecessor?.hasOutput && { hasOutput: true }),
       bytes,
       nodes,
       result,

@@ -6,14 +6,14 @@ import type {
   HistoryEvent,
   Journal,
   RunGraph,
+  RunOptions,
   RunStatus,
-  SchedulingOptions,
   UpdatePart,
   Workflow,
 } from './types.js'
 
 /** The options of `app.start`. */
-export interface StartOptions extends SchedulingOptions {
+export interface StartOptions<Signals = AnySignals> extends RunOptions<Signals> {
   /**
    * The run id, 1 to 256 characters, of which the first is not `$`.
    * Choosing the id makes `start` safe to repeat.
@@ -132,6 +132,9 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * The step, those asked for together with it, and all later ones run again, with new idempotency keys, and their output
    * is reset. Such a step that waits for a signal needs a new one. Earlier steps keep their results.
    *
+   * Without `step`, a run that has failed, or was cancelled or terminated, is replaced by a new one with the same id and
+   * input. That needs `force` unless all its work was undone.
+   *
    * @example
    * ```ts
    * await app.getRun('checkout', 'o-1').restart('price')
@@ -144,7 +147,8 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   restart(step?: string, options?: RestartRunOptions): Promise<void>
   /**
    * Immediately retries the named step, or all failed steps, with a fresh attempt count. The retry is passed on to
-   * stuck children and their descendants. Returns the number of steps and children retried.
+   * stuck children and their descendants. Returns the number of steps and children retried. Without `step`, a run that
+   * has failed starts over as with `restart()`, which counts as one.
    *
    * @throws RejectedError `INVALID_STATE` if the named step is neither retrying nor stuck, or if the retry
    * would repeat the effects of a failed child and `force` is not set. Without a name, such a step is left alone, and
@@ -344,7 +348,7 @@ export interface WorkflowClient {
   start<Input, Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(
     workflow: Workflow<Input, Result, Signals, Updates, Published>,
     input: NoInfer<Input>,
-    options?: StartOptions,
+    options?: StartOptions<NoInfer<Signals>>,
   ): Promise<Run<Result, Signals, Updates, Published>>
   /** Starts a run of a workflow that takes no input. To give options, pass `undefined` as the input. */
   start<Result, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>(

@@ -218,6 +218,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     const attempt =
       event.host === undefined || !isActionNode(node) || type === 'discarded' ? undefined : node.failures + 1
     ;(reducers[type] as Handler)(state, data)
+    if (type === 'replaced') continue
     // These events only keep track of messages.
     if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
     // These only keep track of a function's job, and of where its values are stored.

@@ -177,6 +177,15 @@ export interface RunState {
 /** The state of the entity that holds a run. It is empty until the run is started. */
 export interface RunEntityState {
   run?: RunState
+  /** The last run that has had this id before. Its rows may not have been erased yet. */
+  predecessor?: Predecessor
+}
+
+export interface Predecessor {
+  readonly startedAt: number
+  /** The commit that has replaced the run. Earlier commits and output do not belong to the current run. */
+  readonly revision: number
+  readonly hasOutput: boolean
 }
 
 /** Returns a run's nodes in the order of their numbers. */

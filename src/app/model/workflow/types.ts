@@ -123,10 +123,51 @@ export interface SchedulingOptions {
   readonly owner?: string | null | undefined
 }
 
+/** When a new run may replace an earlier one with its id. `'ifFailed'` includes runs that were cancelled or terminated. */
+export type IdReuse = 'never' | 'ifFailed' | 'ifEnded'
+
+/** A signal that is sent together with a start. The fields are the arguments of `run.signal`. */
+export type StartSignal<Signals = AnySignals> = {
+  [Name in keyof Signals & string]: {
+    readonly name: Name
+    readonly data?: Signals[Name]
+    readonly idempotencyKey?: string | undefined
+  }
+}[keyof Signals & string]
+
+/** The options of a start, whether it comes from `app.start` or from `ctx.send`. */
+export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
+  /**
+   * Signals the run, and first starts it if it does not exist. Both happen in one commit, or neither does. An existing
+   * run keeps its input, whatever this call's is.
+   */
+  readonly signal?: StartSignal<Signals> | undefined
+  /**
+   * Starts a new run if the one with this id has ended. It gets new idempotency keys, and the result, history and output
+   * of the earlier run are gone. An open run is never replaced.
+   * @defaultValue `'never'`
+   */
+  readonly reuseId?: IdReuse | undefined
+}
+
+/** The options of a child run. */
+export interface ChildRunOptions {
+  /**
+   * The id under which others can find and signal the child. If it is taken, the step fails with `ALREADY_STARTED`.
+   * @defaultValue a generated id
+   */
+  readonly id?: string | undefined
+  /**
+   * As in `app.start`.
+   * @defaultValue `'ifFailed'` for an earlier child of the same parent, otherwise `'never'`
+   */
+  readonly reuseId?: IdReuse | undefined
+}
+
 /** The messages that entities and consumers can `send` to a run. */
 export interface RunCommands<Input> {
   /** Starts the run, like `app.start`. */
-  start(ctx: never, input: Input, fairnessKeyOrOptions?: string | SchedulingOptions): void
+  start(ctx: never, input: Input, fairnessKeyOrOptions?: string | RunOptions): void
   /** Sends a signal, like `run.signal`. */
   signal(ctx: never, name: string, data?: unknown): void
   /** Cancels the run, like `run.cancel`. */

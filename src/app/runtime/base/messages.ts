@@ -163,7 +163,7 @@ export interface OutputPage {
 /** Long-polls a run. It returns after a few seconds at most, and must then be repeated. */
 export type WaitRequest = EntityAddress &
   (
-    | { readonly op: 'result'; readonly offset: number }
+    | { readonly op: 'result'; readonly offset: number; readonly startedAt?: number | undefined }
     | { readonly op: 'answer'; readonly update: string }
     /** Waits for a version other than `after`. The reply is a `PublishedReply`. */
     | { readonly op: 'published'; readonly name: string; readonly after: number | null }

@@ -9,13 +9,14 @@ import {
 import { timeoutMs } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
+import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'
 import { expectPriority } from '../../model/limit/priority.js'
 import { workflowOf } from '../../model/workflow/definition.js'
 import { isStalePlan } from '../../model/workflow/functions/restart.js'
 import { checkGraph } from '../../model/workflow/graph.js'
-import { hasResult } from '../../model/workflow/run.js'
+import { hasResult, isFinished } from '../../model/workflow/run.js'
 import type {
   InvokeOptions,
   OutputEvent,
@@ -27,10 +28,10 @@ import type {
   StartOptions,
   UpdateOptions,
 } from '../../model/workflow/run-types.js'
-import { graphOf } from '../../model/workflow/run-views.js'
+import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/start-options.js'
 import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../model/workflow/types.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
-import { readGraph, readHistory, readJournal, readRun, readWithRun } from '../storage/inspect/runs.js'
+import { readGraph, readHistory, readJournal, readOpenGraph, readRun, readWithRun } from '../storage/inspect/runs.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
@@ -51,13 +52,11 @@ export async function startRun(
   input: unknown,
   options: StartOptions = {},
 ): Promise<Run> {
-  expectOptions(options, {
-    id: 'a string or undefined',
-    fairnessKey: 'a string or undefined',
-    priority: 'a number or undefined',
-    owner: 'a string or null or undefined',
-  })
-  const { id = context.newCallId(), fairnessKey = '', priority, owner } = options
+  expectOptions(options, { id: 'a string or undefined', ...RUN_OPTION_TYPES })
+  const { id = context.newCallId(), ...runOptions } = options
+  const { fairnessKey = '', priority, owner, reuseId, signal } = runOptionsOf(runOptions)
+  if (reuseId !== undefined && options.id === undefined)
+    throw invalidArgument('id', undefined, 'an id, because reuseId is set')
   expectPriority(priority)
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
   const run = new RunHandle(context, workflow, id)
@@ -65,15 +64,15 @@ export async function startRun(
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
-  const scheduling = priority === undefined && owner === undefined ? fairnessKey : { fairnessKey, priority, owner }
-  const args = encodeChecked('the graph and input', [sentInput, scheduling, graph], context.limits)
-  await callBuiltIn(
+  const sentOptions = [priority, owner, reuseId, signal].every((each) => each === undefined) ? fairnessKey : runOptions
+  const args = encodeChecked('the graph and input', [sentInput, sentOptions, graph], context.limits)
+  const startedAt = await callBuiltIn(
     context,
     { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id },
     'start',
     args,
   )
-  return run
+  return typeof startedAt === 'number' ? new RunHandle(context, workflow, id, startedAt) : run
 }
 
 /** Implements `app.invoke`. */
@@ -105,8 +104,11 @@ export class RunHandle implements Run {
   readonly workflow: string
   readonly id: string
   readonly #context: AppContext
+  /** Set if the id is being reused, so that `result` cannot return that of a later run. */
+  #startedAt: number | undefined
 
-  constructor(context: AppContext, workflow: unknown, id: string) {
+  constructor(context: AppContext, workflow: unknown, id: string, startedAt?: number) {
+    this.#startedAt = startedAt
     this.workflow = builtInTypeName('workflow', workflow)
     expectId('the id', id)
     this.id = id
@@ -143,7 +145,7 @@ export class RunHandle implements Run {
   async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {
     const { requests, polls } = this.#context
     const pending = requests.query(
-      { op: 'result', type: this.workflow, id: this.id, offset: 0 },
+      { op: 'result', type: this.workflow, id: this.id, offset: 0, startedAt: this.#startedAt },
       waitMs && Math.max(1, waitMs - elapsedMs),
     )
     const end = () =>
@@ -205,7 +207,27 @@ export class RunHandle implements Run {
   async retry(task?: string, options: RetryRunOptions = {}): Promise<number> {
     expectOptions(options, { force: 'true or false or undefined' })
     if (options.force && task === undefined) throw invalidArgument('the step', task, 'a name, because force is set')
-    return (await this.#call('retry', task, options.force)) as number
+    try {
+      return await this.retrySteps(task, options.force)
+    } catch (error) {
+      const hasFailed = task === undefined && error instanceof RejectedError && error.code === 'FINISHED'
+      if (hasFailed && (await this.#maybeStartOver(false))) return 1
+      throw error
+    }
+  }
+
+  /** Like `retry`, but never starts a failed run over. It is not part of the public `Run`. */
+  async retrySteps(task?: string, force?: boolean): Promise<number> {
+    return (await this.#call('retry', task, force)) as number
+  }
+
+  /** Replaces a run that has ended without a result. */
+  async #maybeStartOver(force: boolean | undefined): Promise<boolean> {
+    const { status, input, startedAt } = await readRun(this.#context.db, await this.#key())
+    if (!isFinished(status) || status === 'completed') return false
+    await this.#call('startOver', input, startedAt, force)
+    this.#startedAt = undefined
+    return true
   }
 
   async restart(step?: string, options: RestartRunOptions = {}): Promise<void> {
@@ -214,6 +236,7 @@ export class RunHandle implements Run {
     const { value, ...others } = options
     expectOptions(others, { force: 'true or false or undefined' })
     if (value !== undefined) return void (await this.#call('restartFromInput', step, value))
+    if (step === undefined && (await this.#maybeStartOver(options.force))) return
     const { db } = this.#context
     const key = await this.#key()
     for (let attempt = 1; ; attempt++) {
@@ -254,7 +277,7 @@ export class RunHandle implements Run {
 
   /** Unlike `graph`, this leaves out the steps that are only in a function's journal. */
   async #readOpenSteps(): Promise<RunGraph> {
-    return graphOf(this.workflow, this.id, await readRun(this.#context.db, await this.#key()))
+    return readOpenGraph(this.#context.db, await this.#key())
   }
 
   #call(command: string, ...args: unknown[]): Promise<unknown> {

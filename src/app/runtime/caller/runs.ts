@@ -3,7 +3,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { shardNumber } from '../../model/entity/rows.js'
-import type { Run, RunCounts, RunFilter, RunList, RunSummary } from '../../model/workflow/run-types.js'
+import type { RunCounts, RunFilter, RunList, RunSummary } from '../../model/workflow/run-types.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns, selectOpenRuns } from '../storage/inspect/runs.js'
 import { type AppContext, builtInTypeName, requireEntityType } from './built-in.js'
@@ -50,7 +50,7 @@ export class RunQuery implements RunList {
   }
 
   retry(): Promise<number> {
-    return this.#forEachOpen('retried', async (run) => (await run.retry()) > 0)
+    return this.#forEachOpen('retried', async (run) => (await run.retrySteps()) > 0)
   }
 
   cancel(): Promise<number> {
@@ -65,7 +65,7 @@ export class RunQuery implements RunList {
    * Applies `action` to each matching open run, and counts those for which it returns true. All runs are selected
    * before the first is changed, because a run whose status changes moves in the index, and would escape a paged search.
    */
-  async #forEachOpen(verb: string, action: (run: Run) => Promise<boolean>): Promise<number> {
+  async #forEachOpen(verb: string, action: (run: RunHandle) => Promise<boolean>): Promise<number> {
     const stored = await this.#stored()
     const remaining = (await selectOpenRuns(this.#context.db, stored, this.#filter)).values()
     const failures: { id: string; error: HoldfastError }[] = []

@@ -1,6 +1,7 @@
 import type { RowKey } from '../../model/entity/rows.js'
 import type { JournalEntry } from '../../model/workflow/functions/journal.js'
-import { isFinished, nodesOf, type RunState } from '../../model/workflow/run.js'
+import type { RunEntityState } from '../../model/workflow/run.js'
+import { isFinished, nodesOf } from '../../model/workflow/run.js'
 
 /** The rows of one round of one run. */
 interface StoredRound {
@@ -40,8 +41,9 @@ export class JournalCheck {
   }
 
   /** Yields the problems of one entity's journal. */
-  *finish(id: string, run: RunState | undefined): Generator<string> {
-    const rounds = this.#rounds.get(id) ?? []
+  *finish(id: string, { run, predecessor }: RunEntityState): Generator<string> {
+    // The journals of replaced runs are erased in the background.
+    const rounds = (this.#rounds.get(id) ?? []).filter(({ startedAt }) => startedAt > (predecessor?.startedAt ?? -1))
     this.#rounds.delete(id)
     const state = run?.function
     if (

@@ -324,7 +324,7 @@ class ShardCheck {
     if (run) this.#context.largeValues.add(entityName(log.key), run)
     if (run) for (const problem of links.add(entityName(log.key), run, messages)) report(problem)
     this.#outputs.addLog(id, revision, run ?? undefined)
-    for (const problem of this.#journals.finish(id, run ?? undefined)) report(problem)
+    for (const problem of this.#journals.finish(id, run ? (state as RunEntityState) : {})) report(problem)
     for (const problem of this.#intents.finish(id, run ?? undefined)) report(problem)
     const oldest = messages.find(({ type, to, issuedAt }) => this.#isStuck(id, 'outbox', `${type}/${to}`, issuedAt))
     if (oldest !== undefined) {

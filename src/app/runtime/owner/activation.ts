@@ -749,6 +749,7 @@ export class Activation implements ActiveEntity {
       // A request may contain one idempotency key twice.
       if (known === undefined && outcomes.length > 0 && recent.has(call.id)) break
       if (known === undefined && slice.isUsedUp()) break
+      if (outcomes.length > 0 && this.shard.driver?.deferralOf?.(machine, call)) break
       const gate = this.#backpressure?.gateForCall(machine, call, senderOutboxBytes)
       const outcome =
         known === undefined

@@ -87,7 +87,7 @@ const hasFieldsOfRequest = byOp(
     },
     state: { revision: orNull(isCount) },
     report: { args: isValue },
-    result: { offset: isCount },
+    result: { offset: isCount, startedAt: anyOf(exactly(undefined), isCount) },
     answer: { update: isId },
     published: { name: isId, after: orNull(isCount) },
     output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },

@@ -317,7 +317,7 @@ describe('even a forced restart is rejected', () => {
       'a',
       /^INVALID_STATE.* a would run twice/,
     ],
-    ['for a failed run', fail, undefined, /^FINISHED/],
+    ['from a step of a failed run', (ctx) => ctx.run(echo, 1).then(fail), 'echo', /^FINISHED/],
     ['for an unknown step', abandoning, 'other', /^UNKNOWN_NAME.*its last steps are echo, short/],
     [
       'if an earlier result was dropped',

@@ -49,7 +49,12 @@ export function requireFunction(id: string, run: RunState): FunctionRun {
 function expectRestartable(ctx: RunContext, run: FunctionRun, { basis }: RestartPlan): void {
   const { round, entries } = run.function
   // The parent of a completed child has already used its result.
-  if (!hasResult(run) || run.parent || run.status === 'terminated') expectActive(ctx, run, 'it cannot be restarted')
+  if (!hasResult(run) || run.parent || run.status === 'terminated')
+    expectActive(
+      ctx,
+      run,
+      'it cannot go back to a step; once a run without a parent has ended, restart it without a step',
+    )
   // Retention may have begun to erase the journal.
   else if (
     run.status === 'completed' &&

@@ -8,8 +8,10 @@ import { encode } from '../../entity/values.js'
 import { childIdFrom } from '../child-protocol.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../commands.js'
 import { indexOf } from '../node-index.js'
+import type { RunState } from '../run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../run.js'
 import { sizeOf } from '../sizes.js'
+import type { StartSignal } from '../types.js'
 import { addressKey, addressOfWait } from './inbox.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
@@ -39,6 +41,13 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
   expectReceiver(ctx, run, { name, question })
   const bytes = sizeInInbox(ctx, run, signal)
   ctx.emit('signalQueued', { at: ctx.nowMs, name, value, bytes, ...(question && { question }), ...(key && { key }) })
+}
+
+/** Whether the run has accepted a signal with this name and idempotency key. */
+export function hasReceived(run: RunState | undefined, { name, idempotencyKey }: StartSignal): boolean {
+  if (idempotencyKey === undefined) return false
+  const [id] = keyOf(name, idempotencyKey, null)
+  return run?.function?.signalKeys?.some(([each]) => each === id) === true
 }
 
 /** Returns the id under which the sender finds the answer. */

@@ -5,7 +5,16 @@ import type { Schema } from '../../../../common/base/schema.js'
 import type { Arguments, Entity, Result as Reply } from '../../entity/types.js'
 import type { CompensationBuilder, CompensationOptions, MapOptions } from '../builder-types.js'
 import type { Task, TaskContext, TaskOptions } from '../task-types.js'
-import type { AnyPublished, AnySignals, AnyUpdates, GraphOptions, UpdatePart, Workflow } from '../types.js'
+import type {
+  AnyPublished,
+  AnySignals,
+  AnyUpdates,
+  ChildRunOptions,
+  GraphOptions,
+  RunOptions,
+  UpdatePart,
+  Workflow,
+} from '../types.js'
 
 /** The options of {@link workflow}. */
 export interface WorkflowOptions<Input = unknown, Signals = AnySignals, Updates = AnyUpdates, Published = AnyPublished>
@@ -164,7 +173,29 @@ export interface WorkflowContext<
     id: string,
   ): { readonly [Name in keyof C]: (...args: Arguments<C[Name]>) => Step<Reply<C[Name]>> }
   /** Starts a child run of a function or graph, and waits for its result. */
-  child<ChildInput, Result>(workflow: Workflow<ChildInput, Result>, input: NoInfer<ChildInput>): Step<Result>
+  child<ChildInput, Result>(
+    workflow: Workflow<ChildInput, Result>,
+    input: NoInfer<ChildInput>,
+    options?: ChildRunOptions,
+  ): Step<Result>
+  /**
+   * Starts, signals or stops another run, exactly once. Each call is a step, which ends when that run has accepted it, and
+   * otherwise rejects with a `RejectedError`. A run that is started in this way is independent of this one.
+   *
+   * @example
+   * ```ts
+   * const approve = workflow('approve', (ctx, id: string) => ctx.send(verifySeller, id).signal('verdict', { ok: true }))
+   * ```
+   */
+  send<OtherInput, OtherSignals = AnySignals>(
+    workflow: Workflow<OtherInput, unknown, OtherSignals>,
+    id: string,
+  ): {
+    start(input: OtherInput, options?: RunOptions<OtherSignals>): Step<void>
+    signal<Name extends keyof OtherSignals & string>(name: Name, data?: OtherSignals[Name]): Step<void>
+    cancel(): Step<void>
+    terminate(): Step<void>
+  }
   /** Starts a child run for each of up to 10,000 items, as one step. The results are in the order of the items. */
   map<Item, Result>(
     workflow: Workflow<Item, Result>,

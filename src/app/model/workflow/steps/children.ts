@@ -1,6 +1,7 @@
 /** The bookkeeping of the steps that start child runs: child and map. No operation here visits all items. */
 
 import { encode } from '../../entity/values.js'
+import type { ChildTag } from '../child-protocol.js'
 import { childIdFrom } from '../child-protocol.js'
 import { CHILDREN_MAX } from '../graph.js'
 import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from '../large-values.js'
@@ -18,8 +19,23 @@ export interface ChildResult extends SizedValue {
 }
 
 /** `parent` is the run's `workflow/id`. Its start time distinguishes it from deleted runs with the same id. */
-export function childId(parent: string, { startedAt }: RunState, node: number, [item, attempt]: Child): string {
+export function generatedChildId(
+  parent: string,
+  { startedAt }: RunState,
+  node: number,
+  [item, attempt]: Child,
+): string {
   return `${childIdFrom(`${startedAt}.${node}.${attempt}.${parent}`)}.${item}`
+}
+
+export function childId(parent: string, run: RunState, node: number, child: Child): string {
+  return run.nodes[node]?.spec.childId ?? generatedChildId(parent, run, node, child)
+}
+
+export function childTag(parent: string, run: RunState, { number, spec }: ChildrenNode, child: Child): ChildTag {
+  return spec.childId === undefined
+    ? number
+    : { node: number, generatedId: generatedChildId(parent, run, number, child) }
 }
 
 /** Prepares a node that has become ready, or is being retried. */

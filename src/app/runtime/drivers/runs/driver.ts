@@ -2,7 +2,6 @@ import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
 import type { RunContext } from '../../../model/workflow/commands.js'
-import { schedulingOf } from '../../../model/workflow/definition.js'
 import type { FunctionReport } from '../../../model/workflow/functions/protocol.js'
 import {
   classifyReport,
@@ -12,6 +11,7 @@ import {
   recordResults,
 } from '../../../model/workflow/functions/reports.js'
 import { functionStartOf, replyTo } from '../../../model/workflow/functions/work.js'
+import { replacesRun } from '../../../model/workflow/id-reuse.js'
 import {
   abortJob,
   argumentsOf,
@@ -38,6 +38,7 @@ import {
   type RunState,
   workerNodeAt,
 } from '../../../model/workflow/run.js'
+import { runOptionsOf } from '../../../model/workflow/start-options.js'
 import { FUNCTION_NODE } from '../../../model/workflow/steps/node.js'
 import { isActionNode, isRunningTask, runsOnWorker } from '../../../model/workflow/steps/status.js'
 import { earlyCallFailure } from '../../base/early-calls.js'
@@ -50,6 +51,7 @@ import {
   type RunRequest,
   unavailable,
 } from '../../base/messages.js'
+import { endingRunFailure } from '../../base/replacing-calls.js'
 import type { Activation, ShardDriver } from '../../owner/activation.js'
 import type { CallBatch } from '../../owner/search.js'
 import type { Shard } from '../../owner/shard.js'
@@ -142,6 +144,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const { id } = activation.key
     const run = runOf(activation)
     const created = this.#syncTasks(id, run, step === 'loaded')
+    if (run !== undefined && step !== 'loaded' && replacesRun(step.commit)) this.#onReplaced(activation, run)
     this.#outputs.onChange(activation)
     this.#waiters.onChange(activation)
     if (run !== undefined) this.#values.onChange(activation, run)
@@ -210,7 +213,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
   }
 
   deferralOf(machine: EntityMachine, call: Call): Failure | null {
-    return earlyCallFailure(machine, call, this.#shard.nowMs())
+    const nowMs = this.#shard.nowMs()
+    return earlyCallFailure(machine, call, nowMs) ?? endingRunFailure(machine, call, nowMs)
   }
 
   maybeHold(activation: Activation, calls: CallBatch, resume: () => void): boolean {
@@ -334,6 +338,11 @@ export class RunsDriver implements ShardDriver, TaskSource {
     if (!commit.events?.some(([name]) => name === 'continued')) return
     const journal = { run: activation.key, startedAt: run.startedAt, round }
     this.#journals.onNewRound({ ...journal, hasOutput: run.hasOutput === true })
+  }
+
+  #onReplaced({ key }: Activation, { startedAt, hasOutput }: RunState): void {
+    this.#journals.onNewRound({ run: key, startedAt, round: 0, hasOutput: hasOutput === true })
+    this.#shard.commits.afterCommit(() => this.#dispatcher.valueSweeper.onRunsErased())
   }
 
   #functionTaskOf(id: string): QueuedTask | undefined {
@@ -507,7 +516,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
 /** Extracts the fairness key from a `start` call. Malformed arguments are left for the command to reject. */
 function fairnessKeyOf({ args }: Call): string {
   try {
-    return String(schedulingOf(decodeArguments(args)[1] as string).fairnessKey ?? '')
+    return String(runOptionsOf(decodeArguments(args)[1] as string).fairnessKey ?? '')
   } catch {
     return ''
   }

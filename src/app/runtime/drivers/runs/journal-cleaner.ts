@@ -2,6 +2,7 @@
 import type { Commit, EntityKey } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
 import {
+  ANSWERS_ROUND,
   isWithdrawal,
   type JournalEntry,
   type JournalId,
@@ -55,16 +56,19 @@ export class JournalCleaner {
 }
 
 /**
- * Erases the rounds before the previous one, with their commits and output. If this is interrupted, the next round or
- * the run's retention completes it.
+ * Erases the runs that this one has replaced, and its rounds before the previous one, with their commits and output. If
+ * this is interrupted, the next round or the run's retention completes it.
  */
 async function eraseOldRounds(shard: Shard, current: NewRound): Promise<void> {
   const { run, startedAt, round, hasOutput } = current
-  if (round < 2) return
+  if (round === 1) return
   await shard.commits.flushed()
   const previous = { ...current, round: round - 1 }
-  await eraseSpan(shard, { start: journalKeys.round({ ...current, round: 0 }), end: journalKeys.round(previous) })
-  const firstTurn = await shard.fetch(() => firstTurnOf(shard, previous))
+  const end = journalKeys.round({ ...current, round: ANSWERS_ROUND })
+  await eraseSpan(shard, { start: journalKeys.round({ run, startedAt: 0, round: 0 }), end })
+  if (round > 0)
+    await eraseSpan(shard, { start: journalKeys.round({ ...current, round: 0 }), end: journalKeys.round(previous) })
+  const firstTurn = round === 0 ? { at: startedAt } : await shard.fetch(() => firstTurnOf(shard, previous))
   if (firstTurn === undefined) return
   const beforeMs = Math.min(firstTurn.at, shard.nowMs() - LOG_KEPT_MS)
   const { commit, snapshot } = await shard.fetch(() => lastRevisionsBefore(shard, run, beforeMs))

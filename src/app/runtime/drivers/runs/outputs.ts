@@ -68,7 +68,7 @@ export class RunOutputs {
     const run = runOf(activation)
     // A position in a deleted run means nothing in a later run with the same id.
     if (run !== undefined && (request.startedAt ?? run.startedAt) === run.startedAt)
-      return this.#streamOf(activation).readers.serve(run, request, respond)
+      return this.#streamOf(activation).readers.serve(run, withinRun(activation, request), respond)
     const outcome: Outcome = rejectionOutcome(runNotFound(request.id))
     this.#shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes: [encode(outcome)] }))
   }
@@ -177,6 +177,12 @@ function verdictOn(
   if (report.chunks!.index > 0 || isOlder) return 'refuse'
   // A new owner has yet to learn which copy is the replacement.
   return writer !== undefined && holder === 'unknown' ? 'wait' : 'open'
+}
+
+/** Skips the output of the runs that the current one has replaced. */
+function withinRun({ machine }: Activation, request: OutputRequest): OutputRequest {
+  const firstRevision = (machine!.state as RunEntityState).predecessor?.revision ?? 0
+  return request.after[0] < firstRevision ? { ...request, after: [firstRevision, 0] } : request
 }
 
 function holderOf(run: RunState, report: JobReport, queued: QueuedTask | undefined): Holder {

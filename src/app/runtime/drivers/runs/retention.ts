@@ -79,7 +79,7 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
   if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs)
     return false
   const { revision, pending } = found
-  const { run } = found.state as RunEntityState
+  const { run, predecessor } = found.state as RunEntityState
   // Its parent, children or receivers still depend on these messages.
   if (pending.messages.size > 0) return false
   // A child that has outlived the run may use its large values, and will report to it.
@@ -94,9 +94,12 @@ async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<b
           limit: ERASED_ROWS_MAX + 1,
         })
   // A log without a journal is harmless, since the run has ended. A journal without a log would never be found.
-  if (run?.function !== undefined) {
+  if (run !== undefined && (run.function !== undefined || predecessor !== undefined)) {
     const journal = { run: key, startedAt: run.startedAt, round: ANSWERS_ROUND }
-    const span = { start: journalKeys.round(journal), end: journalKeys.round({ ...journal, round: Number.MAX_VALUE }) }
+    const span = {
+      start: journalKeys.round({ ...journal, startedAt: 0 }),
+      end: journalKeys.round({ ...journal, round: Number.MAX_VALUE }),
+    }
     const journalRows = await readKeys(shard, { ...span, limit: ERASED_ROWS_MAX + 1 })
     if (rows.length + journalRows.length <= ERASED_ROWS_MAX) rows.push(...journalRows)
     else await eraseSpan(shard, span)

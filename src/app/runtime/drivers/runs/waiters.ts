@@ -4,6 +4,7 @@ import { encode } from '../../../model/entity/values.js'
 import { workflowOf } from '../../../model/workflow/definition.js'
 import { journalKeys } from '../../../model/workflow/functions/journal.js'
 import { forgottenAnswer, publishedOutcome, updateOutcome } from '../../../model/workflow/functions/reads.js'
+import { replacedOutcome } from '../../../model/workflow/id-reuse.js'
 import { type FunctionRun, isFunctionRun, type RunEntityState } from '../../../model/workflow/run.js'
 import { expectDeclared } from '../../../model/workflow/run-schemas.js'
 import { runOutcome } from '../../../model/workflow/run-views.js'
@@ -65,6 +66,8 @@ export class RunWaiters {
   #maybeRespond({ key, machine }: Activation, { request, respond, commitMs }: Waiter): boolean {
     const state = machine?.state as RunEntityState
     const { run } = state
+    if (request.op === 'result' && this.#maybeSend(replacedOutcome(key.id, state, request.startedAt), respond))
+      return true
     if (request.op === 'result' || run === undefined)
       return this.#maybeSend(runOutcome(request.type, key.id, state), respond)
     if (!isFunctionRun(run))

@@ -22,6 +22,7 @@ import {
   scopeOf,
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
+import { isStart } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
 import type { RunValues } from '../../storage/values/run-values.js'
 import { hashOf, type PendingValue, pendingValue } from '../../storage/values/storage.js'
@@ -31,8 +32,9 @@ const GRAPH_VALUES_BYTES_TARGET = 64 * 1024
 const REFERENCE_TAG = Buffer.from('$largeValue')
 
 /** Whether a call starts a run with a `LargeValue` as its input. Other starts are not decoded. */
-export function isLargeStart({ name, args }: Call): boolean {
-  if (name !== 'start' && name !== 'startChild') return false
+export function isLargeStart(call: Call): boolean {
+  if (!isStart(call)) return false
+  const { args } = call
   // The tag follows the headers of the argument list, of the reference, and of its only key.
   if (REFERENCE_TAG.compare(args, Math.min(3, args.length), Math.min(3 + REFERENCE_TAG.length, args.length)) !== 0)
     return false

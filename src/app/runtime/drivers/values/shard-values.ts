@@ -7,8 +7,10 @@ import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs.js'
 import { isLargeValue, type LargeValue, scopeOf } from '../../../model/workflow/large-values.js'
 import { decodeResult } from '../../../model/workflow/results.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
+import { isFinished } from '../../../model/workflow/run.js'
 import { sizeLimitError } from '../../../model/workflow/sizes.js'
 import { type Failure, failureOf, type Respond, type ResultChunk, unavailable } from '../../base/messages.js'
+import { mayReplace } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
 import type { CallBatch } from '../../owner/search.js'
 import type { Shard } from '../../owner/shard.js'
@@ -36,10 +38,11 @@ export class ShardValues {
 
   /** Holds a start until its large input is loaded, and the outcome of a child until the run has room for it. */
   maybeHold(activation: Activation, { calls, respond }: CallBatch, resume: () => void): boolean {
-    if (runOf(activation) !== undefined)
+    const run = runOf(activation)
+    if (run !== undefined && !isFinished(run.status))
       return calls.some(({ name }) => name === 'childEnded') && this.#offloader.maybeWait(activation.key.id, resume)
     const { largeStarts } = workflowOf(this.#shard.definition)
-    const start = calls.find(isLargeStart)
+    const start = calls.find((call) => isLargeStart(call) && (run === undefined || mayReplace(run, call)))
     if (start === undefined || largeStarts.isPrepared) return false
     prepareStart(this.#values, activation, start)
       .then(

@@ -20,6 +20,7 @@ import { decode } from '../../../model/entity/values.js'
 import { rejection, runNotFound } from '../../../model/workflow/commands.js'
 import { genericWorkflow } from '../../../model/workflow/definition.js'
 import { type JournalId, journalKeys } from '../../../model/workflow/functions/journal.js'
+import { replacesRun } from '../../../model/workflow/id-reuse.js'
 import { isFinished, type RunEntityState, type RunState } from '../../../model/workflow/run.js'
 import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/run-types.js'
 import { graphOf, historyOf, type StoredHistoryEvent } from '../../../model/workflow/run-views.js'
@@ -121,7 +122,9 @@ export async function readHistory(db: Holdfast, key: EntityKey): Promise<History
       folded = { n: revision, state: decode<Snapshot>(bytes).state as RunEntityState }
     if (rowType === 'commit' && revision === folded.n + 1) {
       folded.n = revision
-      entries.push(...historyOf(folded.state, revision, decode<Commit>(bytes)))
+      const commit = decode<Commit>(bytes)
+      if (replacesRun(commit)) entries.length = 0
+      entries.push(...historyOf(folded.state, revision, commit))
     }
   }
   if (folded.n === 0) throw runNotFound(key.id)

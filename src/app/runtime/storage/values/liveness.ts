@@ -2,6 +2,7 @@
 import type { Holdfast } from '../../../../client/types.js'
 import type { Version } from '../../../../common/base/ids.js'
 import { versionMs } from '../../../../common/base/version.js'
+import { isEqualValue } from '../../../model/entity/equality.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityKey, type EntityTypeRow, shardNumber } from '../../../model/entity/rows.js'
@@ -40,7 +41,11 @@ export async function isNeeded(deps: LivenessDeps, key: ValueKey): Promise<boole
 async function isNeededByOwner(deps: LivenessDeps, key: ValueKey): Promise<boolean> {
   for (let at = key.length - 1 - CHILD_ELEMENTS; at >= ROOT_ELEMENTS; at -= CHILD_ELEMENTS) {
     const child = await readRunIfPresent(deps, key[at] as string, key[at + 1] as string)
-    if (child !== undefined) return !hasDropped(child, key[at + 2] as number)
+    // A run that has taken over a child's chosen id says nothing about that child's values.
+    if (child === undefined || !isEqualValue(child.parentScope, key.slice(0, at))) continue
+    // It may even have the same parent, so a chosen id can keep a value but not release it.
+    if (!hasDropped(child, key[at + 2] as number)) return true
+    if (typeof child.parent?.tag !== 'object') return false
   }
   const [workflow, id, startedAt, roundOrHash] = key
   const root = await readRunIfPresent(deps, workflow as string, id as string)

@@ -11,17 +11,20 @@ import { type Deadline, parseDeadline } from '../../../../common/base/deadline.j
 import type { Duration } from '../../../../common/base/duration.js'
 import type { LeveledLogger } from '../../../../common/base/logger.js'
 import { reserveForMsOf } from '../../../../common/protocol/release.js'
+import { receiverOf } from '../../../model/entity/context.js'
 import { expectId, expectName, type Handler } from '../../../model/entity/definition.js'
 import { type AddNode, compensationBuilder, stepBuilder } from '../../../model/workflow/builder.js'
 import type { CompensationOptions } from '../../../model/workflow/builder-types.js'
 import type { StepOptions, TransactionStepOptions, WorkflowContext } from '../../../model/workflow/functions/types.js'
 import { CHILDREN_MAX, invalid, type NodeSpec } from '../../../model/workflow/graph.js'
+import { runOptionsOf } from '../../../model/workflow/start-options.js'
 import {
   optionsAndFunction,
   TASK_OPTION_TYPES,
   type TaskDefinition,
   taskDefinitionOf,
 } from '../../../model/workflow/task.js'
+import type { RunOptions } from '../../../model/workflow/types.js'
 import type { Conditions } from './conditions.js'
 import type { Handlers } from './handlers.js'
 import type { Publications } from './publications.js'
@@ -107,6 +110,23 @@ export function createContext(target: ContextTarget): WorkflowContext {
       ])
       const query = () => step('call(…).query', refuseQuery)
       return { query, ...Object.fromEntries(methods) }
+    },
+    send(workflow: unknown, id: string, ...extra: unknown[]) {
+      const type = target.guard('send', () => receivingWorkflow(workflow, id, extra)) ?? ''
+      const method =
+        (command: string, argumentsMax: number) =>
+        (...args: unknown[]) =>
+          step(`send(…).${command}`, () => {
+            expectNoExtraArguments('it', args.slice(argumentsMax), ONE_VALUE)
+            if (command === 'start') runOptionsOf(args[1] as RunOptions)
+            return add({ type: 'command', target: type, command }, id, ...args)
+          })
+      return {
+        start: method('start', 2),
+        signal: method('signal', 2),
+        cancel: method('cancel', 0),
+        terminate: method('terminate', 0),
+      }
     },
     child: (workflow: unknown, input: unknown, ...extra: unknown[]) =>
       step('child', () => builder.child(workflow, input, ...extra)),
@@ -211,6 +231,12 @@ function forever(): Promise<never> {
 /** Any substitute for the value could reach another system, if the caller is the body of a step. */
 function refuseValue(method: string): never {
   throw invalid(`ctx.${method} works only between steps; call it before the step that needs the value`)
+}
+
+function receivingWorkflow(workflow: unknown, id: string, extra: readonly unknown[]): string {
+  const { type, category } = receiverOf(workflow, id, extra)
+  if (category === 'workflow') return type
+  throw invalid(`it was given the ${category} ${type}; expected a workflow, or ctx.call for an entity`)
 }
 
 function refuseQuery(): never {
