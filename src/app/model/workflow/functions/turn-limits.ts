@@ -6,7 +6,7 @@ import type { FunctionRun } from '../run.js'
 import { availableBytesOf } from '../sizes.js'
 import type { NodeState } from '../steps/node.js'
 import { hasCompensation } from '../steps/status.js'
-import type { NewStep, PublishedValue } from './protocol.js'
+import type { NewStep, PublishedValue } from './turn-actions.js'
 import type { TurnEvent } from './turn-reducer.js'
 
 const PUBLISHED_MAX = { names: 100, bytes: 64 * 1024 }

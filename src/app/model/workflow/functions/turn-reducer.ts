@@ -7,8 +7,8 @@ import { type NodeState, newNode } from '../steps/node.js'
 import { hasCompensation, heldBytesOf, isActionNode, isSettled, setStatus, touch } from '../steps/status.js'
 import { beginCleanup, beginUnwinding, closeFunction } from './advance.js'
 import { signalFor } from './inbox.js'
-import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './protocol.js'
 import { cancelStep, closeStep, removeStep, warn } from './state.js'
+import type { ClosedWait, NewStep, PublishedValue, TurnActions } from './turn-actions.js'
 
 /** A run remembers the idempotency keys of this many signals, and the answers to this many updates. */
 export const REMEMBERED_KEYS_MAX = 1_000

@@ -8,9 +8,10 @@ import { describeFailure, toStepError } from '../../../model/workflow/failure.js
 import { REFUSALS_MAX } from '../../../model/workflow/functions/advance.js'
 import { CancelledError } from '../../../model/workflow/functions/cancelled-error.js'
 import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/functions/journal.js'
-import type { ClosedWait, ReadyOutcome, TurnActions, UpdateAnswer } from '../../../model/workflow/functions/protocol.js'
+import type { ReadyOutcome } from '../../../model/workflow/functions/protocol.js'
 import { FUNCTION_NAME } from '../../../model/workflow/functions/reducers.js'
 import { rejectionOf } from '../../../model/workflow/functions/step-failed-error.js'
+import type { ClosedWait, TurnActions, UpdateAnswer } from '../../../model/workflow/functions/turn-actions.js'
 import { journalTurnOf } from '../../../model/workflow/functions/turns.js'
 import { invalid, isAction, type NodeSpec, nodeNames } from '../../../model/workflow/graph.js'
 import {

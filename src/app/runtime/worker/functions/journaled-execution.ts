@@ -6,7 +6,8 @@ import {
   type JournalId,
   validTurns,
 } from '../../../model/workflow/functions/journal.js'
-import type { ReadyOutcome, TurnActions, TurnReport } from '../../../model/workflow/functions/protocol.js'
+import type { ReadyOutcome, TurnReport } from '../../../model/workflow/functions/protocol.js'
+import type { TurnActions } from '../../../model/workflow/functions/turn-actions.js'
 import { journalTurnOf } from '../../../model/workflow/functions/turns.js'
 import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/functions/work.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/large-values.js'

@@ -1,7 +1,7 @@
 import { isEqualValue } from '../../../model/entity/equality.js'
 import { validate } from '../../../model/entity/schema.js'
 import { decode } from '../../../model/entity/values.js'
-import type { PublishedValue } from '../../../model/workflow/functions/protocol.js'
+import type { PublishedValue } from '../../../model/workflow/functions/turn-actions.js'
 import { cloneRunValue, encodeRunValue } from '../../../model/workflow/large-values.js'
 import type { RunSchemas } from '../../../model/workflow/run-schemas.js'
 import { sizeOf } from '../../../model/workflow/sizes.js'

@@ -1,4 +1,4 @@
-import type { ClosedWait } from '../../../model/workflow/functions/protocol.js'
+import type { ClosedWait } from '../../../model/workflow/functions/turn-actions.js'
 import type { NodeSpec } from '../../../model/workflow/graph.js'
 import type { TaskDefinition } from '../../../model/workflow/task.js'
 import type { Scopes } from './scopes.js'
