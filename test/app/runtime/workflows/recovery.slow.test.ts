@@ -118,7 +118,7 @@ describe('a function whose worker', () => {
         await cluster.clock.sleep(1_000)
         worker.crash()
         await run.cancel()
-        expect(await errorOf(run.result())).toMatch(/^CANCELLED/)
+        expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED/)
         expect(outcomes).toEqual([{ status: 'unknown' }])
       },
       { modules: [refund] },

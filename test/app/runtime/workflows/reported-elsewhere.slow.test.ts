@@ -99,7 +99,7 @@ sweep(describe).each([
       [polling],
       async ({ app, cluster }) => {
         const racing = await app.start(polling, true)
-        expect(await errorOf(racing.result({ timeout: '10m' }))).toMatch(/^STUCK.*earlier wait.*give it a timeout/)
+        expect(await errorOf(racing.result({ timeout: '10m' }))).toMatch(/^STUCK.*earlier wait.*use ctx.race/)
         const run = await app.start(polling, false)
         await cluster.clock.sleep('12s')
         await run.signal('trigger', 'a')
