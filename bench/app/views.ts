@@ -18,6 +18,7 @@ import { measureReducers } from '../lib/reducer-costs.js'
 import { printTable } from '../lib/report.js'
 
 const SECONDS = 3
+const WARM_UP_CHANGES = 1_500
 const WAIT_MS = 60_000
 
 interface Setup {
@@ -49,13 +50,16 @@ await runCommand(
     scope.defer('the app client', () => app.close())
     const setup = { server, app, changes }
 
+    // Until V8 has compiled the path of a command, that would dominate the small cases, and flatter the ratios.
+    await measureList({ ...setup, changes: WARM_UP_CHANGES }, { rows: 5, command: 'like', watchers: 1 })
     const edit = await measureList(setup, { rows: 5_000, command: 'like', watchers: 0 })
     const move = await measureList(setup, { rows: 5_000, command: 'post', watchers: 0 })
     const large = await measureList(setup, { rows: 8_000, command: 'like', watchers: 1 })
     const small = await measureList(setup, { rows: 10, command: 'like', watchers: 1 })
-    const chat = await measureList({ ...setup, changes: 10 }, { rows: 20, command: 'post', watchers })
     const frame = await measureSwarm(server)
     const gameBytes = await measureGame(server)
+    // This comes last, because its sockets leave much garbage.
+    const chat = await measureList({ ...setup, changes: 10 }, { rows: 20, command: 'post', watchers })
     await server.stop()
     const ms = (value: number) => `${value.toFixed(2)} ms`
     printTable(
@@ -96,6 +100,7 @@ function measureList(
   { rows, command, watchers }: { rows: number; command: 'like' | 'post'; watchers: number },
 ): Promise<number> {
   const id = `${rows}-${command}`
+  process.stderr.write(`measuring ${command} on ${rows} rows with ${watchers} watchers\n`)
   return withPages(server, watchers, async (pages) => {
     const waiters = new Map<Page, () => void>()
     const nextValueOf = (page: Page) => new Promise<void>((resolve) => waiters.set(page, resolve))

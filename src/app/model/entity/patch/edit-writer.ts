@@ -9,7 +9,7 @@ import { keysOf, partsOf } from './read-only.js'
 
 /** The result for equal values. */
 export const NO_EDIT = ''
-/** An edit may exceed its value by this much, so that the parts of a small list keep their identity when they move. */
+/** An edit may exceed its value by this much, so that a short edit never needs the value to be measured. */
 const SLACK_LENGTH = 64
 /** A shorter string or byte array is always replaced. */
 const SPLICED_LENGTH_MIN = 32
@@ -66,7 +66,7 @@ export class EditWriter {
     const edits = this.#editsOfParts(oldParts, parts, moves)
     if (moves !== null) {
       const pieces = piecesOf(moves, (at) => (keys === null ? parts[at] : [keys[at], parts[at]]))
-      return unlessLarger(`["r",${[jsonOf(pieces), ...edits].join()}]`, after)
+      edits.unshift('"r"', jsonOf(pieces))
     }
     if (edits.length === 0) return NO_EDIT
     const text = `[${edits.join()}]`

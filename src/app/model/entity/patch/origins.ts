@@ -3,6 +3,8 @@ import { keyOf } from './align.js'
 
 /** The origin of a part that is new. No other origin occurs twice, so a value grows by at most the size of its edit. */
 export const NEW = -1
+/** How many removed items in a row `matchInOrder` can step over. */
+const GAP_MAX = 8
 
 /** Matches the keys of a map or object, or the members of a set. */
 export function originsOfKeys(before: readonly unknown[], after: readonly unknown[]): number[] {
@@ -15,12 +17,11 @@ export function originsOfKeys(before: readonly unknown[], after: readonly unknow
 export function originsOfItems(before: readonly unknown[], after: readonly unknown[]): number[] {
   if (before.length === 1 && after.length === 1) return [0]
   const matcher = new Matcher(before, after)
-  const isInPlace = matcher.maybeMatchInPlace()
-  // A changed cell of a grid equals many others, but has not moved.
-  if (!isInPlace || typeof after[0] === 'object') {
+  if (typeof after[0] === 'object') {
+    matcher.matchInOrder()
     matcher.matchBy(identityOf)
     matcher.matchBy(keyOf)
-  }
+  } else if (!matcher.maybeMatchInPlace()) matcher.matchBy(keyOf)
   matcher.matchNeighbours()
   return matcher.origins
 }
@@ -43,13 +44,26 @@ class Matcher {
     this.#isTaken = new Uint8Array(before.length)
   }
 
-  /** Matches the items that have stayed in their place, if most have. */
+  /** Matches the items that have kept their order, without the cost of an index. It must be the first step. */
+  matchInOrder(): void {
+    let next = 0
+    for (let at = 0; at < this.#after.length; at++) {
+      const identity = identityOf(this.#after[at])
+      const end = Math.min(next + GAP_MAX + 1, this.#before.length)
+      let origin = next
+      while (origin < end && identityOf(this.#before[origin]) !== identity) origin++
+      if (origin === end) continue
+      this.#match(at, origin)
+      next = origin + 1
+    }
+  }
+
+  /** Matches the items that have stayed in place, if most have. A changed cell of a grid equals others, but has not moved. */
   maybeMatchInPlace(): boolean {
     const after = this.#after
     if (this.#before.length !== after.length) return false
     const stayed: number[] = []
-    for (let at = 0; at < after.length; at++)
-      if (identityOf(this.#before[at]) === identityOf(after[at])) stayed.push(at)
+    for (let at = 0; at < after.length; at++) if (this.#before[at] === after[at]) stayed.push(at)
     if (2 * stayed.length < after.length) return false
     for (const at of stayed) this.#match(at, at)
     return true
