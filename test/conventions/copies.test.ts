@@ -21,6 +21,7 @@ const STATE_PER_COPY = {
     'sweepers',
   ],
   "only the host's copy runs reducers": ['UNCHANGED'],
+  'only saves a conversion, which another copy would repeat': ['jsonForms'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy makes a workflow's ctx": ['scopeStorage'],
   "only the host's copy trims output": ['lastTrims'],

@@ -1,7 +1,6 @@
-import { valueFromJson } from '../../../client/data/value-json.js'
 import { type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
 import { applyEdit, reuseEqualParts } from '../../model/entity/patch/apply-edit.js'
-import { replacementText } from '../../model/entity/patch/edit-writer.js'
+import { parseEdit, replacementText } from '../../model/entity/patch/edit-writer.js'
 import { decode } from '../../model/entity/values.js'
 import type { ViewStep } from '../base/messages.js'
 
@@ -42,7 +41,7 @@ export class ViewChange {
 }
 
 function applyStep(value: unknown, step: ViewStep): unknown {
-  if ('edit' in step) return applyEdit(value, valueFromJson(JSON.parse(step.edit)))
+  if ('edit' in step) return applyEdit(value, parseEdit(step.edit))
   return reuseEqualParts(value, replyOf(step.outcome))
 }
 

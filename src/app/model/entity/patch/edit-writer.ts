@@ -1,5 +1,5 @@
 /** Computes the edits of apply-edit.ts, as the JSON text that a server passes on to its sockets without reading it. */
-import { valueToJson } from '../../../../client/data/value-json.js'
+import { valueFromJson, valueToJson } from '../../../../client/data/value-json.js'
 import { isEqualValue } from '../equality.js'
 import { alignUnits } from './align.js'
 import { isSameType } from './apply-edit.js'
@@ -23,6 +23,11 @@ interface Moves {
   readonly origins: readonly number[]
   /** The new length minus the old one. */
   readonly growth: number
+}
+
+/** Returns an edit in the form that `applyEdit` takes. */
+export function parseEdit(text: string): unknown {
+  return valueFromJson(JSON.parse(text))
 }
 
 /** Returns the edit that replaces any value with this one. */

@@ -9,7 +9,8 @@ function refusing(methods: readonly string[]): PropertyDescriptorMap {
 }
 
 const COLLECTION_METHODS = refusing(['set', 'add', 'delete', 'clear'])
-const DATE_METHODS = refusing(Object.getOwnPropertyNames(Date.prototype).filter((name) => name.startsWith('set')))
+const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Hours', 'Minutes', 'Seconds', 'Milliseconds']
+const DATE_METHODS = refusing(['setTime', 'setYear', ...DATE_FIELDS.flatMap((name) => [`set${name}`, `setUTC${name}`])])
 
 /** Like `Object.freeze`, but it also protects the contents of a map, set or date. */
 export function freezeShallowly<T extends object>(value: T): T {
