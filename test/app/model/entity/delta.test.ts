@@ -184,6 +184,11 @@ describe('a watched state', () => {
     fc.assert(fc.property(fc.nat(7), fc.array(fc.array(step), { maxLength: 4 }), follows))
   })
 
+  it('keeps a Buffer that a reducer changes a Buffer', () => {
+    const state = { ...stateOf(0), bytes: Buffer.alloc(500) }
+    expect(editOf(state, [(s) => s.bytes.fill(1, 7, 8)]).length).toBeLessThan(90)
+  })
+
   it.each(Object.entries(smallChanges))('has a small edit for %s', (_, change) => {
     expect(editOf(stateOf(100), [(s) => change(s, 50)]).length).toBeLessThan(90)
   })

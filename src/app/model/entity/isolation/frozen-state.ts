@@ -1,3 +1,4 @@
+import { copyBytes } from '../../../../client/data/buffers.js'
 import { applyDelta, DeltaTag } from '../delta/format.js'
 import { valueAt } from '../delta/undo-log.js'
 import { decode } from '../values.js'
@@ -68,7 +69,7 @@ export class FrozenState {
 function thaw(value: unknown, delta: unknown): unknown {
   const changesInPlace = Array.isArray(delta) && delta.length > 0 && delta[0] !== DeltaTag.array
   if (!changesInPlace || !isObject(value)) return value
-  if (value instanceof Uint8Array) return new Uint8Array(value)
+  if (value instanceof Uint8Array) return copyBytes(value)
   const copy = Object.isFrozen(value) ? shallowCopy(value) : value
   const edits = delta.slice(delta[0] === DeltaTag.edit ? 1 : 4)
   for (let at = 0; at < edits.length; at += 2) {

@@ -51,7 +51,7 @@ export function reuseEqualParts(before: unknown, after: unknown): unknown {
 /** Whether two values are objects of one type, such as two maps. */
 export function isSameType(a: unknown, b: unknown): boolean {
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false
-  return Object.getPrototypeOf(a) === Object.getPrototypeOf(b) || (a instanceof Uint8Array && b instanceof Uint8Array)
+  return Object.getPrototypeOf(a) === Object.getPrototypeOf(b)
 }
 
 export function hasSameItems(a: ArrayLike<unknown>, b: ArrayLike<unknown>): boolean {
@@ -66,7 +66,9 @@ export function spliceUnits(
   { start, deleteCount, value }: { start: number; deleteCount: number; value: Units },
 ): Units {
   if (typeof old === 'string') return old.slice(0, start) + (value as string) + old.slice(start + deleteCount)
-  const bytes = new Uint8Array(old.length - deleteCount + value.length)
+  const length = old.length - deleteCount + value.length
+  // A Buffer stays a Buffer. Browsers do not have that class.
+  const bytes = (old.constructor as { alloc?(length: number): Uint8Array }).alloc?.(length) ?? new Uint8Array(length)
   bytes.set(old.subarray(0, start))
   bytes.set(value as Uint8Array, start)
   bytes.set(old.subarray(start + deleteCount), start + value.length)

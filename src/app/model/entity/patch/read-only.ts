@@ -26,7 +26,8 @@ export function freezeShallowly<T extends object>(value: T): T {
  */
 export function readOnly<T>(value: T): T {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value)) return value
-  if (value instanceof Uint8Array) return new Uint8Array(value) as T
+  // A Buffer's own `slice` would not copy it.
+  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value) as T
   const parts = partsOf(value)
   const safeParts = parts.map(readOnly)
   const hasCopies = safeParts.some((part, at) => !Object.is(part, parts[at]))
