@@ -68,6 +68,11 @@ document.addEventListener('click', ({ target }) => {
   target.classList.toggle('good', !isPaused)
 })
 
+// The second click of a double click could land on the next page, and answer the next question.
+document.addEventListener('click', (event) => {
+  if (event.detail > 1 && event.target.matches('form[method=post] button')) event.preventDefault()
+})
+
 await updateCharts()
 for (let tookMs = 0; document.getElementById('live'); ) {
   await new Promise((resolve) => setTimeout(resolve, Math.max(INTERVAL_MS, IDLE_RATIO * tookMs)))

@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { Run, RunGraph, StartOptions } from '../../src/app/index.js'
 import { RejectedError } from '../../src/app/model/entity/outcome.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
@@ -10,7 +10,11 @@ import { integer } from '../input/arguments.js'
 import { printable } from '../output/printable.js'
 import { writeJson, writeResult } from '../output/terminal.js'
 
-interface StartFlags extends AppCommandOptions, StartOptions {}
+interface StartFlags extends AppCommandOptions, Omit<StartOptions, 'signal'> {
+  readonly signal?: string
+  readonly signalValue?: string
+  readonly idempotencyKey?: string
+}
 
 /** `holdfast invoke`, which corresponds to `app.invoke`. */
 export function invokeCommand(context: Context): Command {
@@ -50,6 +54,12 @@ function withStartAction(
     .argument('<workflow>', 'the function or workflow')
     .argument('[input]', 'the input, as JSON')
     .option('--id <id>', 'the id of the run, which makes the command safe to repeat')
+    .addOption(
+      new Option('--reuse-id <policy>', 'replace an ended run with this id').choices(['never', 'ifFailed', 'ifEnded']),
+    )
+    .option('--signal <name>', 'signal the run with this id, and start it only if it does not exist')
+    .option('--signal-value <json>', 'the value of that signal')
+    .option('--idempotency-key <key>', 'makes that signal safe to repeat')
     .option('--fairness-key <key>', 'the key by which waiting work takes turns, such as a tenant')
     .option('--priority <n>', 'from 1 (first) to 5 (last); the default is 3', integer({ min: 1, max: 5 }))
     .addOption(appOption())
@@ -57,11 +67,18 @@ function withStartAction(
       if (workflow.includes('/'))
         throw invalidArgument('the workflow', workflow, "its name; pass the run's id with --id")
       const input = parseValue('the input', text)
-      const { id, fairnessKey, priority } = options
+      const { id, fairnessKey, priority, reuseId } = options
+      const signal = signalOf(options)
       return withAppOf(context, options, ['workflow', workflow], async (app) =>
-        report(await app.start(workflow, input, { id, fairnessKey, priority }), options),
+        report(await app.start(workflow, input, { id, fairnessKey, priority, reuseId, signal }), options),
       )
     })
+}
+
+function signalOf({ signal: name, signalValue, idempotencyKey }: StartFlags): StartOptions['signal'] {
+  if (name !== undefined) return { name, data: parseValue('--signal-value', signalValue), idempotencyKey }
+  if (signalValue === undefined && idempotencyKey === undefined) return undefined
+  throw invalidArgument('--signal', name, 'the name of the signal to which --signal-value and --idempotency-key belong')
 }
 
 /** Adds the stack trace of the failed step to a run's error, if the user may read the run's graph. */

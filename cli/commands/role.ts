@@ -11,7 +11,7 @@ const PERMISSIONS = `
 Permissions:
   read:KEYS, write:KEYS  KEYS is *, a prefix (cart/*), one key, a tuple prefix (["user",*]),
                          or a prefix of key groups ([["game",*]])
-  call:APP/TYPE          call entity commands, and start and signal runs; TYPE may be *
+  call:APP/TYPE          call entity commands, and start, signal and update runs; TYPE may be *
   view:APP/TYPE          query entity views, and read the results of runs
   inspect:APP/TYPE       read whole states, events, lists and histories
   repair:APP/TYPE        inspect, plus resume, retry, terminate, override and skip

@@ -44,6 +44,7 @@ interface ChangeOptions extends AppCommandOptions {
   readonly wait?: true
   readonly force?: true
   readonly at?: number
+  readonly question?: string
   readonly idempotencyKey?: string
 }
 
@@ -55,11 +56,18 @@ function runCommand(verb: string, summary: string, exampleArguments = ''): Comma
     .addOption(appOption())
 }
 
+function withRun<T>(
+  context: Context,
+  { type, id }: EntityName,
+  options: AppCommandOptions,
+  use: (run: Run) => Promise<T>,
+): Promise<T> {
+  return withAppOf(context, options, ['workflow', type], (app) => use(app.getRun(type, id)))
+}
+
 /** The subcommands of `holdfast workflow` that show one run. */
 export function inspectRunCommands(context: Context): Command[] {
   const { terminal } = context
-  const withRun = <T>({ type, id }: EntityName, options: AppCommandOptions, read: (run: Run) => Promise<T>) =>
-    withAppOf(context, options, ['workflow', type], (app) => read(app.getRun(type, id)))
   return [
     runCommand('describe', 'show the status of a run and of each of its steps, or draw them', '--format svg > run.svg')
       .addOption(
@@ -70,25 +78,26 @@ export function inspectRunCommands(context: Context): Command[] {
       )
       .action(async (name: EntityName, options: AppCommandOptions & { format: string }) => {
         if (options.format === 'table') return showRun(context, name, options)
-        const graph = await withRun(name, options, (run) => run.graph())
+        const graph = await withRun(context, name, options, (run) => run.graph())
         await writeResult(terminal, options, graph, options.format === 'svg' ? await toSvg(graph) : toMermaid(graph))
       }),
     runCommand('history', 'print the events of a run, oldest first').action(
       async (name: EntityName, options: AppCommandOptions) => {
-        const events = await withRun(name, options, (run) => run.history())
+        const events = await withRun(context, name, options, (run) => run.history())
         for (const event of events) await writeLine(terminal, options.json ? jsonOf(event) : formatEvent(event))
       },
     ),
     runCommand('journal', "print a workflow function's journal as JSON, for checkReplay", '> journal.json').action(
       async (name: EntityName, options: AppCommandOptions) => {
-        const journal = await withRun(name, options, (run) => run.journal())
+        const journal = await withRun(context, name, options, (run) => run.journal())
         await writeJson(terminal, journalToJson(journal))
       },
     ),
+    queryCommand(context),
     runCommand('result', 'wait for the result of a run, up to --timeout if given, and print it', '--timeout 5m')
       .option('-f, --follow', 'first print what its steps write, as they do')
       .action(async (name: EntityName, options: AppCommandOptions & { follow?: true }, command: Command) => {
-        const result = await withRun(name, options, (run) => {
+        const result = await withRun(context, name, options, (run) => {
           const outcome = run.result({ timeout: resultTimeout(command) })
           return options.follow ? afterOutput(terminal, run, outcome, Boolean(options.json)) : outcome
         })
@@ -97,7 +106,7 @@ export function inspectRunCommands(context: Context): Command[] {
   ]
 }
 
-/** The subcommands of `holdfast workflow` that change one run. Each prints the run afterwards. */
+/** The subcommands of `holdfast workflow` that change one run. All but `update` print the run afterwards. */
 export function changeRunCommands(context: Context): Command[] {
   /** Creates the action of a command whose arguments are a run, the name of a step, and a JSON value. */
   const withValue =
@@ -110,6 +119,7 @@ export function changeRunCommands(context: Context): Command[] {
     runCommand('signal', 'send a signal to a run', `verdict '{"ok":true}' --wait`)
       .argument('<signal>', 'the name of the signal')
       .argument('[value]', 'its value, as JSON')
+      .option('--question <question>', 'answer this question, and fail unless it is open')
       .option(
         '--at <time>',
         'deliver the signal later: 2027-01-31T12:00Z, or 2h for two hours from now',
@@ -120,7 +130,9 @@ export function changeRunCommands(context: Context): Command[] {
         'makes the command safe to repeat for a workflow function, which queues every signal',
       )
       .action(
-        withValue((run, signal, value, { at, idempotencyKey }) => run.signal(signal, value, { at, idempotencyKey })),
+        withValue((run, signal, value, { at, idempotencyKey, question }) =>
+          run.signal(signal, value, { at, idempotencyKey, question }),
+        ),
       ),
     retryCommand(context),
     runCommand(
@@ -131,7 +143,7 @@ export function changeRunCommands(context: Context): Command[] {
       .argument('<step>', 'the name of the signal or task')
       .argument('<value>', 'the new value, as JSON')
       .action(withValue((run, step, value) => run.override(step, value))),
-    runCommand('restart', 'run a step, and all that follow it, again', 'check')
+    runCommand('restart', 'run a step and all later ones again, or start a failed run over', 'check')
       .argument('[step]', "the step (default: the first of the function's round), or a graph's restart input")
       .argument('[value]', 'the value of the restart input, as JSON')
       .option('--force', 'also repeat entity commands, transactions, child runs, and steps started with this one')
@@ -146,10 +158,37 @@ export function changeRunCommands(context: Context): Command[] {
       new Option('--wait', "then wait up to --timeout for the run's result, and print only that").conflicts('all'),
     )
   return [
+    updateCommand(context),
     ...commands,
     endCommand(context, 'cancel', 'stop a run and its children, and run their compensations'),
     endCommand(context, 'terminate', 'end a run and its children at once, without compensating'),
   ]
+}
+
+function queryCommand(context: Context): Command {
+  const print = (value: unknown) => writeLine(context.terminal, jsonOf(value ?? null))
+  return runCommand('query', 'print a value that a run has published, or null if it has none yet', 'progress --watch')
+    .argument('<name>', 'the name of the value')
+    .option('-w, --watch', 'print a line whenever the value changes, until the run ends')
+    .action((target: EntityName, name: string, options: AppCommandOptions & { watch?: true }) =>
+      withRun(context, target, options, async (run) => {
+        if (!options.watch) return print(await run.query(name))
+        for await (const value of run.watch(name)) await print(value)
+      }),
+    )
+}
+
+function updateCommand(context: Context): Command {
+  return runCommand('update', "send an update to a run, and print its handler's answer", 'extend 3')
+    .argument('<update>', 'the name of the update')
+    .argument('[value]', 'its value, as JSON')
+    .option('--idempotency-key <key>', 'makes the command safe to repeat: it then prints the same answer')
+    .action(async (target: EntityName, name: string, text: string | undefined, options: ChangeOptions) => {
+      const value = parseValue('the value', text)
+      const { idempotencyKey } = options
+      const answer = await withRun(context, target, options, (run) => run.update(name, value, { idempotencyKey }))
+      await writeJson(context.terminal, valueToJson(answer ?? null))
+    })
 }
 
 function retryCommand(context: Context): Command {
@@ -226,10 +265,14 @@ function formatRun({
   waitingFor,
   round,
   unreadSignals = [],
+  published = {},
+  warnings = [],
 }: RunGraph): string {
   const steps = round === undefined ? nodes : recentSteps(nodes)
   const rows = steps.map((node) => {
     const details = [
+      node.question && `question ${jsonOf(node.question)}`,
+      node.isUpdate && 'takes updates',
       'value' in node && formatValue(node.value),
       node.waitingFor && `waiting for the limit ${node.waitingFor}`,
       node.error,
@@ -254,6 +297,7 @@ function formatRun({
   if (waitingFor) values.push(`waiting for the limit ${waitingFor}`)
   if (endingAs) values.push(`stopping, and will end as ${endingAs}`)
   if (round) values.push(`times continued as new: ${round}`)
+  for (const [name, value] of Object.entries(published)) values.push(`published ${name}: ${formatValue(value)}`)
   values.push(...formatSignals(unreadSignals, isFinished(status) ? 'discarded' : 'unread'))
   const own = nodes.find(({ type }) => type === 'function')
   // The failure is printed in full below the steps.
@@ -270,7 +314,9 @@ function formatRun({
           .join('\n')}\n`
       : '',
   )
-  return `${header}\n\n${table(headings, rows)}${formatChildren(steps)}${traces.join('')}`
+  // A warning ends with its advice, so it is not shortened to one line.
+  const notes = warnings.map((warning) => `\nwarning: ${printable(warning)}`).join('')
+  return `${header}${notes}\n\n${table(headings, rows)}${formatChildren(steps)}${traces.join('')}`
 }
 
 /** Returns the open steps of a function, and its last finished ones. The function itself is not a step. */

@@ -1,22 +1,37 @@
 import { entity, limit, RejectedError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { type Message, model } from './model.js'
-import { needsApproval, tools } from './tools.js'
+import { needsApproval, ToolCall, tools } from './tools.js'
 
 const provider = limit('provider', { rate: { count: 5, per: '1s' } })
 const perTenant = limit('per-tenant', { concurrency: 2, perKey: true })
 
+export interface TurnInput {
+  readonly user: string
+  readonly messages: Message[]
+}
+
+const schemas = { signals: { approve: z.boolean() }, published: { approval: ToolCall.nullable() } }
+
 /** Answers one question: calls the model and runs its tools, until the model asks for no more. */
-export const turn = workflow('turn', async (ctx, { user, messages }: { user: string; messages: Message[] }) => {
+export const turn = workflow('turn', schemas, async (ctx, { user, messages }: TurnInput) => {
   const conversation = ctx.call(Conversation, user)
+
+  /** Shows the call to the user. The answer must name it, so a late or repeated one cannot approve another call. */
+  async function askApproval(call: ToolCall) {
+    ctx.publish('approval', call)
+    const isApproved = await ctx.waitForSignal('approve', { question: call.id, timeout: '1d' })
+    ctx.publish('approval', null)
+    return isApproved
+  }
+
   for (let n = 0; n < 20; n++) {
     const reply = await ctx.step(`reply ${n}`, { limit: [provider, perTenant] }, (step) => model.reply(messages, step))
     messages.push(reply)
     await conversation.add(reply)
     if (reply.calls.length === 0) break
     for (const call of reply.calls) {
-      if (needsApproval(call)) await conversation.askApproval(call.id)
-      const mayRun = !needsApproval(call) || (await ctx.waitForSignal<boolean>(call.id, { timeout: '1d' }))
+      const mayRun = !needsApproval(call) || (await askApproval(call))
       const text = mayRun ? await ctx.step(call.tool, (step) => tools[call.tool](call.input, step)) : 'Not approved.'
       // The model gets the whole result, which can be megabytes. The conversation keeps its beginning.
       messages.push({ role: 'tool', callId: call.id, text })
@@ -30,7 +45,7 @@ export const turn = workflow('turn', async (ctx, { user, messages }: { user: str
 export const Conversation = entity(
   'conversation',
   {
-    initialState: () => ({ turns: [] as Message[][], asked: 0, runId: '', approvalId: '' }),
+    initialState: () => ({ turns: [] as Message[][], asked: 0, runId: '' }),
     events: {
       asked(state, { text, runId }: { text: string; runId: string }) {
         state.turns = [...state.turns.slice(-9), [{ role: 'user', text }]]
@@ -38,12 +53,11 @@ export const Conversation = entity(
         state.runId = runId
       },
       added: (state, message: Message) => state.turns.at(-1)!.push(message),
-      approvalChanged: (state, callId: string) => (state.approvalId = callId),
       finished: (state) => (state.runId = ''),
     },
   },
   {
-    schemas: { say: [z.string().min(1).max(2_000)], approve: [z.string().min(1), z.boolean()] },
+    schemas: { say: [z.string().min(1).max(2_000)] },
     commands: {
       say(ctx, text: string) {
         if (ctx.state.runId) throw new RejectedError('BUSY')
@@ -51,16 +65,7 @@ export const Conversation = entity(
         const input = { user: ctx.id, messages: ctx.state.turns.flat() }
         ctx.send(turn, ctx.state.runId).start(input, { fairnessKey: ctx.id.split('@')[1] })
       },
-      approve(ctx, callId: string, isApproved: boolean) {
-        if (callId !== ctx.state.approvalId) throw new RejectedError('NOTHING_TO_APPROVE')
-        ctx.emit('approvalChanged', '')
-        ctx.send(turn, ctx.state.runId).signal(callId, isApproved)
-      },
-      askApproval: (ctx, callId: string) => ctx.emit('approvalChanged', callId),
-      add(ctx, message: Message) {
-        ctx.emit('added', message)
-        if (ctx.state.approvalId) ctx.emit('approvalChanged', '') // The approval has timed out.
-      },
+      add: (ctx, message: Message) => ctx.emit('added', message),
       finish: (ctx) => ctx.emit('finished'),
     },
     views: { chat: (state) => state },

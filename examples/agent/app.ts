@@ -8,12 +8,13 @@ export { Conversation, turn }
 export default defineApp({
   authenticate,
   expose: [
-    expose(Conversation, {
-      commands: ['say', 'approve'],
-      views: ['chat'],
-      authorize: ({ caller, id }) => caller === id,
+    expose(Conversation, { commands: ['say'], views: ['chat'], authorize: ({ caller, id }) => caller === id }),
+    expose(turn, {
+      operations: ['output'],
+      signals: ['approve'],
+      published: ['approval'],
+      authorize: ({ caller, id }) => caller === id.split('/')[0],
     }),
-    expose(turn, { operations: ['output'], authorize: ({ caller, id }) => caller === id?.split('/')[0] }),
   ],
   assets: new URL('page', import.meta.url),
   fetch(request) {

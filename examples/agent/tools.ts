@@ -1,12 +1,14 @@
 // The agent's tools. They stand in for a shop's own systems.
 import type { TaskContext } from 'holdfast/app'
+import { z } from 'zod'
 
 /** A model's request to run a tool. Its id is unique in the conversation. */
-export interface ToolCall {
-  readonly id: string
-  readonly tool: keyof typeof tools
-  readonly input: string
-}
+export const ToolCall = z.object({
+  id: z.string(),
+  tool: z.enum(['findOrder', 'readDeliveryLog', 'refund']),
+  input: z.string(),
+})
+export type ToolCall = z.infer<typeof ToolCall>
 
 export const tools = {
   findOrder: async (order: string, _: TaskContext) => `Order ${order}: one desk lamp, $49, delivered on Monday`,

@@ -5,7 +5,14 @@ import { readOutput } from './output.js'
 import type { ClientPorts } from './ports.js'
 import type { RequestFields } from './protocol.js'
 import { Requests } from './requests.js'
-import type { Client, ClientOptions, RemoteOutputOptions, RemoteWatchOptions, UntypedConfig } from './types.js'
+import type {
+  Client,
+  ClientOptions,
+  RemoteOutputOptions,
+  RemoteStartOptions,
+  RemoteWatchOptions,
+  UntypedConfig,
+} from './types.js'
 import { toJson } from './values.js'
 import { STORE_OF } from './view-store.js'
 import { Views } from './views.js'
@@ -58,10 +65,16 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       expectOnlyOptions('getRun(workflow, id)', extra)
       return runHandle(context, { type, id })
     },
-    async start(type: string, input?: unknown, ...rest: [{ id?: string }?]) {
-      expectOnlyOptions('start(workflow, input)', rest, 'id')
-      const startedId = await change(context, { op: 'start', type, id: rest[0]?.id, body: input })
-      return runHandle(context, { type, id: startedId as string })
+    async start(type: string, input?: unknown, ...rest: [RemoteStartOptions?]) {
+      expectOnlyOptions('start(workflow, input)', rest, 'id', 'signal')
+      const { id, signal } = rest[0] ?? {}
+      expectOnlyOptions('the signal of start', [signal], 'name', 'data')
+      const fields = signal
+        ? { op: 'signalWithStart', name: signal.name, body: { input, data: signal.data } }
+        : { op: 'start', body: input }
+      const address = { type, id: (await change(context, { ...fields, type, id })) as string }
+      context.views.restartRun(address)
+      return runHandle(context, address)
     },
     reconnect() {
       connection.reconnect()
@@ -119,9 +132,16 @@ function runHandle(context: ClientContext, address: Address): object {
     id: address.id,
     result: ({ signal }: { signal?: AbortSignal } = {}) => ask(context, { op: 'result', ...address }, { signal }),
     output: (options?: RemoteOutputOptions) => readOutput(context.requests, address, options),
-    async signal(name: string, body: unknown, ...extra: unknown[]) {
-      expectOnlyOptions('signal(name, data)', extra)
-      return change(context, { op: 'signal', ...address, name, body })
+    ...watchMethods(context, { op: 'watchRun', ...address }),
+    query: (name: string, ...body: unknown[]) =>
+      ask(context, { op: 'queryRun', ...address, name, body }, { timeoutMs: context.timeoutMs }),
+    async signal(name: string, body: unknown, ...rest: [{ question?: string }?]) {
+      expectOnlyOptions('signal(name, data)', rest, 'question')
+      return change(context, { op: 'signal', ...address, name, body, ...rest[0] })
+    },
+    async update(name: string, body: unknown, ...extra: unknown[]) {
+      expectOnlyOptions('update(name, data)', extra)
+      return change(context, { op: 'update', ...address, name, body })
     },
     cancel: () => change(context, { op: 'cancel', ...address }),
   }

@@ -12,15 +12,18 @@ export class ClientError extends Error {
   readonly isRejection: boolean
   /** The details of a rejection, or `{ issues }` for a value that has failed its schema. */
   readonly details: unknown
-  /** True if the code is `OUTCOME_UNKNOWN`. Otherwise the request has changed nothing. */
+  /**
+   * True if the code is `OUTCOME_UNKNOWN`, or the handler of an update has failed or was cut off. Otherwise the request has
+   * changed nothing, apart from what such a handler did before it threw its own `RejectedError`.
+   */
   readonly mayHaveBeenApplied: boolean
 
-  constructor(error: Pick<WireError, 'code' | 'message' | 'details' | 'isRejection'>) {
+  constructor(error: Pick<WireError, 'code' | 'message' | 'details' | 'isRejection' | 'mayHaveBeenApplied'>) {
     super(error.message)
     this.code = error.code
     this.isRejection = error.isRejection === true
     this.details = error.details
-    this.mayHaveBeenApplied = error.code === 'OUTCOME_UNKNOWN' && !this.isRejection
+    this.mayHaveBeenApplied = this.isRejection ? error.mayHaveBeenApplied === true : error.code === 'OUTCOME_UNKNOWN'
   }
 }
 

@@ -17,6 +17,7 @@ export type {
   RemoteOutputOptions,
   RemoteRun,
   RemoteRunMethods,
+  RemoteStartOptions,
   RemoteWatchOptions,
   UntypedConfig,
   ViewSelector,

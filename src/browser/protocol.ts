@@ -29,9 +29,11 @@ export interface RequestFields {
   /** The entity type or workflow. */
   readonly type: string
   readonly id?: string | undefined
-  /** The command, view or signal. */
+  /** The command, view, signal, update or published value. */
   readonly name?: string
-  /** The arguments of a command or view, the input of a run or a live state, or the data of a signal. */
+  /** The question that a signal answers. */
+  readonly question?: string | undefined
+  /** The arguments of a command or view, the input of a run or a live state, or the data of a signal or update. */
   readonly body?: unknown
   /** The position after which output starts. */
   readonly position?: string | undefined

@@ -11,7 +11,7 @@ export interface ClientOptions {
    */
   readonly token?: (() => string | null | undefined | Promise<string | null | undefined>) | undefined
   /**
-   * How long a command, query, start or signal is retried, at most `'1m'`.
+   * How long a command, query, start, signal or update is retried, at most `'1m'`.
    * @defaultValue `'10s'`
    */
   readonly timeout?: Duration | undefined
@@ -55,6 +55,9 @@ export interface UntypedConfig {
           input: unknown
           result: unknown
           signals: Record<string, unknown>
+          updates: Record<string, Record<'input' | 'output', unknown>>
+          /** Any published value. */
+          published: Record<string, (state: never) => unknown>
           operations: Record<'start' | 'result' | 'output' | 'cancel', true>
         }
   }[]
@@ -191,24 +194,58 @@ export interface RemoteRunMethods<Value> {
   cancel(): Promise<void>
 }
 
-/** A run of the workflow or function `Name`, with the operations and signals that are exposed. */
+/**
+ * A run of the workflow or function `Name`, with the parts that are exposed. Its published values are watched like views,
+ * also with `useView`. Such a watch ends with the run, and keeps the last value.
+ */
 export type RemoteRun<Api, Name> = Pick<
   RemoteRunMethods<PartOf<Api, 'workflow', Name, 'result'>>,
   keyof PartOf<Api, 'workflow', Name, 'operations'> & keyof RemoteRunMethods<unknown>
-> & {
-  readonly workflow: Name
-  readonly id: string
-  /** Sends a signal. Signals to one run arrive exactly once and in order, like commands. */
-  signal<Signal extends keyof PartOf<Api, 'workflow', Name, 'signals'> & string>(
-    name: Signal,
-    data?: PartOf<Api, 'workflow', Name, 'signals'>[Signal],
-  ): Promise<void>
+> &
+  Watchable<PartOf<Api, 'workflow', Name, 'published'>> & {
+    readonly workflow: Name
+    readonly id: string
+    /**
+     * Sends a signal. Signals and updates to one run arrive exactly once and in order, like commands.
+     * @throws ClientError `NOT_WAITING` if `question` is given, and the run does not wait for its answer.
+     */
+    signal<Signal extends keyof PartOf<Api, 'workflow', Name, 'signals'> & string>(
+      name: Signal,
+      data?: PartOf<Api, 'workflow', Name, 'signals'>[Signal],
+      options?: { readonly question?: string | undefined },
+    ): Promise<void>
+    /**
+     * Sends an update, and returns the answer of its handler.
+     * @throws ClientError with `isRejection` if the handler throws, or `OUTCOME_UNKNOWN` after the client's `timeout`.
+     */
+    update<Update extends keyof PartOf<Api, 'workflow', Name, 'updates'> & string>(
+      name: Update,
+      data?: PartOf<Api, 'workflow', Name, 'updates'>[Update] extends { input: infer Data } ? Data : never,
+    ): Promise<PartOf<Api, 'workflow', Name, 'updates'>[Update] extends { output: infer Answer } ? Answer : never>
+    /** Returns a published value, or undefined if there is none yet. */
+    query<Published extends keyof PartOf<Api, 'workflow', Name, 'published'> & string>(
+      name: Published,
+    ): Promise<Result<PartOf<Api, 'workflow', Name, 'published'>[Published]> | undefined>
+  }
+
+/** The options of {@link Client.start}. */
+export interface RemoteStartOptions<Signals = Record<string, unknown>> {
+  /**
+   * The run's id.
+   * @defaultValue a new unique id
+   */
+  readonly id?: string | undefined
+  /** Signals the run with this `id`, and first starts it if it does not exist. An existing run keeps its input. */
+  readonly signal?:
+    | { [Name in keyof Signals & string]: { readonly name: Name; readonly data?: Signals[Name] } }[keyof Signals &
+        string]
+    | undefined
 }
 
 /** The arguments of {@link Client.start} after the name. */
-export type StartArguments<Input> = undefined extends Input
-  ? [input?: Input, options?: { readonly id?: string | undefined }]
-  : [input: Input, options?: { readonly id?: string | undefined }]
+export type StartArguments<Input, Signals> = undefined extends Input
+  ? [input?: Input, options?: RemoteStartOptions<Signals>]
+  : [input: Input, options?: RemoteStartOptions<Signals>]
 
 /** A connection to the entities and workflows that a server exposes, as returned by {@link connect}. */
 export interface Client<Config = UntypedConfig> {
@@ -233,10 +270,13 @@ export interface Client<Config = UntypedConfig> {
     PartOf<ApiOf<Config>, 'entity', Type, 'views'>,
     RemoteLive<PartOf<ApiOf<Config>, 'entity', Type, 'liveViews'>, PartOf<ApiOf<Config>, 'entity', Type, 'liveInput'>>
   >
-  /** Starts one run of a workflow or function. Without an `id`, the run belongs to the caller. */
+  /** Starts one run of a workflow or function. The run belongs to the caller. */
   start<Name extends NamesIn<Extract<ApiOf<Config>, { operations: { start: true } }>, 'workflow'>>(
     workflow: Name,
-    ...rest: StartArguments<PartOf<ApiOf<Config>, 'workflow', Name, 'input'>>
+    ...rest: StartArguments<
+      PartOf<ApiOf<Config>, 'workflow', Name, 'input'>,
+      PartOf<ApiOf<Config>, 'workflow', Name, 'signals'>
+    >
   ): Promise<RemoteRun<ApiOf<Config>, Name>>
   /** Returns a handle to an existing run, without any I/O. */
   getRun<Name extends NamesIn<ApiOf<Config>, 'workflow'>>(workflow: Name, id: string): RemoteRun<ApiOf<Config>, Name>

@@ -19,7 +19,7 @@ interface SharedWatch {
   readonly fields: RequestFields
   state: ViewState<unknown>
   readonly listeners: Set<Listener>
-  /** Undefined before the watch has started, and after it has failed for good. */
+  /** Undefined before the watch has started, and after it has failed for good or its run has ended. */
   stop?: (() => void) | undefined
 }
 
@@ -34,7 +34,7 @@ export class Views {
     this.#requests = requests
   }
 
-  /** Implements `watch` of an entity. */
+  /** Implements `watch` of an entity or run. */
   watch(
     fields: RequestFields,
     onValue: (value: unknown, info: { isReset: boolean }) => void,
@@ -62,6 +62,16 @@ export class Views {
   /** Tries again the watches that have failed for good, because another login may be allowed to see them. */
   restartFailed(): void {
     for (const watch of this.#watches.values()) if (watch.stop === undefined) this.#start(watch)
+  }
+
+  /** Restarts the watches of a run that the page has just started. They may have found no run, or an earlier one. */
+  restartRun({ type, id }: Pick<RequestFields, 'type' | 'id'>): void {
+    for (const watch of this.#watches.values()) {
+      if (watch.fields.type !== type || watch.fields.id !== id) continue
+      if (watch.stop === undefined) setState(watch, LOADING)
+      else watch.stop()
+      this.#start(watch)
+    }
   }
 
   #subscribe(fields: RequestFields, onChange: Listener): () => void {
@@ -92,10 +102,7 @@ export class Views {
   }
 
   #start(watch: SharedWatch): void {
-    const publish = (state: ViewState<unknown>, isReset = false) => {
-      watch.state = state
-      for (const listener of watch.listeners) notify(listener, { state, isReset })
-    }
+    const publish = (state: ViewState<unknown>, isReset?: boolean) => setState(watch, state, isReset)
     const onError = (error: unknown) => {
       watch.stop = undefined
       // Closing the client ends its watches, which is no news to the page.
@@ -120,11 +127,18 @@ export class Views {
           const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value
           publish({ value, error, isStale: true })
         },
-        onReply() {},
+        onReply() {
+          watch.stop = undefined
+        },
         onError,
       })
     } catch (error) {
       onError(error)
     }
   }
+}
+
+function setState(watch: SharedWatch, state: ViewState<unknown>, isReset = false): void {
+  watch.state = state
+  for (const listener of watch.listeners) notify(listener, { state, isReset })
 }

@@ -80,6 +80,18 @@ describe('useView in strict mode', () => {
     await expect.poll(requests).toEqual(['watch a', 'end 1'])
   })
 
+  it("shows a run's published value, and keeps it after the run has ended", async () => {
+    function Total(): null {
+      states[0] = useView(client.getRun('tab', 'a'), 'total')
+      return null
+    }
+    flushSync(() => root.render(createElement(StrictMode, null, createElement(Total))))
+    await expect.poll(requests).toEqual(['watchRun a'])
+    setValue(1, 7)
+    socket().answer({ op: 'reply', n: 1, body: null })
+    await expect.poll(() => states).toEqual([{ value: 7, error: undefined, isStale: false }])
+  })
+
   it("never shows one id's value for another", async () => {
     render('a')
     await expect.poll(requests).toEqual(['watch a'])

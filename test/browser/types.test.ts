@@ -5,7 +5,7 @@ import { useView } from '../../src/browser/react.js'
 import { Board, type Config } from '../app/http/socket/fixtures.js'
 
 // The compiler checks these functions. They never run.
-void [exposedNames, otherNames, callWithoutTypes, useBoard]
+void [exposedNames, otherNames, callWithoutTypes, useBoard, useTab]
 
 async function exposedNames(client: Client<Config>) {
   const board = client.entity('board', 'a')
@@ -43,6 +43,21 @@ async function callWithoutTypes() {
   const client = connect()
   expectTypeOf(await client.entity('any', 'a').query('view', 1)).toEqualTypeOf<unknown>()
   await (await client.start('any')).signal('any', 1)
+}
+
+async function useTab(client: Client<Config>) {
+  const tab = client.getRun('tab', 'a')
+  expectTypeOf(useView(tab, 'answers').value).toEqualTypeOf<readonly boolean[] | undefined>()
+  expectTypeOf(await tab.update('add', 1)).toEqualTypeOf<number>()
+  expectTypeOf(await tab.query('total')).toEqualTypeOf<number | undefined>()
+  // @ts-expect-error The value is not exposed.
+  useView(tab, 'hidden')
+  // @ts-expect-error The update is not exposed.
+  await tab.update('hidden')
+  // @ts-expect-error The data is a number.
+  await tab.update('add', '1')
+  // @ts-expect-error The data is a number.
+  await client.start('tab', 1, { id: 'a', signal: { name: 'tip', data: true } })
 }
 
 function useBoard(client: Client<Config>) {

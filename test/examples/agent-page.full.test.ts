@@ -12,7 +12,8 @@ const SCREENSHOTS = process.env.HOLDFAST_SCREENSHOTS
 
 /**
  * The example, with two probes. The model stops after eight tokens while the file `hold` exists, so that a fault
- * always comes in mid-sentence. The file `events` lists each such stop and each refund.
+ * always comes in mid-sentence. The file `events` lists each such stop and each refund. On request, the model
+ * asks for two refunds at once.
  */
 const probedApp = (folder: string, release: number) => `
 import { appendFileSync, existsSync } from 'node:fs'
@@ -30,6 +31,12 @@ model.pause = async (signal) => {
   if (tokens.get(signal) !== 9 || !isHeld()) return
   record('held in release ${release}')
   while (isHeld()) await sleep(20, undefined, { signal })
+}
+const { reply } = model
+const refundOf = (input) => ({ id: 'call-' + input, tool: 'refund', input })
+model.reply = async (messages, step) => {
+  const { text } = messages.at(-1)
+  return text === 'Refund both' ? { role: 'assistant', text, calls: ['7', '8'].map(refundOf) } : reply(messages, step)
 }
 const { refund } = tools
 tools.refund = (...args) => {
@@ -139,5 +146,18 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
     expect(drafts).toContain('Done. The $49 are on their way back ')
     expect(drafts.filter((draft) => !replies.some((reply) => reply.startsWith(draft)))).toEqual([])
     expect(pageErrors).toEqual([])
+  })
+
+  it('approves only the first of two refunds on a double click, although the second has appeared in between', async () => {
+    await page.fill('#text', 'Refund both')
+    await page.click('#send')
+    await page.click('#approve')
+    await page.getByText('Allow refund(8)?').waitFor()
+    await page.hover('#approve')
+    await page.mouse.down({ clickCount: 2 })
+    await page.mouse.up({ clickCount: 2 })
+    await page.click('#decline')
+    await page.locator('#send:enabled').waitFor()
+    expect(events().slice(6)).toEqual(['refund'])
   })
 })

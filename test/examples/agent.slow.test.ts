@@ -18,11 +18,14 @@ async function start() {
   async function until(user: string, condition: 'asks' | 'is done') {
     for (;;) {
       const chat = await conversationOf(user).query('chat')
-      if (condition === 'asks' ? chat.approvalId : !chat.runId) return chat
+      const call = chat.runId ? await app.getRun(agent.turn, chat.runId).query('approval') : null
+      if (condition === 'asks' ? call : !chat.runId) return { ...chat, approvalId: call?.id }
       await cluster.clock.sleep(100)
     }
   }
-  return { cluster, host, refund, conversationOf, until }
+  const approve = (question: string | undefined, isApproved: boolean) =>
+    app.getRun(agent.turn, 'ann@acme/0').signal('approve', isApproved, { question })
+  return { cluster, host, refund, conversationOf, until, approve }
 }
 
 describe('the support agent', () => {
@@ -32,14 +35,14 @@ describe('the support agent', () => {
   ])(
     'survives restarts, and refunds once or not at all (approved: $isApproved)',
     async ({ isApproved, ...expected }) => {
-      const { cluster, host, refund, conversationOf, until } = await start()
+      const { cluster, host, refund, conversationOf, until, approve } = await start()
       await cluster.run(async () => {
         const ann = conversationOf('ann@acme')
         await ann.say(COMPLAINT)
         const { approvalId, turns } = await until('ann@acme', 'asks')
         expect(turns[0]!.at(-1)!.text).toMatch(/all 2.0 MB .* dropped at the depot/)
         await host.restart()
-        await ann.approve(approvalId, isApproved)
+        await approve(approvalId, isApproved)
         await cluster.clock.sleep(200)
         await host.restart()
         const [messages] = (await until('ann@acme', 'is done')).turns
@@ -52,15 +55,15 @@ describe('the support agent', () => {
   )
 
   it('takes one question at a time, and an approval only for the call that waits for it', async () => {
-    const { cluster, conversationOf, until } = await start()
+    const { cluster, conversationOf, until, approve } = await start()
     await cluster.run(async () => {
       const ann = conversationOf('ann@acme')
       await ann.say(COMPLAINT)
       await expect(ann.say('Hello?')).rejects.toMatchObject({ code: 'BUSY' })
       const { approvalId } = await until('ann@acme', 'asks')
-      await expect(ann.approve('another', true)).rejects.toMatchObject({ code: 'NOTHING_TO_APPROVE' })
-      await ann.approve(approvalId, false)
-      await expect(ann.approve(approvalId, true)).rejects.toMatchObject({ code: 'NOTHING_TO_APPROVE' })
+      await expect(approve('another', true)).rejects.toMatchObject({ code: 'NOT_WAITING' })
+      await approve(approvalId, false)
+      await expect(approve(approvalId, true)).rejects.toMatchObject({ code: 'NOT_WAITING' })
     })
   })
 

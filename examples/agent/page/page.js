@@ -1,4 +1,4 @@
-// The page keeps nothing that a reload could lose. It draws the conversation, and the output of the open turn.
+// The page keeps nothing that a reload could lose. It draws the conversation, and the open turn's output and question.
 import { connect } from '/-/client.js'
 
 const login = await fetch(`/login${location.search}`, { method: 'POST' })
@@ -7,18 +7,27 @@ const $ = (id) => document.getElementById(id)
 const client = connect(`/${location.search}`, { timeout: '1m' })
 const conversation = client.entity('conversation', user)
 
-let chat = { turns: [], runId: '', approvalId: '' }
+let chat = { turns: [], runId: '' }
+/** The tool call for which the open turn wants an approval. */
+let approval = null
 let following = new AbortController()
 /** The text that each step of the open turn has streamed. */
 const drafts = new Map()
 
 /** The output resumes by itself after a crash. A step that starts again is reset first. */
-async function followOutput(runId) {
+async function followTurn(runId) {
   following.abort()
   following = new AbortController()
   drafts.clear()
+  approval = null
   if (!runId) return
-  for await (const { type, step, chunk } of client.getRun('turn', runId).output({ signal: following.signal })) {
+  const turn = client.getRun('turn', runId)
+  const stopWatching = turn.watch('approval', (call) => {
+    approval = call
+    draw()
+  })
+  following.signal.addEventListener('abort', stopWatching)
+  for await (const { type, step, chunk } of turn.output({ signal: following.signal })) {
     if (type === 'chunk') drafts.set(step, (drafts.get(step) ?? '') + chunk)
     if (type === 'reset') drafts.delete(step)
     drawDraft()
@@ -30,24 +39,30 @@ function drawDraft() {
   const turn = chat.turns.at(-1) ?? []
   const replies = turn.filter(({ role }) => role === 'assistant')
   $('draft').textContent = drafts.get(`reply ${replies.length}`) ?? ''
-  $('draft').hidden = !chat.runId || chat.approvalId !== ''
+  $('draft').hidden = !chat.runId || approval !== null
 }
 
 function draw() {
   const messages = chat.turns.flat()
   const calls = new Map(messages.flatMap(({ calls = [] }) => calls.map((call) => [call.id, call])))
-  const describe = (id) => `${calls.get(id).tool}(${calls.get(id).input})`
+  const describe = ({ tool, input }) => `${tool}(${input})`
   const items = messages.map(({ role, text, callId }) => {
     const item = Object.assign(document.createElement('li'), { className: role, textContent: text })
-    if (callId) item.dataset.call = describe(callId)
+    if (callId) item.dataset.call = describe(calls.get(callId))
     return item
   })
   $('messages').replaceChildren(...items)
   $('hint').hidden = messages.length > 0
-  $('approval').hidden = !chat.approvalId
-  $('question').textContent = chat.approvalId && `Allow ${describe(chat.approvalId)}?`
+  $('approval').hidden = approval === null
+  $('question').textContent = approval && `Allow ${describe(approval)}?`
   $('send').disabled = chat.runId !== ''
   drawDraft()
+}
+
+function answer(click, isApproved) {
+  // The next question can appear between the two clicks of a double click.
+  if (click.detail > 1) return
+  client.getRun('turn', chat.runId).signal('approve', isApproved, { question: approval.id }).catch(showError)
 }
 
 function showError({ message }) {
@@ -58,7 +73,7 @@ client.onStatus((status) => {
   $('status').textContent = status === 'connected' ? user : 'Connecting…'
 })
 conversation.watch('chat', (next) => {
-  if (next.runId !== chat.runId) followOutput(next.runId).catch(showError)
+  if (next.runId !== chat.runId) followTurn(next.runId).catch(showError)
   if (next.turns.length === 0) $('text').value ||= 'The lamp in order 1042 arrived broken.'
   $('error').textContent = ''
   chat = next
@@ -69,7 +84,7 @@ $('ask').onsubmit = (event) => {
   event.preventDefault()
   conversation.say($('text').value).then(() => $('ask').reset(), showError)
 }
-$('approve').onclick = () => conversation.approve(chat.approvalId, true).catch(showError)
-$('decline').onclick = () => conversation.approve(chat.approvalId, false).catch(showError)
+$('approve').onclick = (click) => answer(click, true)
+$('decline').onclick = (click) => answer(click, false)
 $('kill').onclick = () => fetch('/kill-host', { method: 'POST' })
 $('kill').hidden = !(await fetch('/kill-host')).ok

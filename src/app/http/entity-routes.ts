@@ -1,7 +1,6 @@
 import { valueToJson } from '../../client/data/value-json.js'
-import { invalidArgument } from '../../common/base/arguments.js'
 import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
-import { STREAM_MODES, sendStream } from './event-stream.js'
+import { sendStream, streamModeOf } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { callerHandle, prepareCommand, prepareView } from './operations.js'
 import { idempotencyKeyOf, lastEventId, parseArguments, wantsStream } from './request.js'
@@ -55,8 +54,7 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   const args = parseArguments('args', query.get('args') ?? '')
   const action = await prepareView(context, handlerOf(definition, 'views', name), { id, args })
   await access.authorize(action)
-  const mode = STREAM_MODES.find((it) => it === (query.get('mode') ?? 'values'))
-  if (mode === undefined) throw invalidArgument('mode', query.get('mode'), 'values, patches or splices')
+  const mode = streamModeOf(query)
   const view = [name, ...args] as const
   const handle = callerHandle(context, definition.type, id)
   if (!wantsStream(exchange.request)) {

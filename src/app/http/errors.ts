@@ -59,7 +59,8 @@ export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResp
   const message = hasPrivateMessage(error) ? "see the server's log" : error.message
   if (error instanceof RejectedError) {
     const details = error.details === undefined ? undefined : valueToJson(error.details)
-    return { status: 409, body: { code, message, mayHaveBeenApplied: false, details } }
+    const mayHaveBeenApplied = 'mayHaveBeenApplied' in error && error.mayHaveBeenApplied === true
+    return { status: 409, body: { code, message, mayHaveBeenApplied, details } }
   }
   const defaultStatus = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
   const status = error instanceof HttpError ? error.status : defaultStatus

@@ -1,4 +1,5 @@
 import { objectToJson, valueToJson } from '../../client/data/value-json.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import { type DiffOptions, diff, sizeOf } from '../model/entity/patch/diff.js'
 import { every } from '../runtime/base/timing.js'
 import type { Access, Action } from './access.js'
@@ -8,10 +9,13 @@ import type { Exchange } from './exchange.js'
 /** How long an EventSource waits before it connects again. */
 const RETRY_MS = 500
 
+/** The id of the last event. An EventSource reconnects whenever a response ends, until it gets the status 204. */
+export const END_ID = 'end'
+
 const jsonForms = new WeakMap<object, unknown>()
 
 /** What the events of a view's stream carry. `patches` are plain RFC 6902, and `splices` may also use `splice`. */
-export const STREAM_MODES = ['values', 'patches', 'splices'] as const
+const STREAM_MODES = ['values', 'patches', 'splices'] as const
 export type StreamMode = (typeof STREAM_MODES)[number]
 
 interface EventStream {
@@ -28,15 +32,24 @@ export interface ViewStream extends Omit<EventStream, 'texts'> {
 
 /** Streams view updates as server-sent events. A slow client skips values. */
 export function sendStream(exchange: Exchange, stream: ViewStream): Promise<void> {
-  const dataOf =
-    stream.mode === 'values'
-      ? (json: unknown) => json
-      : createDiffer(exchange, { isStandard: stream.mode === 'patches' })
+  const format = createValueFormatter(exchange, stream.mode)
   async function* texts() {
-    for await (const { revision, value } of stream.updates)
-      yield `id: ${revision}\ndata: ${JSON.stringify(dataOf(jsonFormOf(value)))}\n\n`
+    for await (const { revision, value } of stream.updates) yield format(revision, value)
   }
   return sendEvents(exchange, { ...stream, texts: texts() })
+}
+
+export function streamModeOf(query: URLSearchParams): StreamMode {
+  const mode = STREAM_MODES.find((it) => it === (query.get('mode') ?? 'values'))
+  if (mode === undefined) throw invalidArgument('mode', query.get('mode'), 'values, patches or splices')
+  return mode
+}
+
+/** Returns a function that formats each value of one stream as an event. */
+export function createValueFormatter(exchange: Exchange, mode: StreamMode): (id: number, value: unknown) => string {
+  const dataOf =
+    mode === 'values' ? (json: unknown) => json : createDiffer(exchange, { isStandard: mode === 'patches' })
+  return (id, value) => `id: ${id}\ndata: ${JSON.stringify(dataOf(jsonFormOf(value)))}\n\n`
 }
 
 /** Sends server-sent events. The next text is pulled only after the previous one is written, so no buffer grows. */

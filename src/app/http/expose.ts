@@ -10,7 +10,9 @@ import type { Entity, LiveTypes } from '../model/entity/types.js'
 import { expectExposable } from '../model/entity/view.js'
 import { expectPriority } from '../model/limit/priority.js'
 import type { Priority } from '../model/limit/types.js'
-import type { Workflow } from '../model/workflow/types.js'
+import { workflowOf } from '../model/workflow/definition.js'
+import { expectIdReuse } from '../model/workflow/start-options.js'
+import type { IdReuse, UpdatePart, Workflow } from '../model/workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =
@@ -57,11 +59,16 @@ export interface HttpAccess {
   readonly id: string
   /** Whether `id` is that of a run which this caller is starting or owns. False if the caller is anonymous. */
   readonly isOwner: boolean
-  /** The kind of request. A live view counts as a `view`, and `input` covers all the values of a caller's input. */
-  readonly operation: 'command' | 'view' | 'input' | 'signal' | RunOperation
-  /** The name of the command, view or signal. */
+  /**
+   * The kind of request. A live view counts as a `view`, `input` covers all the values of a caller's input, and `published`
+   * both a query and a watch. A start with a signal is authorized twice, as a `signal` and as a `start`.
+   */
+  readonly operation: 'command' | 'view' | 'input' | 'signal' | 'update' | 'published' | RunOperation
+  /** The name of the command, view, signal, update or published value. */
   readonly name?: string | undefined
-  /** The validated input: the array of arguments of a command or view, a run's input, or a signal's data. */
+  /** The question that a signal answers. */
+  readonly question?: string | undefined
+  /** The validated input: the array of arguments of a command or view, a run's input, or the data of a signal or update. */
   readonly input?: unknown
 }
 
@@ -93,18 +100,38 @@ export interface ExposeEntityOptions<
 }
 
 /** The parts of a workflow or function to serve, under `/-/runs/name`. */
-export interface ExposeWorkflowOptions<Signal extends string = string, Operation extends RunOperation = RunOperation>
-  extends ExposeOptions {
+export interface ExposeWorkflowOptions<
+  Signal extends string = string,
+  Operation extends RunOperation = RunOperation,
+  Update extends string = string,
+  Published extends string = string,
+> extends ExposeOptions {
   /**
    * What clients may do with runs.
    * @defaultValue `['start', 'result']`
    */
   readonly operations?: readonly Operation[] | undefined
   /**
-   * The signals that clients may send.
+   * The signals that clients may send. If `operations` has `start`, they may also send one together with a start.
    * @defaultValue none
    */
   readonly signals?: readonly Signal[] | undefined
+  /**
+   * The updates that clients may send. They get the handler's answer, or its `RejectedError`.
+   * @defaultValue none
+   */
+  readonly updates?: readonly Update[] | undefined
+  /**
+   * The values of `ctx.publish` that clients may query and watch.
+   * @defaultValue none
+   */
+  readonly published?: readonly Published[] | undefined
+  /**
+   * Whether a client that starts an id of its own again replaces the run that has ended. Clients cannot choose it. A
+   * `PUT` is then safe to repeat only with an `Idempotency-Key`.
+   * @defaultValue `'never'`
+   */
+  readonly reuseId?: IdReuse | undefined
   /**
    * The priority of the runs that clients start. Clients cannot choose it, and their fairness key is their name.
    * @defaultValue 3
@@ -142,7 +169,7 @@ export function expose<
   LiveView extends keyof (L & LiveTypes)['views'] & string = never,
   HasInput extends boolean = false,
 >(
-  entity: Entity<S, E, C, V, L> & { readonly type: Type },
+  entity: Entity<S, E, C, V, L> & { readonly type: Type; readonly signature?: never },
   options: ExposeEntityOptions<Command, View, LiveView, HasInput>,
 ): Exposure<{
   entity: Type
@@ -153,17 +180,24 @@ export function expose<
 }>
 /** Serves a workflow or function over HTTP. By default, clients can only start runs and read their results. */
 export function expose<
-  Target extends Workflow<never, unknown, unknown>,
+  Target extends Workflow<never, unknown, unknown, unknown, unknown>,
   Signal extends keyof NonNullable<Target['signalTypes']> & string = never,
   Operation extends RunOperation = 'start' | 'result',
+  Update extends keyof NonNullable<Target['updateTypes']> & string = never,
+  Published extends keyof NonNullable<Target['publishedTypes']> & string = never,
 >(
   workflow: Target,
-  options?: ExposeWorkflowOptions<Signal, Operation>,
+  options?: ExposeWorkflowOptions<Signal, Operation, Update, Published>,
 ): Exposure<{
   workflow: Target['type']
   input: Parameters<NonNullable<Target['signature']>>[0]
   result: ReturnType<NonNullable<Target['signature']>>
   signals: Pick<NonNullable<Target['signalTypes']>, Signal>
+  updates: {
+    [Name in Update]: { [Part in 'input' | 'output']: UpdatePart<NonNullable<Target['updateTypes']>[Name], Part> }
+  }
+  /** A page reads these like views without parameters. */
+  published: { [Name in Published]: (state: never) => NonNullable<Target['publishedTypes']>[Name] }
   operations: Record<Operation, true>
 }>
 export function expose(
@@ -175,21 +209,42 @@ export function expose(
   const definition = definitionOf(target, 'the first argument of expose')
   const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const
   const { commands = [], views = [], signals = [], operations = [] } = options
-  if (definition.category === 'workflow')
-    expectOptions(options, { operations: names, signals: names, authorize, priority: 'a number or undefined' })
+  if (definition.category === 'workflow') expectWorkflowExposure(definition, options)
   else if (definition.category === 'entity')
     expectOptions(options, { commands: names, views: names, live: 'an object or undefined', authorize })
   else throw invalidArgument('the first argument of expose', definition.type, 'an entity type, workflow or function')
   expectLiveExposure(definition, options.live)
   if (definition.category === 'entity' && commands.length + views.length + (options.live?.views?.length ?? 0) === 0)
     throw invalidArgument(`the exposure of ${definition.type}`, options, 'a list of commands or views to serve')
-  expectPriority(options.priority)
   for (const name of commands) handlerOf(definition, 'commands', name)
   for (const name of views) expectExposable(definition.type, handlerOf(definition, 'views', name), 'schemas')
   for (const name of [...commands, ...views, ...signals]) expectName('an exposed name', name)
   const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, name))
   if (unknown !== undefined) throw invalidArgument('an operation', unknown, Object.keys(RUN_PERMISSIONS).join(', '))
   return { ...options, definition }
+}
+
+function expectWorkflowExposure(definition: EntityDefinition, options: ExposeWorkflowOptions): void {
+  const names = 'an array of strings or undefined'
+  expectOptions(options, {
+    operations: names,
+    signals: names,
+    updates: names,
+    published: names,
+    authorize: 'a function or undefined',
+    priority: 'a number or undefined',
+    reuseId: 'a string or undefined',
+  })
+  expectPriority(options.priority)
+  expectIdReuse(options.reuseId)
+  for (const kind of ['updates', 'published'] as const) {
+    const declared = [...workflowOf(definition).runSchemas[kind].keys()]
+    for (const name of options[kind] ?? []) {
+      expectName('an exposed name', name)
+      if (declared.length > 0 && !declared.includes(name))
+        throw invalidArgument(`a name in ${kind}`, name, `one that ${definition.type} declares: ${declared.join(', ')}`)
+    }
+  }
 }
 
 function expectLiveExposure(definition: EntityDefinition, live: Exposure['live'] = {}): void {

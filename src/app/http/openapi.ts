@@ -13,6 +13,7 @@ const PARAMETERS = {
   since: { in: 'query', description: 'Milliseconds since the Unix epoch.', schema: { type: 'integer' } },
   after: { in: 'query', description: 'The "next" of the previous page, or the id of the last event of a stream.' },
   'Last-Event-ID': { in: 'header', description: 'The id of the last event that the client has received.' },
+  question: { in: 'query', description: 'The question that the signal answers. It must be open and unanswered.' },
   child: { in: 'query', description: 'Selects the output of a descendant, by the field "child" of a child event.' },
 }
 const ERROR = {
@@ -52,10 +53,25 @@ export function describeRoutes(routes: readonly Route[], { title, basePath }: { 
 function describeBody(schemas: Components, { body, operationId }: RouteDescription): object | undefined {
   if (body === undefined) return undefined
   if ('jsonSchema' in body) return { content: json(body.jsonSchema) }
+  if ('fields' in body) return describeFields(schemas, operationId, Object.entries(body.fields))
   if ('value' in body)
     return { required: isRequired(body.value), content: json(addSchema(schemas, operationId, body.value, 'input')) }
   if (body.arguments === undefined) return { content: json({ type: 'array' }) }
   return body.arguments.length === 0 ? undefined : describeArguments(schemas, operationId, body.arguments)
+}
+
+function describeFields(schemas: Components, operationId: string, fields: [string, Schema | undefined][]): object {
+  const properties = fields.map(([name, each]) => [name, addSchema(schemas, `${operationId}.${name}`, each, 'input')])
+  const required = fields.filter(([, each]) => isRequired(each)).map(([name]) => name)
+  return {
+    required: required.length > 0,
+    content: json({
+      type: 'object',
+      properties: Object.fromEntries(properties),
+      required,
+      additionalProperties: false,
+    }),
+  }
 }
 
 function describeViewParameters(schemas: Components, { viewArguments = [], operationId }: RouteDescription): object[] {
@@ -81,7 +97,7 @@ function describeResponses(schemas: Components, { operationId, statuses, output,
       content: { ...(stream !== 'output' && result), ...(stream && { 'text/event-stream': {} }) },
     },
     202: { description: 'The run has no result yet.', content: json({ type: 'object', properties: { id: STRING } }) },
-    204: { description: 'Done.' },
+    204: { description: 'Done, or there is no value.' },
   }
   const error = { description: 'An error.', content: json({ $ref: '#/components/schemas/Error' }) }
   return { ...Object.fromEntries(statuses.map((status) => [status, all[status]])), default: error }

@@ -1,23 +1,19 @@
-/** What clients can do with entities and runs. HTTP routes and sockets share this, and differ only in their formats. */
+/** What clients can do with entities and the output of runs. HTTP routes and sockets share this. */
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { App } from '../model/app-types.js'
 import type { EntityDefinition } from '../model/entity/definition.js'
-import { RejectedError } from '../model/entity/outcome.js'
-import { validate, validateArguments } from '../model/entity/schema.js'
+import { validateArguments } from '../model/entity/schema.js'
 import type { ViewDefinition } from '../model/entity/view.js'
-import type { Priority } from '../model/limit/types.js'
-import type { WorkflowDefinition } from '../model/workflow/definition.js'
 import type { OutputEvent, OutputOptions, Run } from '../model/workflow/run-types.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import { validateCopy } from './hooks.js'
-import { generatedRunId } from './run-ids.js'
 
 /** Child runs are nested at most this deep. */
 const LINKS_MAX = 16
 
-interface OperationContext {
+export interface OperationContext {
   readonly app: App
   /** It has admitted the request. */
   readonly access: Access
@@ -51,44 +47,6 @@ export async function prepareView(
 export function callerHandle({ app, access: { caller } }: OperationContext, type: string, id: string) {
   const handle = app.entity(type, id)
   return caller === null ? handle : handle.as(caller)
-}
-
-/**
- * Validates a run's input, and returns the run's id and a function that authorizes and starts it. The run belongs to the
- * caller. If `id` is empty, `key` determines it.
- */
-export async function prepareStart(
-  { app, access }: OperationContext,
-  workflow: WorkflowDefinition,
-  request: { id: string; body: unknown; key: string | undefined; priority: Priority | undefined },
-): Promise<{ id: string; start(): Promise<Run> }> {
-  const { body, key, priority } = request
-  const { shared, caller } = access
-  const input = await validateCopy(shared, body, (copy) => validate('the input', workflow.runSchemas.input, copy))
-  const id = request.id || generatedRunId(caller, key ?? shared.newRunId())
-  access.claimRun(id)
-  const options = { id, fairnessKey: caller ?? undefined, priority, owner: caller }
-  const start = () => access.change({ operation: 'start', id, input }, () => app.start(workflow.type, body, options))
-  return { id, start }
-}
-
-export async function sendSignal(
-  { app, access }: OperationContext,
-  { type, runSchemas }: WorkflowDefinition,
-  { id, name, data, key }: { id: string; name: string; data: unknown; key: string | undefined },
-): Promise<void> {
-  const schema = runSchemas.signals.get(name)
-  const input = await validateCopy(access.shared, data, (copy) => validate(`the signal ${name}`, schema, copy))
-  const send = () => app.getRun(type, id).signal(name, data, { idempotencyKey: key })
-  await access.change({ operation: 'signal', id, name, input }, send)
-}
-
-/** Describes how a run has failed. It omits the message, which could reveal private data, and the code of a bug. */
-export function publicRunError(error: RejectedError): RejectedError {
-  const { step, name, code } = Object(error.details)
-  if (step === undefined) return new RejectedError(error.code)
-  const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
-  return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
 }
 
 /** Opens the output of a run that the caller may read, or of the descendant to which `child` leads. */

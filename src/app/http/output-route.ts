@@ -3,12 +3,9 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import { HttpError } from './errors.js'
-import { sendEvents } from './event-stream.js'
+import { END_ID, sendEvents } from './event-stream.js'
 import { openOutput, publicFieldsOf } from './operations.js'
 import type { RouteContext } from './route.js'
-
-/** The id of the last event. An EventSource reconnects whenever a response ends, until it gets the status 204. */
-const END_ID = 'end'
 
 export async function serveOutput(context: RouteContext, workflow: string): Promise<void> {
   try {

@@ -40,15 +40,17 @@ export interface RouteDescription {
     | 'after'
     | 'Last-Event-ID'
     | 'child'
+    | 'question'
   )[]
   /** The schemas of the array in the parameter `args`. */
   readonly viewArguments?: readonly Schema[] | undefined
   readonly body?:
     | { readonly arguments: readonly Schema[] | undefined }
     | { readonly value: Schema | undefined }
+    | { readonly fields: Readonly<Record<string, Schema | undefined>> }
     | { readonly jsonSchema: object }
   readonly statuses: readonly (200 | 202 | 204)[]
   readonly output?: Schema | undefined
-  /** The response is a stream of server-sent events: of a view if the client asks for that, or of a run's output. */
+  /** The response is a stream of server-sent events: of a value if the client asks for that, or of a run's output. */
   readonly stream?: 'view' | 'output'
 }

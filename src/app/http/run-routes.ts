@@ -12,10 +12,11 @@ import type { RunStatus } from '../model/workflow/types.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import { toErrorResponse } from './errors.js'
 import { DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
-import { prepareStart, publicRunError, sendSignal } from './operations.js'
 import { serveOutput } from './output-route.js'
+import { servePublished } from './published-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
 import type { Route, RouteContext, RouteDescription } from './route.js'
+import { type ExposedWorkflow, prepareStart, publicRunError, queueUpdate, sendSignal } from './run-operations.js'
 
 const WAIT_MS_MAX = 60_000
 const PAGE_RUNS = 100
@@ -29,10 +30,8 @@ const REPAIR_FIELDS = {
   complete: { step: STEP, value: {} },
 }
 
-interface RunContext extends RouteContext {
-  readonly workflow: WorkflowDefinition
+interface RunContext extends RouteContext, ExposedWorkflow {
   readonly operations: readonly RunOperation[]
-  readonly priority: Exposure['priority']
 }
 
 interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
@@ -40,7 +39,8 @@ interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
 }
 
 export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Route[] {
-  const { operations = DEFAULT_OPERATIONS, signals = [], priority } = exposure
+  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [], priority, reuseId } = exposure
+  const startSignals = operations.includes('start') ? signals : []
   const { type } = workflow
   const toRoute = ({ method, path, serve, ...description }: RunRoute, permission: Route['permission']): Route => ({
     method,
@@ -49,7 +49,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
     permission,
     description: { ...description, operationId: `${type}.${description.operationId}` },
     serve: (context) =>
-      serve({ ...context, workflow, operations, priority }).catch((error: unknown) => {
+      serve({ ...context, workflow, operations, priority, reuseId }).catch((error: unknown) => {
         if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null)
           throw error
         return context.exchange.sendJson(404, toErrorResponse(error).body)
@@ -58,6 +58,9 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
   return [
     ...operations.flatMap((name) => routesOf(workflow, name).map((route) => toRoute(route, RUN_PERMISSIONS[name]))),
     ...signals.map((name) => toRoute(signalRoute(workflow, name), 'call')),
+    ...startSignals.map((name) => toRoute(signalWithStartRoute(workflow, name), 'call')),
+    ...updates.map((name) => toRoute(updateRoute(workflow, name), 'call')),
+    ...published.map((name) => toRoute(publishedRoute(workflow, name), 'view')),
   ]
 }
 
@@ -74,7 +77,7 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
     case 'start':
       return [
         { ...start, method: 'POST', path: '', operationId: 'start', parameters: ['wait', 'Idempotency-Key'] },
-        { ...start, method: 'PUT', path: '/:id', operationId: 'startWithId', parameters: ['wait'] },
+        { ...start, method: 'PUT', path: '/:id', operationId: 'startWithId', parameters: ['wait', 'Idempotency-Key'] },
       ]
     case 'result':
       return [
@@ -141,23 +144,72 @@ function signalRoute({ runSchemas }: WorkflowDefinition, name: string): RunRoute
     path: `/:id/signals/${name}`,
     operationId: `signal.${name}`,
     summary: `Send the signal ${name}`,
-    parameters: ['Idempotency-Key'],
+    parameters: ['Idempotency-Key', 'question'],
     body: { value: schema },
     statuses: [204],
     async serve(context) {
-      const { exchange, access, workflow, id } = context
+      const { exchange, access, id, query } = context
       const data = parseValue('the body', await access.admit())
-      await sendSignal(context, workflow, { id, name, data, key: idempotencyKeyOf(exchange.request, access.caller) })
+      const question = query.get('question') ?? undefined
+      await sendSignal(context, context, { id, name, data, question, key: keyOf(context) })
       await exchange.sendNoContent()
     },
   }
 }
 
-async function serveStart(context: RunContext): Promise<void> {
+function signalWithStartRoute({ runSchemas: { input, output, signals } }: WorkflowDefinition, name: string): RunRoute {
+  return {
+    method: 'POST',
+    path: `/:id/signal-with-start/${name}`,
+    operationId: `signalWithStart.${name}`,
+    summary: `Send the signal ${name}, and first start the run if it does not exist`,
+    parameters: ['wait', 'Idempotency-Key'],
+    body: { fields: { input, data: signals.get(name) } },
+    statuses: [200, 202],
+    output,
+    serve: (context) => serveStart(context, name),
+  }
+}
+
+function updateRoute({ runSchemas }: WorkflowDefinition, name: string): RunRoute {
+  const { input, output } = runSchemas.updates.get(name) ?? {}
+  return {
+    method: 'POST',
+    path: `/:id/updates/${name}`,
+    operationId: `update.${name}`,
+    summary: `Send the update ${name}, and get its answer`,
+    parameters: ['wait', 'Idempotency-Key'],
+    body: { value: input },
+    statuses: [200],
+    output,
+    async serve(context) {
+      const { exchange, access, id, query } = context
+      const data = parseValue('the body', await access.admit())
+      const waitMs = query.has('wait') ? Math.max(1, waitMsOf(context)) : undefined
+      const answer = await queueUpdate(context, context, { id, name, data, key: keyOf(context) })
+      await exchange.sendJson(200, valueToJson((await answer(waitMs)) ?? null))
+    },
+  }
+}
+
+function publishedRoute({ type, runSchemas }: WorkflowDefinition, name: string): RunRoute {
+  return {
+    method: 'GET',
+    path: `/:id/published/${name}`,
+    operationId: `published.${name}`,
+    summary: `Query or watch the published value ${name}`,
+    parameters: ['mode'],
+    statuses: [200, 204],
+    output: runSchemas.published.get(name),
+    stream: 'view',
+    serve: (context) => servePublished(context, type, name),
+  }
+}
+
+async function serveStart(context: RunContext, signalName?: string): Promise<void> {
   const { exchange, access, workflow } = context
   const body = parseValue('the body', await access.admit())
-  const key = idempotencyKeyOf(exchange.request, access.caller)
-  const { id, start } = await prepareStart(context, workflow, { id: context.id, body, key, priority: context.priority })
+  const { id, start } = await prepareStart(context, context, { id: context.id, body, signalName, key: keyOf(context) })
   const waitMs = waitMsOf(context)
   if (waitMs > 0) {
     if (!context.operations.includes('result'))
@@ -223,6 +275,11 @@ async function serveList({ app, exchange, access, workflow, query }: RunContext)
   for await (const run of page) runs.push(run)
   const last = runs[PAGE_RUNS - 1]
   await exchange.sendJson(200, { runs, next: last === undefined ? null : `${last.updatedAt}:${last.id}` })
+}
+
+function keyOf({ exchange, access }: RunContext): { text: string } | undefined {
+  const text = idempotencyKeyOf(exchange.request, access.caller)
+  return text === undefined ? undefined : { text }
 }
 
 function waitMsOf({ query }: RunContext): number {

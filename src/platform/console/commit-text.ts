@@ -85,6 +85,7 @@ export function changesOf({ node, type, changes }: HistoryEvent): string {
 /** Returns the label for a node's `dueAt`. */
 export function dueText(node: GraphNode): string {
   if (node.type === 'task' || node.status === 'retrying' || node.hasNoWorker) return 'next attempt at'
+  if (node.type === 'condition') return 'expires at'
   return node.type === 'signal' && !node.isScheduled ? 'expires at' : 'due at'
 }
 

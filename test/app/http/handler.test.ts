@@ -202,7 +202,7 @@ describe('access', () => {
     const statuses = []
     for (const [path, methods] of Object.entries<object>((await request('/-/openapi.json')).json.paths))
       for (const method of Object.keys(methods)) statuses.push((await request(path, { method })).status)
-    expect(statuses).toEqual(Array(12).fill(403))
+    expect(statuses).toEqual(Array(13).fill(403))
   })
 
   it('gives authorize the caller, the id and the parsed input', async () => {

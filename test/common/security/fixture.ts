@@ -37,7 +37,12 @@ export const waiting = graph('waiting', (w, isStuck: boolean) => (isStuck ? w.ru
 
 const EXPOSED = [
   expose(Box, { commands: ['add'], views: ['n'] }),
-  expose(waiting, { operations: Object.keys(RUN_PERMISSIONS) as RunOperation[], signals: ['go'] }),
+  expose(waiting, {
+    operations: Object.keys(RUN_PERMISSIONS) as RunOperation[],
+    signals: ['go'],
+    updates: ['go'],
+    published: ['go'],
+  }),
 ]
 
 type PermissionsByUser = Readonly<Record<string, readonly string[]>>

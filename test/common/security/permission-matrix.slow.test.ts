@@ -215,6 +215,9 @@ const GATEWAY_ROUTES = {
   'POST /type/id/command': 'call',
   'POST /-/runs/name': 'call',
   'POST /-/runs/name/id/signals/signal': 'call',
+  'POST /-/runs/name/id/signal-with-start/signal': 'call',
+  'POST /-/runs/name/id/updates/update': 'call',
+  'GET /-/runs/name/id/published/value': 'view',
   'GET /-/runs/name/id/result': 'view',
   'HEAD /-/runs/name/id/output': 'view',
   'GET /-/runs/name': 'inspect',
@@ -233,6 +236,8 @@ const PATH_VALUES: Record<string, string> = {
   command: 'add',
   name: 'waiting',
   signal: 'go',
+  update: 'go',
+  value: 'go',
   id: 'http',
 }
 
@@ -247,7 +252,7 @@ function httpRows(): Row[] {
       row(`node: GET ${path}`, verb ?? 'none', `https://${fixture.nodes[0]!.http}${path}`),
     ),
     ...Object.entries(GATEWAY_ROUTES).map(([route, verb]) => {
-      const [method, path] = route.replace(/\w+/g, (word) => PATH_VALUES[word] ?? word).split(' ')
+      const [method, path] = route.replace(/[\w-]+/g, (word) => PATH_VALUES[word] ?? word).split(' ')
       return row(`gateway: ${route}`, verb, `${host.url}${path}`, method)
     }),
   ]

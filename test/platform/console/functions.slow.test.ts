@@ -27,6 +27,16 @@ const support = workflow('support', { shards: 1 }, async (ctx, _question: string
   void ctx.sleep('escalate', '1h')
   return [await ctx.waitForSignal('approval'), await ctx.waitForSignal('approval', { timeout: '1d' })]
 })
+const refund = workflow('refund', { shards: 1 }, async (ctx) => {
+  let cents = 4_900
+  ctx.publish('cents', () => cents)
+  ctx.onUpdate('deduct', (fee: number) => (cents -= fee))
+  try {
+    for (const question of ['lamp', 'desk']) await ctx.waitForSignal('approve', { question })
+  } finally {
+    await ctx.step('close ticket', () => {})
+  }
+})
 const batch = workflow('batch', { shards: 1 }, async (ctx, count: number) => {
   for (let done = 0; done < count; done += 50)
     await Promise.all(Array.from({ length: 50 }, (_, index) => ctx.step(`item ${done + index + 1}`, () => index)))
@@ -47,7 +57,7 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
   const problems: string[] = []
   beforeAll(async () => {
     cluster = await startLocalCluster({ nodes: 1 })
-    app = await openApp(cluster, { modules: [support, batch, orderWith('charge')] })
+    app = await openApp(cluster, { modules: [support, refund, batch, orderWith('charge')] })
     const open = (name: string) => createApp(cluster.db, { name, ...LONG_WAIT })
     running = await startConsole({ db: cluster.db, open }, '127.0.0.1:0')
     browser = await chromium.launch({ executablePath: executablePath!, args: ['--disable-gpu'], ...LONG_WAIT })
@@ -110,6 +120,34 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     await app.getRun(support, 'ann').terminate()
     await visit('support', 'ann')
     expect(await text('#section-discarded-signals')).toContain('"in a hurry"')
+  })
+
+  it('sends an update, and shows its answer and the published values', async () => {
+    await app.start(refund, undefined, { id: 'bob' })
+    await visit('refund', 'bob')
+    await page.getByLabel('Data of deduct').fill('400')
+    await click('button', 'Send update deduct')
+    expect(await text()).toMatch(/Answer:\s+4500.*Published values.*cents\s+4500/s)
+    await screenshot('update')
+  })
+
+  it('answers the question that it shows', async () => {
+    await click('button', 'Send signal approve for lamp')
+    await live().toContain('Waiting for the signal approve that answers desk.')
+  })
+
+  it('shows the warning of a cancelled run', async () => {
+    await app.getRun(refund, 'bob').cancel()
+    await live('#status').toBe('cancelled')
+    expect(await text('div.note.warn')).toMatch(/close ticket.*nonCancellable/)
+  })
+
+  it('starts a cancelled run over', async () => {
+    await page.getByText('Restart…').click()
+    await page.getByLabel("This can't be undone").check()
+    await screenshot('start-over')
+    await click('button', 'Restart run')
+    await live().toContain('Waiting for the signal approve that answers lamp.')
   })
 
   it('pages through more steps than a graph has', async () => {

@@ -1,7 +1,8 @@
 import type { RequestFields } from '../../../browser/protocol.js'
 import { formatArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { type Endpoint, endpointKey } from './endpoints.js'
+import type { Endpoint } from './endpoint.js'
+import { endpointKey } from './endpoints.js'
 
 /** For each request that has a name: what the user calls its target, and the option of `expose` that lists it. */
 const NAMED = new Map([
@@ -10,6 +11,10 @@ const NAMED = new Map([
   ['watch', { noun: 'view', option: 'views' }],
   ['live', { noun: 'live view', option: 'live.views' }],
   ['signal', { noun: 'signal', option: 'signals' }],
+  ['signalWithStart', { noun: 'start with the signal', option: 'signals, and start under operations,' }],
+  ['update', { noun: 'update', option: 'updates' }],
+  ['queryRun', { noun: 'published value', option: 'published' }],
+  ['watchRun', { noun: 'published value', option: 'published' }],
 ])
 
 /**

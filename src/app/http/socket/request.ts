@@ -33,6 +33,8 @@ export class SocketRequest {
   readonly access: Access
   /** Set once a change has a result that all its attempts get. */
   hasOutcome = false
+  /** Ends the wait of the client's next change, which goes ahead if this one has an outcome. */
+  releaseSuccessor = (): void => {}
   /** The error that has ended the request from outside its handler. */
   failure: unknown
   /** The number of updates that have been sent. */

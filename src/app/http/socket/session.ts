@@ -17,7 +17,8 @@ import { Access, type AccessPolicy } from '../access.js'
 import type { Ticket } from '../admission/ticket.js'
 import { Login } from '../login.js'
 import { ChangeOrder } from './change-order.js'
-import { type Endpoint, endpointKey } from './endpoints.js'
+import type { Endpoint } from './endpoint.js'
+import { endpointKey } from './endpoints.js'
 import { notServedError, withheldError } from './not-served.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './port.js'
 import { SocketPresence } from './presence.js'
@@ -228,6 +229,7 @@ export class SocketSession implements SocketEvents, RequestHost {
   async #serve(request: SocketRequest, endpoint: Endpoint, inputBytes: number): Promise<void> {
     const { n } = request.message
     const onAnswered = endpoint.isChange ? this.#order.begin(n) : undefined
+    request.releaseSuccessor = () => onAnswered?.(request.hasOutcome)
     this.#requests.set(n, request)
     if (endpoint.makesPresent) this.presence.expect(request)
     this.trackMemory(REQUEST_BYTES + inputBytes)
@@ -238,7 +240,7 @@ export class SocketSession implements SocketEvents, RequestHost {
     this.#requests.delete(n)
     this.#closeTicketIfDone()
     this.#usedMs = this.#deps.shared.clock.monotonicMs()
-    onAnswered?.(request.hasOutcome)
+    request.releaseSuccessor()
   }
 
   /** Runs the handler, and sends its reply or error. Returns the error, and never rejects. */

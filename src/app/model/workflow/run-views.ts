@@ -133,7 +133,11 @@ export function nodeOf(runName: string, run: RunState, node: NodeState): GraphNo
 }
 
 function waitFieldsOf({ spec, status, bytes }: WaitNode): Partial<GraphNode> {
-  return omitUndefined({ question: spec.question, isScheduled: (status === 'pending' && bytes > 0) || undefined })
+  return omitUndefined({
+    question: spec.question,
+    isUpdate: spec.isUpdate,
+    isScheduled: (status === 'pending' && bytes > 0) || undefined,
+  })
 }
 
 function actionFieldsOf(runName: string, run: RunState, node: ActionNode): Partial<GraphNode> {

@@ -357,6 +357,8 @@ export interface GraphNode {
   readonly entity?: { readonly type: string; readonly id: string }
   /** For a wait that takes only the answer to one question, that question. */
   readonly question?: string
+  /** Set for the open handler of an update, as opposed to that of a signal. */
+  readonly isUpdate?: true
   /** The runs of a child or map step that has started. */
   readonly children?: ChildRuns
   /** For a compensation, the name of the step that it undoes. */

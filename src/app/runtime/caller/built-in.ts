@@ -16,6 +16,7 @@ import type { EntityAddress, HostRequest } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
 import type { HandleContext } from './handle.js'
+import { callIdOf, type IdempotencyKey } from './handle.js'
 import { expectNoTransaction } from './requests.js'
 
 export interface AppContext extends HandleContext {
@@ -56,15 +57,20 @@ export async function requireEntityType(
 /** Calls a built-in command of a workflow run or consumer partition. The arguments may be encoded already. */
 export async function callBuiltIn(
   context: AppContext,
-  target: EntityAddress & { readonly category: EntityCategory; readonly createsEntity?: boolean },
+  target: EntityAddress & {
+    readonly category: EntityCategory
+    readonly createsEntity?: boolean
+    readonly key?: IdempotencyKey | undefined
+  },
   name: string,
   values: readonly unknown[] | Uint8Array,
 ): Promise<unknown> {
-  const { category, type, createsEntity } = target
+  const { category, type, createsEntity, key } = target
   const args = values instanceof Uint8Array ? values : encodeChecked('the data', values, context.limits)
   // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
-  const call = { id: context.newCallId(), issuedAt: context.nowMs(), name, caller: INTERNAL_CALLER, args }
+  const id = key === undefined ? context.newCallId() : callIdOf(key, `${INTERNAL_CALLER}/${name}`)
+  const call = { id, issuedAt: key?.issuedAt ?? context.nowMs(), name, caller: INTERNAL_CALLER, args }
   return context.requests.call(target, createsEntity ? { ...call, createsEntity } : call, context.timeoutMs)
 }
 

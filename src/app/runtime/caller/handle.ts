@@ -28,7 +28,7 @@ export interface HandleSettings {
   readonly key: IdempotencyKey | null
 }
 
-interface IdempotencyKey {
+export interface IdempotencyKey {
   readonly text: string
   /** Undefined unless the key ends with the time of the first attempt. */
   readonly issuedAt?: number
@@ -152,7 +152,7 @@ function parseIdempotencyKey(text: string): IdempotencyKey {
   return issuedAt === undefined ? { text } : { text, issuedAt: Number(issuedAt) }
 }
 
-function callIdOf({ text, issuedAt }: IdempotencyKey, scope: string): string {
+export function callIdOf({ text, issuedAt }: IdempotencyKey, scope: string): string {
   if (issuedAt !== undefined) return `${IDEMPOTENT_CALL_PREFIX}${scope}/${text}`
   return (
     RECORDED_CALL_PREFIX +

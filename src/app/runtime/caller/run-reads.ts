@@ -51,14 +51,26 @@ export async function* watchPublished(
   options: { readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<unknown> {
   expectOptions(options, { signal: 'an AbortSignal or undefined' })
-  const { signal } = options
+  let seen = 0
+  for await (const { version, value } of followPublished(context, run, name, options.signal)) {
+    if (version !== seen && version !== 0) yield value
+    seen = version
+  }
+}
+
+/** Yields the first reply at once, and then one for each change and for the end of the run. */
+export async function* followPublished(
+  context: AppContext,
+  run: EntityAddress,
+  name: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<PublishedReply> {
   const isStopped = () => context.isClosed || signal?.aborted === true
-  let after = 0
   let reply: PublishedReply | null = await readPublished(context, run, name)
   while (reply !== null && !isStopped()) {
-    if (reply.version !== after && reply.version !== 0) yield reply.value
+    yield reply
     if (reply.isFinal || isStopped()) return
-    after = reply.version
+    const after: number = reply.version
     reply = await awaitPoll<PublishedReply>(
       context,
       signal,

@@ -14,6 +14,7 @@ import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'
 import { expectPriority } from '../../model/limit/priority.js'
 import { workflowOf } from '../../model/workflow/definition.js'
+import type { PublishedReply } from '../../model/workflow/functions/reads.js'
 import { isStalePlan } from '../../model/workflow/functions/restart.js'
 import { checkGraph } from '../../model/workflow/graph.js'
 import { hasResult, isFinished } from '../../model/workflow/run.js'
@@ -29,15 +30,16 @@ import type {
   UpdateOptions,
 } from '../../model/workflow/run-types.js'
 import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/start-options.js'
-import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../model/workflow/types.js'
+import type { HistoryEvent, Journal, RunGraph, RunOptions, RunStatus } from '../../model/workflow/types.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
 import { readGraph, readHistory, readJournal, readOpenGraph, readRun, readWithRun } from '../storage/inspect/runs.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from './built-in.js'
+import type { IdempotencyKey } from './handle.js'
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
 import { findRunProblem } from './run-problem.js'
-import { awaitAnswer, readPublished, watchPublished } from './run-reads.js'
+import { awaitAnswer, followPublished, readPublished, watchPublished } from './run-reads.js'
 
 /** A busy function can take a turn between the read of its journal and the restart. */
 const RESTART_ATTEMPTS_MAX = 10
@@ -51,6 +53,7 @@ export async function startRun(
   workflow: unknown,
   input: unknown,
   options: StartOptions = {},
+  key?: IdempotencyKey,
 ): Promise<Run> {
   expectOptions(options, { id: 'a string or undefined', ...RUN_OPTION_TYPES })
   const { id = context.newCallId(), ...runOptions } = options
@@ -68,7 +71,7 @@ export async function startRun(
   const args = encodeChecked('the graph and input', [sentInput, sentOptions, graph], context.limits)
   const startedAt = await callBuiltIn(
     context,
-    { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id },
+    { category: 'workflow', type: run.workflow, id, createsEntity: id !== options.id, key },
     'start',
     args,
   )
@@ -106,6 +109,7 @@ export class RunHandle implements Run {
   readonly #context: AppContext
   /** Set if the id is being reused, so that `result` cannot return that of a later run. */
   #startedAt: number | undefined
+  #callKey: IdempotencyKey | undefined
 
   constructor(context: AppContext, workflow: unknown, id: string, startedAt?: number) {
     this.#startedAt = startedAt
@@ -127,13 +131,36 @@ export class RunHandle implements Run {
     }
   }
 
-  /** Like `output`, for transports. This and the next two methods are not part of the public `Run`. */
+  /** Like `output`, for transports. The methods from here to `readStatus` are not part of the public `Run`. */
   outputBatches(options: OutputOptions): AsyncGenerator<OutputBatch> {
     return readOutput(this.#context, { type: this.workflow, id: this.id }, options)
   }
 
   outputEventAt(position: string): Promise<OutputEvent | undefined> {
     return readOutputEvent(this.#context, { type: this.workflow, id: this.id }, position)
+  }
+
+  /** Like `watch`, but also tells that there is no value yet, and that the run has ended. */
+  followPublished(name: string, signal: AbortSignal): AsyncGenerator<PublishedReply> {
+    return followPublished(this.#context, { type: this.workflow, id: this.id }, name, signal)
+  }
+
+  /** The first half of `update`. It returns the second, which waits for the answer. */
+  async queueUpdate(name: string, data: unknown, idempotencyKey = this.#context.newCallId()) {
+    expectId('idempotencyKey', idempotencyKey)
+    const update = (await this.#call('update', name, data, idempotencyKey)) as string
+    return (waitMs: number | null) => awaitAnswer(this.#context, { type: this.workflow, id: this.id, update }, waitMs)
+  }
+
+  /** Returns a handle whose change is recognized as a repeat even after another run has taken over the id. */
+  withCallKey(key: IdempotencyKey | undefined): RunHandle {
+    const handle = new RunHandle(this.#context, this.workflow, this.id)
+    handle.#callKey = key
+    return handle
+  }
+
+  start(input: unknown, options: RunOptions): Promise<Run> {
+    return startRun(this.#context, this.workflow, input, { ...options, id: this.id }, this.#callKey)
   }
 
   /** Unlike `graph`, this does not read the journal. A function that has returned counts as completed. */
@@ -183,11 +210,10 @@ export class RunHandle implements Run {
 
   async update(name: string, data?: unknown, options: UpdateOptions = {}): Promise<unknown> {
     if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object with named options')
-    const { idempotencyKey = this.#context.newCallId(), ...others } = options
-    expectId('idempotencyKey', idempotencyKey)
+    const { idempotencyKey, ...others } = options
     const waitMs = resultTimeoutMs(this.#context, others)
-    const update = (await this.#call('update', name, data, idempotencyKey)) as string
-    return awaitAnswer(this.#context, { type: this.workflow, id: this.id, update }, waitMs)
+    const answer = await this.queueUpdate(name, data, idempotencyKey)
+    return answer(waitMs)
   }
 
   async query(name: string, ...extra: unknown[]): Promise<unknown> {
@@ -281,7 +307,12 @@ export class RunHandle implements Run {
   }
 
   #call(command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(this.#context, { category: 'workflow', type: this.workflow, id: this.id }, command, args)
+    return callBuiltIn(
+      this.#context,
+      { category: 'workflow', type: this.workflow, id: this.id, key: this.#callKey },
+      command,
+      args,
+    )
   }
 
   async #key(): Promise<EntityKey> {

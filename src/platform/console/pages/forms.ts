@@ -3,6 +3,7 @@
 import { parseArguments } from '../../../app/http/request.js'
 import { RESERVED_NAMES } from '../../../app/model/entity/definition.js'
 import { expectPriority } from '../../../app/model/limit/priority.js'
+import type { IdReuse, StartSignal } from '../../../app/model/workflow/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import { type Content, type Html, html } from '../html.js'
 import { link, PATHS, type Page, urlOf, value } from '../layout.js'
@@ -13,6 +14,7 @@ interface Field {
   readonly label: string
   readonly hint: string
   readonly kind?: 'required' | 'json'
+  readonly choices?: readonly string[]
 }
 
 export async function startPage(request: ConsoleRequest): Promise<Page> {
@@ -20,6 +22,14 @@ export async function startPage(request: ConsoleRequest): Promise<Page> {
   const body = form(request, urlOf(PATHS.start, { app, type }), 'Start run', [
     { name: 'input', label: 'Input', kind: 'json', hint: 'JSON, or empty if the workflow takes none.' },
     { name: 'id', label: 'Run ID', hint: 'Optional. Submitting the same ID twice starts only one run.' },
+    {
+      name: 'reuseId',
+      label: 'Replace an ended run',
+      choices: ['never', 'ifFailed', 'ifEnded'],
+      hint: 'Whether a run that has ended gives up its ID, result and history.',
+    },
+    { name: 'signal', label: 'Signal', hint: 'Optional. The run gets this signal, whether it is new or exists.' },
+    { name: 'data', label: 'Data of the signal', kind: 'json', hint: 'JSON, or empty.' },
     { name: 'fairnessKey', label: 'Fairness key', hint: 'Optional. Queued tasks take turns by this key.' },
     {
       name: 'priority',
@@ -36,9 +46,22 @@ export async function startRun(request: ConsoleRequest): Promise<Content> {
   const input = request.json('input')
   const priority = request.json('priority')
   expectPriority(priority)
-  const options = { id: request.optional('id'), fairnessKey: request.optional('fairnessKey'), priority }
+  const reuseId = request.optional('reuseId') as IdReuse | undefined
+  const options = {
+    id: request.optional('id'),
+    fairnessKey: request.optional('fairnessKey'),
+    priority,
+    reuseId: reuseId === 'never' ? undefined : reuseId,
+    signal: startSignalOf(request),
+  }
   const { id } = await request.withApp((opened) => opened.start(type, input, options))
   return html`Started ${link(PATHS.run, { app, type, id }, `${type}/${id}`)}.`
+}
+
+function startSignalOf(request: ConsoleRequest): StartSignal | undefined {
+  const data = request.json('data')
+  if (data === undefined && request.optional('signal') === undefined) return undefined
+  return { name: request.text('signal'), data }
 }
 
 export async function callPage(request: ConsoleRequest): Promise<Page> {
@@ -66,12 +89,16 @@ export async function callCommand(request: ConsoleRequest): Promise<Content> {
 }
 
 function form(request: ConsoleRequest, url: string, button: string, fields: readonly Field[]): Html {
-  const controls = fields.map(({ name, label, hint, kind }) => {
-    const control =
-      kind === 'json'
-        ? html`<textarea name="${name}" spellcheck="false">${request.optional(name)}</textarea>`
-        : html`<input name="${name}" value="${request.optional(name)}"${kind === 'required' && ' required'}>`
-    return html`<label>${label}${control}<small class="dim">${hint}</small></label>`
+  const controls = fields.map((field) => {
+    const control = controlOf(field, request.optional(field.name))
+    return html`<label>${field.label}${control}<small class="dim">${field.hint}</small></label>`
   })
   return html`<form class="card stacked" method="post" action="${url}">${controls}<button class="primary">${button}</button></form>`
+}
+
+function controlOf({ name, kind, choices }: Field, entered: string | undefined): Html {
+  if (kind === 'json') return html`<textarea name="${name}" spellcheck="false">${entered}</textarea>`
+  if (choices === undefined) return html`<input name="${name}" value="${entered}"${kind === 'required' && ' required'}>`
+  const options = choices.map((choice) => html`<option${choice === entered && ' selected'}>${choice}</option>`)
+  return html`<select name="${name}">${options}</select>`
 }

@@ -71,22 +71,46 @@ function waitOf(graph: RunGraph, node: GraphNode): Html | null {
   if (status !== 'pending') return null
   const until = dueAt !== undefined && [' until ', time(dueAt)]
   if (type === 'timer') return html`Sleeping in <b>${name}</b>${until}.`
-  return type === 'signal' ? html`Waiting for the signal <b>${signalNameOf(graph, node)}</b>${until}.` : null
+  if (type === 'condition') return html`Waiting for a condition${until}.`
+  const question = node.question !== undefined && html` that answers <b>${node.question}</b>`
+  return type === 'signal' ? html`Waiting for the signal <b>${signalNameOf(graph, node)}</b>${question}${until}.` : null
 }
 
-/**
- * Renders the form that sends the given signal, or one whose name is typed in. A function takes equal data as a second
- * signal, so an idempotency key keeps a double click from sending two.
- */
-export function signalForm(params: Params, name?: string): Html {
-  const label = name === undefined ? 'Data of the signal' : `Data of ${name}`
-  const nameField =
-    name === undefined &&
-    html`<input name="name" aria-label="Name of the signal" placeholder="Name of any signal" required>`
-  return html`<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'signal', name })}">
+/** Renders the form that sends a signal whose name is typed in. */
+export function anySignalForm(params: Params): Html {
+  const nameField = html`<input name="name" aria-label="Name of the signal" placeholder="Name of any signal" required>`
+  return messageForm(
+    { ...params, action: 'signal' },
+    { label: 'Data of the signal', button: 'Queue signal', nameField },
+  )
+}
+
+/** Renders the form that sends what an open wait or a handler takes. */
+export function listenerForm(params: Params, graph: RunGraph, node: GraphNode): Html {
+  const { question, isUpdate } = node
+  const name = signalNameOf(graph, node)
+  const action = isUpdate ? 'update' : 'signal'
+  const subject = question === undefined ? name : `${name} for ${question}`
+  return messageForm(
+    { ...params, action, name, question },
+    { label: `Data of ${subject}`, button: `Send ${action} ${subject}` },
+  )
+}
+
+/** A function takes equal data as a second message, so an idempotency key keeps a double click from sending two. */
+function messageForm(
+  params: Params,
+  { label, button, nameField }: { label: string; button: string; nameField?: Html },
+): Html {
+  return html`<form method="post" action="${urlOf(PATHS.run, params)}">
 <input type="hidden" name="key" value="${randomUUID()}">${nameField}
 <textarea name="data" aria-label="${label}" placeholder="${label}, as JSON, or empty"></textarea>
-<button>${name === undefined ? 'Queue signal' : `Send signal ${name}`}</button></form>`
+<button>${button}</button></form>`
+}
+
+export function publishedSection({ published = {} }: RunGraph): Content {
+  const rows = Object.entries(published).map(([name, each]) => [name, value(each)])
+  return rows.length > 0 && section('Published values', table(['Name', 'Value'], rows))
 }
 
 export function restartMenu({ status, endingAs, parent }: RunGraph, params: Params, { steps }: StepPage): Content {

@@ -10,7 +10,7 @@ import { readGraph, readHistory, readWithRun } from '../../../app/runtime/storag
 import { readStepPage } from '../../../app/runtime/storage/inspect/step-pages.js'
 import { valueToJson } from '../../../client/data/value-json.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
-import { missingHostWarning, signalNameOf } from '../commit-text.js'
+import { missingHostWarning } from '../commit-text.js'
 import { toSvg } from '../drawing.js'
 import { action } from '../form-controls.js'
 import { type Content, Html, html } from '../html.js'
@@ -35,10 +35,12 @@ import type { ConsoleRequest } from '../request.js'
 import { runDurationMs, timeline } from '../timeline.js'
 import { readDeployment, startsOnDemand } from './apps.js'
 import {
+  anySignalForm,
   divergenceNote,
   hasDiverged,
+  listenerForm,
+  publishedSection,
   restartMenu,
-  signalForm,
   stepPager,
   unreadSignalsSection,
   waitsNote,
@@ -51,11 +53,17 @@ const HISTORY_ROWS = 500
 const FUNCTION_HISTORY_ROWS = 50
 const PROBLEMS_SHOWN = 5
 
-type Repair = (run: Run, name: string, data: unknown, request: ConsoleRequest) => Promise<string>
+type Repair = (run: Run, name: string, data: unknown, request: ConsoleRequest) => Promise<Content>
 
 const repairs: Readonly<Record<string, Repair>> = {
   signal: (run, name, data, request) =>
-    run.signal(name, data, { idempotencyKey: request.optional('key') }).then(() => `Sent signal ${name}.`),
+    run
+      .signal(name, data, { idempotencyKey: request.optional('key'), question: request.optional('question') })
+      .then(() => `Sent signal ${name}.`),
+  async update(run, name, data, request) {
+    const answer = await run.update(name, data, { idempotencyKey: request.optional('key') })
+    return [`Sent update ${name}.`, answer !== undefined && [' Answer: ', value(answer)]]
+  },
   override: (run, name, data) => run.override(name, data).then(() => `Overrode ${name}.`),
   retry: (run, name) => run.retry(name).then(() => `Retrying ${name}.`),
   forceRetry: (run, name) => run.retry(name, { force: true }).then(() => `Retrying ${name}.`),
@@ -87,7 +95,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const isOpen = !isFinished(graph.status)
   const absent = !startsOnDemand(deployment) && missingHostWarning(graph, hosts)
   const buttons = graph.nodes.flatMap((node) => [...buttonsOf(graph, node, params)])
-  if (page && isOpen && !graph.endingAs) buttons.push(signalForm(params))
+  if (page && isOpen && !graph.endingAs) buttons.push(anySignalForm(params))
   const actions = buttons.length > 0 && section('Actions', html`<div class="card">${buttons}</div>`)
   const isStuck = graph.status === 'stuck'
   const to = request.number('to') ?? history.length
@@ -103,7 +111,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
   const payloads = html`<div class="columns" id="payloads">${payload('Input', graph.input)}${payload('Result', graph.result)}</div>`
   // A function's graph is one long chain, which says no more than the list of its steps.
   const details = page
-    ? [actions, unreadSignalsSection(graph), outputs, payloads, stepsSection, timelineSection]
+    ? [publishedSection(graph), actions, unreadSignalsSection(graph), outputs, payloads, stepsSection, timelineSection]
     : [
         isStuck && actions,
         section('Graph', html`<div class="scroll graph">${new Html(await toSvg(graph))}</div>`),
@@ -120,6 +128,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       .slice(0, PROBLEMS_SHOWN)
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
     stuckDescendantNote(app, graph),
+    graph.warnings?.map((warning) => note('warn', warning)),
     graph.waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${graph.waitingFor}.`),
     graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
     page && waitsNote(graph),
@@ -151,7 +160,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     tools: [
       deployment && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
       page && restartMenu(graph, params, page),
-      isOpen && stopMenus(graph, params),
+      isOpen ? stopMenus(graph, params) : startOverMenu(graph, params),
     ],
     isStatic: !isOpen,
     body,
@@ -198,6 +207,15 @@ async function parentLink(
   return link(category === 'workflow' ? PATHS.run : PATHS.entity, { app, type, id }, `${type}/${id}`)
 }
 
+function startOverMenu({ status, parent }: RunGraph, params: Params): Content {
+  if (status === 'completed' || parent !== undefined) return null
+  return html`<details class="menu" id="start-over"><summary class="button">Restart…</summary>
+<div class="card">Starts a new run with the same ID and input. It replaces this run, with its history and output.
+<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'restart' })}">
+<label><input type="checkbox" name="force"> Also repeat work that was not undone</label>
+<label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
+}
+
 function stopMenus({ endingAs }: RunGraph, params: Params): Content {
   const menu = (label: string, effect: string) => {
     const name = label.toLowerCase()
@@ -235,8 +253,8 @@ function* buttonsOf(graph: RunGraph, node: GraphNode, params: Params): Generator
     return
   }
   const isOfFunction = graph.round !== undefined
-  if (type === 'signal' && status === 'pending' && !node.isScheduled)
-    yield isOfFunction ? signalForm(params, signalNameOf(graph, node)) : button('signal', `Send signal ${name}`, 'Data')
+  if ((type === 'signal' || type === 'handler') && status === 'pending' && !node.isScheduled)
+    yield isOfFunction ? listenerForm(params, graph, node) : button('signal', `Send signal ${name}`, 'Data')
   if (node.retryWarning !== undefined) {
     const url = urlOf(PATHS.run, { ...params, action: 'forceRetry', name })
     yield action(url, `Retry ${name}`, { isIrreversible: true, warning: `I accept that ${node.retryWarning}` })
@@ -259,7 +277,7 @@ export async function graphFile(request: ConsoleRequest): Promise<{ type: string
 }
 
 /** Performs the action of a button on the run page. */
-export async function repairRun(request: ConsoleRequest): Promise<string> {
+export async function repairRun(request: ConsoleRequest): Promise<Content> {
   const { shard, id } = await request.entityKey('workflow')
   const actionName = request.text('action')
   if (!Object.hasOwn(repairs, actionName)) throw invalidArgument('action', actionName, Object.keys(repairs).join(', '))

@@ -19,6 +19,7 @@ import type { SimHost } from '../../../../src/testing/simulator/hosts/host.js'
 import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
 import { type AcceptSocket, MemorySocket } from '../../../support/memory-socket.js'
 import { type Fixture, scenario } from '../../runtime/entities/fixtures.js'
+import { TAB_PARTS, tab } from '../transports/tab.js'
 
 export const Board = entity(
   'board',
@@ -83,6 +84,7 @@ function configWith(authorize?: Authorize) {
       }),
       expose(count, { operations: ['start', 'result', 'output'] }),
       expose(votes, { operations: ['start', 'result', 'cancel'], signals: ['vote'] }),
+      expose(tab, { ...TAB_PARTS, authorize }),
     ],
   })
 }
@@ -209,7 +211,7 @@ function run<T>(_: unknown, action: () => T): T {
 
 /** Runs a test of real clients and sessions on virtual time. */
 export function withSockets(options: WorldOptions, body: (world: SocketWorld) => Promise<void>): Promise<void> {
-  return scenario({ modules: [Board, count, votes] }, async (fixture) => {
+  return scenario({ modules: [Board, count, votes, tab] }, async (fixture) => {
     const world = new SocketWorld(fixture, options)
     await world.startServer()
     await body(world)

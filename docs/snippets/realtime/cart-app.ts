@@ -1,0 +1,6 @@
+import { defineApp, expose } from 'holdfast/app'
+import { cart } from '../workflows/messages.js'
+
+export default defineApp({
+  expose: [expose(cart, { signals: ['add'], updates: ['pay'], published: ['items'], reuseId: 'ifEnded' })],
+})

@@ -1,0 +1,164 @@
+/** How clients start runs and talk to them. HTTP routes and sockets share this, and differ only in their formats. */
+import { invalidArgument } from '../../common/base/arguments.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import type { Schema } from '../../common/base/schema.js'
+import { expectId } from '../model/entity/definition.js'
+import { isRecord } from '../model/entity/equality.js'
+import { RejectedError } from '../model/entity/outcome.js'
+import { validate } from '../model/entity/schema.js'
+import type { WorkflowDefinition } from '../model/workflow/definition.js'
+import type { PublishedReply } from '../model/workflow/functions/reads.js'
+import type { Run } from '../model/workflow/run-types.js'
+import type { IdempotencyKey } from '../runtime/caller/handle.js'
+import type { RunHandle } from '../runtime/caller/run.js'
+import type { Access, Action } from './access.js'
+import type { ExposeWorkflowOptions } from './expose.js'
+import { validateCopy } from './hooks.js'
+import type { OperationContext } from './operations.js'
+import { generatedRunId } from './run-ids.js'
+
+/** How long one request waits for the answer to an update, unless it says otherwise. */
+const ANSWER_WAIT_MS = 10_000
+/** With these codes, the handler of an update may have done a part of its work. */
+const UNFINISHED_HANDLER_CODES = ['FAILED', 'CANCELLED', 'FINISHED']
+
+export interface ExposedWorkflow extends Pick<ExposeWorkflowOptions, 'priority' | 'reuseId'> {
+  readonly workflow: WorkflowDefinition
+}
+
+interface Change {
+  readonly id: string
+  /** Its text is already scoped to the caller. */
+  readonly key: IdempotencyKey | undefined
+}
+
+interface Message {
+  readonly name: string
+  readonly data: unknown
+}
+
+interface Signal extends Message {
+  readonly question?: string | undefined
+}
+
+/**
+ * Validates a start, and returns the run's id and a function that authorizes and starts it. The run belongs to the
+ * caller. If `id` is empty, `key` determines it. With `signalName`, the body is `{ input, data }`.
+ */
+export async function prepareStart(
+  context: OperationContext,
+  { workflow, priority, reuseId: policy }: ExposedWorkflow,
+  request: Change & { readonly body: unknown; readonly signalName: string | undefined },
+): Promise<{ id: string; start(): Promise<Run> }> {
+  const { access } = context
+  const { shared, caller } = access
+  const { key } = request
+  const { given, message } = splitStartBody(request.body, request.signalName)
+  const input = await parse(access, 'the input', workflow.runSchemas.input, given)
+  const id = request.id || generatedRunId(caller, key?.text ?? shared.newRunId())
+  const signalAction = message && (await prepareSignal(access, workflow, id, message))
+  // A generated id comes up again only in a repeat of the same request.
+  const reuseId = request.id === '' ? undefined : policy
+  const signal = message && { ...message, idempotencyKey: key?.text }
+  const options = { fairnessKey: caller ?? undefined, priority, owner: caller, reuseId, signal }
+  const run = handleFor(context, { workflow, reuseId }, { id, key })
+  access.claimRun(id)
+  return {
+    id,
+    async start() {
+      if (signalAction !== undefined) await access.authorize(signalAction)
+      return access.change({ operation: 'start', id, input }, () => run.start(given, options))
+    },
+  }
+}
+
+export async function sendSignal(
+  context: OperationContext,
+  exposed: ExposedWorkflow,
+  signal: Change & Signal,
+): Promise<void> {
+  const { id, name, data, question, key } = signal
+  const action = await prepareSignal(context.access, exposed.workflow, id, signal)
+  const send = () => handleFor(context, exposed, signal).signal(name, data, { idempotencyKey: key?.text, question })
+  await context.access.change(action, send)
+}
+
+/** Validates, authorizes and queues an update. Returns a function that waits for its answer. */
+export async function queueUpdate(
+  context: OperationContext,
+  exposed: ExposedWorkflow,
+  update: Change & Message,
+): Promise<(waitMs?: number) => Promise<unknown>> {
+  const { access } = context
+  const { id, name, data, key } = update
+  const input = await parse(access, `the update ${name}`, exposed.workflow.runSchemas.updates.get(name)?.input, data)
+  const queue = () => handleFor(context, exposed, update).queueUpdate(name, data, key?.text)
+  const answer = await access.change({ operation: 'update', id, name, input }, queue)
+  return (waitMs = ANSWER_WAIT_MS) => answer(waitMs).catch(throwPublicUpdateError)
+}
+
+/**
+ * Yields a published value that the caller may read, and each change, until the run ends or `signal` aborts. `hasChanged`
+ * is false while there is no value, and if only the run has ended.
+ */
+export async function* followPublished(
+  { app }: OperationContext,
+  { type, id, name }: { type: string; id: string; name: string },
+  signal: AbortSignal,
+): AsyncGenerator<PublishedReply & { readonly hasChanged: boolean }> {
+  let seen = 0
+  for await (const reply of (app.getRun(type, id) as RunHandle).followPublished(name, signal)) {
+    yield { ...reply, hasChanged: reply.version !== seen && reply.version !== 0 }
+    if (reply.isFinal) return
+    seen = reply.version
+  }
+  // The app has closed, which the client must not take for the end of the run.
+  if (!signal.aborted) throw new HoldfastError('UNAVAILABLE', 'the server is stopping; try again')
+}
+
+/** Describes how a run has failed. It omits the message, which could reveal private data, and the code of a bug. */
+export function publicRunError(error: RejectedError): RejectedError {
+  const { step, name, code } = Object(error.details)
+  if (step === undefined) return new RejectedError(error.code)
+  const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
+  return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
+}
+
+function throwPublicUpdateError(error: unknown): never {
+  if (!(error instanceof RejectedError && UNFINISHED_HANDLER_CODES.includes(error.code))) throw error
+  throw Object.assign(publicRunError(error), { mayHaveBeenApplied: true })
+}
+
+function splitStartBody(body: unknown, signalName: string | undefined): { given: unknown; message?: Message } {
+  if (signalName === undefined) return { given: body }
+  const parts = body ?? {}
+  if (!isRecord(parts) || Object.keys(parts).some((name) => name !== 'input' && name !== 'data'))
+    throw invalidArgument('the body', body, "{ input, data }, with the run's input and the signal's data")
+  return { given: parts.input, message: { name: signalName, data: parts.data } }
+}
+
+/** Validates a signal, and returns what to authorize. */
+async function prepareSignal(
+  access: Access,
+  { runSchemas }: WorkflowDefinition,
+  id: string,
+  { name, data, question }: Signal,
+): Promise<Action> {
+  if (question !== undefined) expectId('question', question)
+  const input = await parse(access, `the signal ${name}`, runSchemas.signals.get(name), data)
+  return { operation: 'signal', id, name, input, question }
+}
+
+function parse({ shared }: Access, what: string, schema: Schema | undefined, value: unknown) {
+  return validateCopy(shared, value, (copy) => validate(what, schema, copy))
+}
+
+/** A run recognizes a repeated change by itself. Its successor does not, so where ids are reused, their entity must. */
+function handleFor(
+  { app }: OperationContext,
+  { workflow, reuseId = 'never' }: ExposedWorkflow,
+  { id, key }: Change,
+): RunHandle {
+  const run = app.getRun(workflow.type, id) as RunHandle
+  return reuseId === 'never' ? run : run.withCallKey(key)
+}

@@ -1,0 +1,58 @@
+/** What an endpoint is, and how it reads the fields of a request. */
+import type { AppVerb } from '../../../common/access/permissions.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { expectId } from '../../model/entity/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import type { ExposeOptions } from '../expose.js'
+import { expectArguments, scopedKey, valueFromClient } from '../request.js'
+import type { SocketRequest } from './request.js'
+
+/** An older key would make an entity search much of its log. */
+const KEY_AGE_MS_MAX = 120_000
+/** The servers' estimates of the cluster's time differ a little. A key's time becomes the entity's, so this is tight. */
+const KEY_AHEAD_MS_MAX = 100
+
+/** One kind of request to one exposed name. */
+export interface Endpoint extends ExposeOptions {
+  readonly op: string
+  readonly type: string
+  readonly name?: string
+  readonly permission: AppVerb
+  /** A change waits for the one that it names as its predecessor. */
+  readonly isChange?: boolean
+  /** The request is a watch of an entity that tracks presence. */
+  readonly makesPresent?: boolean
+  /** Gets a request that has been admitted, and returns its reply. */
+  serve(request: SocketRequest): Promise<unknown>
+}
+
+export type OwnEndpoint = Omit<Endpoint, 'type'>
+
+/** The type and name have matched an endpoint, so only the id is left to validate. */
+export function targetOf({ message: { type, id, name } }: SocketRequest): { type: string; id: string; name: string } {
+  expectId('the id', id)
+  return { type, id: id!, name: name! }
+}
+
+export function bodyOf({ message }: SocketRequest): unknown {
+  try {
+    return valueFromClient(message.body)
+  } catch (error) {
+    throw new HoldfastError('INVALID_ARGUMENT', `the body can't be read: ${messageOf(error)}`)
+  }
+}
+
+export function argumentsOf(request: SocketRequest): unknown[] {
+  return expectArguments('the body', bodyOf(request))
+}
+
+/** Validates the key of a change. The text that it returns is the caller's own. */
+export function keyOf({ message: { key }, access }: SocketRequest): { text: string; issuedAt: number } {
+  const time = typeof key === 'string' ? /^[\w-]{1,64}@(\d{1,15})$/.exec(key)?.[1] : undefined
+  if (time === undefined) throw invalidArgument('the key', key, 'text@time, with the time of a frame from the server')
+  const ageMs = access.shared.nowMs() - Number(time)
+  if (ageMs < -KEY_AHEAD_MS_MAX) throw new HoldfastError('UNAVAILABLE', "the key's time is in the future; try again")
+  if (ageMs > KEY_AGE_MS_MAX) throw new HoldfastError('OUTCOME_UNKNOWN', 'the key is over two minutes old')
+  return { text: scopedKey(key!, access.caller), issuedAt: Number(time) }
+}

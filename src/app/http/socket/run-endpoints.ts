@@ -1,0 +1,156 @@
+/** The requests about runs that a socket accepts. */
+import { onAbort } from '../../../common/base/abort.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import type { HoldfastError } from '../../../common/base/errors.js'
+import { RejectedError } from '../../model/entity/outcome.js'
+import { sizeOf } from '../../model/entity/patch/diff.js'
+import { EditWriter, NO_EDIT, replacementText } from '../../model/entity/patch/edit-writer.js'
+import type { WorkflowDefinition } from '../../model/workflow/definition.js'
+import type { Action } from '../access.js'
+import { DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS } from '../expose.js'
+import { openOutput, publicFieldsOf } from '../operations.js'
+import {
+  type ExposedWorkflow,
+  followPublished,
+  prepareStart,
+  publicRunError,
+  queueUpdate,
+  sendSignal,
+} from '../run-operations.js'
+import { argumentsOf, bodyOf, keyOf, type OwnEndpoint, targetOf } from './endpoint.js'
+import type { SocketRequest } from './request.js'
+
+/** A wait for a result cannot be interrupted, so it is made in steps of this length. */
+const RESULT_WAIT_MS = 10_000
+
+export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): OwnEndpoint[] {
+  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [], priority, reuseId } = exposure
+  const change = (serve: (request: SocketRequest, exposed: ExposedWorkflow) => Promise<unknown>) => ({
+    permission: 'call' as const,
+    isChange: true,
+    serve: (request: SocketRequest) => serve(request, { workflow, priority, reuseId }),
+  })
+  const all = [
+    { op: 'start', ...change(serveStart) },
+    { op: 'cancel', isChange: true, serve: serveCancel },
+    { op: 'result', serve: serveResult },
+    { op: 'output', serve: serveOutput },
+  ] as const
+  const listed = all.filter(({ op }) => operations.some((each) => each === op))
+  const startSignals = operations.includes('start') ? signals : []
+  return [
+    ...listed.map((endpoint) => ({ ...endpoint, permission: RUN_PERMISSIONS[endpoint.op] })),
+    ...signals.map((name) => ({ op: 'signal', name, ...change(serveSignal) })),
+    ...startSignals.map((name) => ({ op: 'signalWithStart', name, ...change(serveStart) })),
+    ...updates.map((name) => ({ op: 'update', name, ...change(serveUpdate) })),
+    ...published.map((name) => ({ op: 'queryRun', name, permission: 'view', serve: serveQuery }) as const),
+    ...published.map((name) => ({ op: 'watchRun', name, permission: 'view', serve: serveWatch }) as const),
+  ]
+}
+
+async function serveStart(request: SocketRequest, exposed: ExposedWorkflow): Promise<string> {
+  const signalName = request.message.name
+  const isIdGenerated = request.message.id === undefined && signalName === undefined
+  const given = isIdGenerated ? '' : targetOf(request).id
+  const key = keyOf(request)
+  const { id, start } = await prepareStart(request, exposed, { id: given, body: bodyOf(request), signalName, key })
+  await start()
+  return id
+}
+
+function serveSignal(request: SocketRequest, exposed: ExposedWorkflow): Promise<void> {
+  const { id, name } = targetOf(request)
+  const { question } = request.message
+  return sendSignal(request, exposed, { id, name, data: bodyOf(request), question, key: keyOf(request) })
+}
+
+async function serveUpdate(request: SocketRequest, exposed: ExposedWorkflow): Promise<unknown> {
+  const { id, name } = targetOf(request)
+  const answer = await queueUpdate(request, exposed, { id, name, data: bodyOf(request), key: keyOf(request) })
+  // The handler may be waiting for the client's next signal, which must therefore not wait for the answer.
+  request.hasOutcome = true
+  request.releaseSuccessor()
+  return answer()
+}
+
+async function serveQuery(request: SocketRequest): Promise<unknown> {
+  const { type, id, name } = targetOf(request)
+  await request.access.authorize(publishedActionOf(request))
+  return request.app.getRun(type, id).query(name)
+}
+
+/** Sends edits like the watch of a view, and replies when the run has ended. */
+async function serveWatch(request: SocketRequest): Promise<void> {
+  await request.authorizeStream(publishedActionOf(request))
+  let sent: unknown
+  for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
+    if (!hasChanged) continue
+    request.hold(sizeOf(value, Number.POSITIVE_INFINITY))
+    await request.untilWritable()
+    await request.access.expectValid()
+    const edit = request.updates === 0 ? replacementText(value) : new EditWriter().between(sent, value)
+    if (edit === NO_EDIT) continue
+    request.pushJson(`[${edit}]`, false)
+    sent = value
+  }
+}
+
+function publishedActionOf(request: SocketRequest): Action {
+  const { id, name } = targetOf(request)
+  const args = argumentsOf(request)
+  if (args.length > 0) throw invalidArgument('the arguments', args, 'none, because a published value has no parameters')
+  return { operation: 'published', id, name }
+}
+
+function serveCancel(request: SocketRequest): Promise<void> {
+  const { type, id } = targetOf(request)
+  return request.access.change({ operation: 'cancel', id, input: {} }, () => request.app.getRun(type, id).cancel())
+}
+
+async function serveResult(request: SocketRequest): Promise<unknown> {
+  const { app, access, signal } = request
+  const { type, id } = targetOf(request)
+  const action = { operation: 'result', id } as const
+  await access.authorize(action)
+  while (!signal.aborted) {
+    const [outcome] = await Promise.allSettled([app.getRun(type, id).result({ timeout: RESULT_WAIT_MS })])
+    await access.renew(action)
+    if (outcome.status === 'fulfilled') return outcome.value
+    const error = outcome.reason as HoldfastError | RejectedError
+    if (error instanceof RejectedError) throw error.code === 'NOT_FOUND' ? error : publicRunError(error)
+    if (error.code !== 'DEADLINE_EXCEEDED') throw error
+  }
+  return undefined
+}
+
+async function serveOutput(request: SocketRequest): Promise<void> {
+  const { access, signal, message } = request
+  const { type, id } = targetOf(request)
+  await request.authorizeStream({ operation: 'output', id })
+  const { position: after, child } = message
+  if (child !== undefined && typeof child !== 'string') throw invalidArgument('child', child, 'a string')
+  const { batches, links } = await openOutput(request, type, { id, after, child, signal })
+  for await (const { events } of batches) {
+    const body = events.map((event) =>
+      event.type === 'chunk' ? event : { type: event.type, position: event.position, ...publicFieldsOf(event, links) },
+    )
+    if (body.length === 0) continue
+    request.hold(sizeOf(body, Number.POSITIVE_INFINITY))
+    await access.expectValid()
+    if (request.session.wire.isCongested) await pushWhenWritable(request, body)
+    else request.push({ body })
+    request.hold(0)
+  }
+}
+
+function pushWhenWritable(request: SocketRequest, body: unknown): Promise<void> {
+  return new Promise((resolve) => {
+    if (request.signal.aborted) return resolve()
+    const unlisten = onAbort(request.signal, () => resolve())
+    request.whenWritable(() => {
+      request.push({ body })
+      unlisten()
+      resolve()
+    })
+  })
+}
