@@ -20,7 +20,7 @@ const STATE_PER_COPY = {
     'subscriptions',
     'sweepers',
   ],
-  "only the host's copy runs reducers": ['UNCHANGED'],
+  "only the host's copy runs reducers": ['UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy makes a workflow's ctx": ['scopeStorage'],
@@ -44,6 +44,7 @@ const UNBRANDED_CLASSES = {
   "created and tested by the host's copy": [
     'BatchEffects',
     'CommittedResult',
+    'DraftArray',
     'FencedError',
     'HostLink',
     'HttpError',
@@ -61,6 +62,7 @@ const UNBRANDED_CLASSES = {
 const PRIVATE_ACCESS = {
   'the object was created by the same class': [
     'src/app/model/entity/context.ts',
+    'src/app/model/entity/isolation/draft-array.ts',
     'src/app/runtime/caller/handle.ts',
     'src/app/runtime/worker/functions/step-promise.ts',
   ],
