@@ -3,6 +3,7 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
 import { inspect } from 'node:util'
 import { processWide } from '../../common/base/process-wide.js'
+import type { AsyncContext } from '../model/workflow/task.js'
 import type { HandlerScope } from '../runtime/base/ports.js'
 
 /** The context in which this package was imported, which is before any request. */
@@ -18,15 +19,15 @@ const shared = processWide('handlerScopes', {
   onUnhandledRejection,
 })
 
-/** Runs `action` without the caller's `AsyncLocalStorage` values. */
-export function inCleanContext<T>(action: () => T): T {
+/** Runs `action` without the caller's `AsyncLocalStorage` values, and with those of `base`. */
+export function inCleanContext<T>(action: () => T, base: AsyncContext = root): T {
   // Every call gets its own resource, because `enterWith` stores its value on the current one.
-  return root.runInAsyncScope(() => new AsyncResource('holdfast').runInAsyncScope(action))
+  return base.runInAsyncScope(() => new AsyncResource('holdfast').runInAsyncScope(action))
 }
 
 export function inHandlerScope<T>(scope: HandlerScope, action: () => T): T {
   const run = () => shared.scopes.run(scope, action)
-  return scope.keepsCallerContext ? run() : inCleanContext(run)
+  return scope.keepsCallerContext ? run() : inCleanContext(run, scope.asyncContext)
 }
 
 /** Returns the scope of the handler that started the running code, directly or asynchronously. */

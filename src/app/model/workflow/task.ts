@@ -128,6 +128,13 @@ export interface TaskDefinition {
   readonly reserveForMs?: number
   /** A larger result is stored apart from its run. The default is `INLINE_BYTES_MAX`. */
   readonly inlineBytesMax?: number
+  /** Where the function has asked for an inline step. Its body sees the `AsyncLocalStorage` values of that place. */
+  readonly asyncContext?: AsyncContext
+}
+
+/** The part of Node's `AsyncResource` that restores the values of all `AsyncLocalStorage`s. */
+export interface AsyncContext {
+  runInAsyncScope<T>(action: () => T): T
 }
 
 /**

@@ -5,6 +5,7 @@ import type { Clock, Logger, Random } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { BlockedJob, EntityKey } from '../../model/entity/rows.js'
 import type { TimeLimit } from '../../model/entity/view.js'
+import type { AsyncContext } from '../../model/workflow/task.js'
 import type { TaskIsolation } from './isolation.js'
 import type { HostMetrics } from './metrics.js'
 import type { Tracer } from './tracing.js'
@@ -48,6 +49,8 @@ export interface HandlerScope {
   readonly job?: Pick<BlockedJob, 'name' | 'host' | 'maxAttempts'>
   /** Set for an HTTP hook, which needs the `AsyncLocalStorage` values of its request. */
   readonly keepsCallerContext?: true
+  /** Set for an inline step, which starts with the `AsyncLocalStorage` values of its function. */
+  readonly asyncContext?: AsyncContext | undefined
   /** Receives the reason of a promise that was rejected without a handler, possibly after the call has ended. */
   onUnhandledRejection(error: unknown): void
 }

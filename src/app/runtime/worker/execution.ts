@@ -135,6 +135,7 @@ export class JobExecution implements WorkerJob {
       description: `task ${job.task} of ${job.type}/${job.id}`,
       logFields: logFieldsOf(job),
       timeoutMs: task.timeoutMs,
+      asyncContext: task.asyncContext,
       job: { name: job.name, host: host.name, maxAttempts: task.maxAttempts + (job.deferrals ?? 0) },
       onUnhandledRejection: (error) => this.#onUnhandledRejection(error),
     }

@@ -181,7 +181,11 @@ export class SimHost implements SimulatedHost {
       clock: process.clock,
       random: cluster.random.fork(`${this.endpoint} ${++this.#starts}`),
       network: network.forProcess(this.endpoint, process),
-      userCode: { runEntity: runUserCode, runHandler: runUserCode },
+      // The context is clean, as in production. Unhandled rejections are left to the test runner, which reports them.
+      userCode: {
+        runEntity: (_, action) => inCleanContext(() => inVirtualTime(action)),
+        runHandler: ({ asyncContext }, action) => inCleanContext(() => inVirtualTime(action), asyncContext),
+      },
       logger: { log: (level, message) => this.#log(level, message) },
       limits: { ...appLimits, ...this.options.limits },
     }
@@ -209,9 +213,4 @@ export class SimHost implements SimulatedHost {
     const { trace, nowMs } = this.#deps.cluster
     trace.event(nowMs, this.endpoint, what)
   }
-}
-
-/** Uses a clean context as in production. Unhandled rejections are left to the test runner, which reports them. */
-function runUserCode<T>(_: unknown, action: () => T): T {
-  return inCleanContext(() => inVirtualTime(action))
 }

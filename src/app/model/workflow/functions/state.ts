@@ -10,7 +10,7 @@ import { isFunctionStep } from '../node-groups.js'
 import { indexOf } from '../node-index.js'
 import { type FunctionRun, type FunctionState, functionNodeOf, nodesOf, type RunState } from '../run.js'
 import { stopChildren } from '../steps/children.js'
-import { recordError } from '../steps/errors.js'
+import { recordError, stepErrorOf } from '../steps/errors.js'
 import type { ActionNode, NodeState } from '../steps/node.js'
 import {
   childrenOf,
@@ -80,11 +80,9 @@ function failSkipped(run: RunState, node: ActionNode, at: number): void {
 }
 
 /** Records that the function expects nothing more of a step. Its value is dropped, unless a compensation may need it. */
-export function closeStep(
-  { function: state }: FunctionRun,
-  node: NodeState,
-  delivery: 'delivered' | 'abandoned',
-): void {
+export function closeStep(run: FunctionRun, node: NodeState, delivery: 'delivered' | 'abandoned'): void {
+  const state = run.function
+  if (delivery === 'abandoned') warnIfFailed(run, node)
   if (node.delivery === 'ready') state.ready.splice(state.ready.indexOf(node.number), 1)
   node.delivery = delivery
   touch(node)
@@ -106,6 +104,17 @@ function warnIfSucceeded(run: FunctionRun, node: NodeState): void {
   if (!isActionNode(node)) return
   if (node.status === 'completed' || node.isResultLost || childrenOf(node)?.completed)
     warn(run, `${node.name} lost a race, but had its effect anyway; check whether that must be undone`)
+}
+
+/** The run is about to complete, so nothing else would show that a part of its work has not been done. */
+function warnIfFailed(run: FunctionRun, node: NodeState): void {
+  const { ending, unwinding } = run.function
+  if (ending === undefined || unwinding !== undefined || node.cancelReason !== undefined) return
+  if (isActionNode(node) && node.status === 'failed') warn(run, unhandledFailure(node.name, stepErrorOf(node).message))
+}
+
+export function unhandledFailure(step: string, message: string): string {
+  return `the step ${step} failed, and the function has returned without handling that: ${message}`
 }
 
 /** Notes something that the run's author must know, in the run, its history and the log. */

@@ -63,7 +63,7 @@ export function toEncodedResult(
   { inlineBytesMax = INLINE_BYTES_MAX, bytesMax = LARGE_VALUE_BYTES_MAX } = {},
 ): EncodedResult & { readonly pending?: PendingValue } {
   // The value is nested as in `sizeOf`, so one encoding validates and measures it. Each level adds one byte in front.
-  const nested = encodeRunValue(what, [[[[[[value]]]]]], Number.POSITIVE_INFINITY)
+  const nested = encodeNested(what, value)
   const bytes = nested.subarray(NESTING_LEVELS)
   if (bytes.length > bytesMax) throw exceedsLimit(what, bytes.length, bytesMax)
   const isScalar = typeof value !== 'object' && typeof value !== 'string'
@@ -174,4 +174,14 @@ function referencesIn(args: readonly unknown[]): LargeValue[] {
 function isLargeOutcome(argument: unknown): argument is { status: 'completed'; value: LargeValue } {
   const { status, value } = (argument ?? {}) as { status?: unknown; value?: unknown }
   return status === 'completed' && isLargeValue(value) && Object.keys(argument as object).length === 2
+}
+
+function encodeNested(what: string, value: unknown): Uint8Array {
+  try {
+    return encodeRunValue(what, [[[[[[value]]]]]], Number.POSITIVE_INFINITY)
+  } catch (error) {
+    // Unless the depth is the problem, this throws the same error with a path that leaves out the added levels.
+    encodeRunValue(what, value, Number.POSITIVE_INFINITY)
+    throw error
+  }
 }

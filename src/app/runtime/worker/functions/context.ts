@@ -1,5 +1,6 @@
 /** The `ctx` of a workflow function. It validates each call, and describes the step in the terms of a graph. */
 
+import { AsyncResource } from 'node:async_hooks'
 import {
   expectArgument,
   expectNoExtraArguments,
@@ -27,6 +28,7 @@ import {
 import type { RunOptions } from '../../../model/workflow/types.js'
 import type { Conditions } from './conditions.js'
 import type { Handlers } from './handlers.js'
+import { unwatched } from './nondeterminism.js'
 import type { Publications } from './publications.js'
 import type { AskedStep, StepTarget } from './step-target.js'
 import type { TurnRandom } from './turn-random.js'
@@ -282,7 +284,8 @@ function addCompensation(target: ContextTarget, step: AskedStep, define: Handler
 function addInlineStep(target: ContextTarget, body: TaskDefinition): AskedStep {
   const { id, limits, isTransaction } = body
   const spec = { type: 'step', target: id, ...(limits && { limits }), ...(isTransaction && { isTransaction }) } as const
-  return target.addStep(spec, [], body)
+  const asyncContext = unwatched(() => new AsyncResource('holdfast'))
+  return target.addStep(spec, [], { asyncContext, ...body })
 }
 
 function optionsAndBody<Options>(rest: readonly unknown[]): [Options, Handler] {

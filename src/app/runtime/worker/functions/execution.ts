@@ -28,6 +28,7 @@ import { expectDeclared, type RunSchemas } from '../../../model/workflow/run-sch
 import { sizeOf } from '../../../model/workflow/sizes.js'
 import { NonRetryableError, type TaskDefinition } from '../../../model/workflow/task.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
+import { CapturedVariables } from './captured-variables.js'
 import { Conditions } from './conditions.js'
 import { type ContextTarget, createContext, GRAPH_ADVICE } from './context.js'
 import { divergence, divergenceOf } from './divergence.js'
@@ -69,7 +70,7 @@ export interface FunctionCall {
   readonly schemas?: RunSchemas | undefined
   /** Seeds `ctx.random` and `ctx.uuid`. A mere replay does not need it. */
   readonly random?: Random
-  /** Whether the function is watched for uses of the clock and of random values. */
+  /** Whether the function is watched for uses of the clock, timers and random values, and for changing variables. */
   readonly checksDeterminism?: boolean | undefined
   /** Where the function's large arguments and results are stored. A mere replay does not need it. */
   readonly valueScope?: ValueKey
@@ -124,6 +125,7 @@ export class Execution implements ContextTarget {
   /** The errors that steps were rejected with. Only these, and not ones that the function has made, name a step. */
   readonly #stepErrors = new WeakMap<object, string>()
   readonly #watcher: NondeterminismWatcher | null
+  readonly #variables: CapturedVariables | null
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
   #stepCount = 0
@@ -141,6 +143,7 @@ export class Execution implements ContextTarget {
     this.outgoing = new OutgoingValues(call.valueScope ?? [])
     this.loadOutcome = call.loadOutcome
     this.#watcher = call.checksDeterminism ? this.#newWatcher() : null
+    this.#variables = call.checksDeterminism ? new CapturedVariables(call.handler) : null
   }
 
   get random(): TurnRandom {
@@ -222,6 +225,7 @@ export class Execution implements ContextTarget {
       this.#countStep()
       this.#open.add({ name, spec, scope, promise, body, isCancelled: isRefused })
     }
+    if (body !== undefined && this.#recorded === null) this.#variables?.watch(name, body.handler)
     this.#actions.steps.push({
       name,
       spec,
@@ -406,12 +410,15 @@ export class Execution implements ContextTarget {
     this.outgoing.closeStep(step)
     this.bytes += bytes
     if (open === undefined) return
+    const problem = this.#variables?.takeProblem(step)
+    if (problem && cancelled === undefined) this.log.warn(problem)
     // A wait that has timed out has no bytes.
     this.#open.remove(open, { hasSignal: bytes > 0 })
     if (cancelled !== undefined) return open.promise.settle('rejected', new CancelledError(step, cancelled))
     if (error === undefined) return open.promise.settle('fulfilled', resolutionOf(open.spec, outcome))
     const rejection = rejectionOf(error)
     this.#stepErrors.set(rejection, error.step)
+    this.#open.noteFailure(open, error.message)
     open.promise.settle('rejected', rejection)
   }
 
@@ -470,6 +477,7 @@ export class Execution implements ContextTarget {
     else if (branch !== null) this.log.warn(branch.message)
     for (const problem of this.#open.ignoredSignals())
       this.#record('warnings', `the function has returned, but ${problem}`)
+    for (const problem of this.#open.unhandledFailures()) this.#record('warnings', problem)
   }
 
   #misuse(message: string): void {

@@ -1,6 +1,6 @@
 /**
- * In development and tests, notices a workflow that reads the clock or draws random values outside its steps (decision
- * 0125). A replay cannot find that mistake if only the body of a step uses the value.
+ * In development and tests, notices a workflow that reads the clock, sets a timer or draws random values outside its
+ * steps (decision 0125). A replay cannot find that mistake if only the body of a step uses the value.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import crypto from 'node:crypto'
@@ -22,6 +22,11 @@ const SOURCES: readonly (readonly [holder: () => object, name: string, label: st
   [() => crypto.webcrypto, 'randomUUID', 'crypto', ID],
   [() => crypto.webcrypto, 'getRandomValues', 'crypto', ID],
 ]
+const TIMERS: readonly (readonly [holder: object, name: string, call: string])[] = [
+  [globalThis, 'setTimeout', 'setTimeout()'],
+  [globalThis, 'setInterval', 'setInterval()'],
+  [AbortSignal, 'timeout', 'AbortSignal.timeout()'],
+]
 /** A call below one of these frames only stamps a line of a log. */
 const CONSOLE_FRAME = /\bconsole\.[\w<]|node:internal\/console/
 const NATIVE_FRAME = /[( ]node:|\(<anonymous>\)/
@@ -42,7 +47,8 @@ const shared = processWide('nondeterminism', {
   reportedPlaces: new WeakMap<object, Set<string>>(),
   areSourcesWrapped: false,
   openTurns: 0,
-  restoreDate: () => {},
+  /** These undo the wrappers that exist only during turns. */
+  restorers: [] as (() => void)[],
 })
 const { watchers, reportedPlaces } = shared
 
@@ -62,7 +68,7 @@ export class NondeterminismWatcher {
   /** Runs the action that begins a turn, and watches all the code that it starts. `endTurn` must follow. */
   beginTurn(action: () => void): void {
     this.#isInTurn = true
-    if (shared.openTurns === 0) shared.restoreDate = wrapDate()
+    if (shared.openTurns === 0) shared.restorers = [wrapDate(), ...TIMERS.map(wrapTimer)]
     shared.openTurns++
     watchers.run(this, action)
   }
@@ -70,15 +76,15 @@ export class NondeterminismWatcher {
   endTurn(): void {
     this.#isInTurn = false
     shared.openTurns--
-    if (shared.openTurns === 0) shared.restoreDate()
+    if (shared.openTurns === 0) for (const restore of shared.restorers) restore()
   }
 
   /** Reports the caller of `wrapper`. */
   onCall(wrapper: AnyFunction, call: string, replacement: string): void {
     const place = this.#isInTurn ? unwatched(() => callerOf(wrapper)) : undefined
     if (place === undefined || this.#reported.has(place)) return
-    const problem = `called ${call} outside a step, which gives another value in each replay`
-    const advice = `use ${replacement}, or return the value from a step (${place})`
+    const problem = `called ${call} outside a step, which a replay cannot repeat exactly`
+    const advice = `use ${replacement}, or move the call into a step (${place})`
     if (!place.includes('node_modules')) return this.#listener.onMistake(`the function ${problem}; ${advice}`)
     this.#reported.add(place)
     this.#listener.onSuspicion(`a package ${problem}; if a step or the result depends on it, ${advice}`)
@@ -117,6 +123,20 @@ function wrapDate(): () => void {
   }
   install(new Proxy(original, { construct }))
   return () => install(original)
+}
+
+/** Timers are also replaced only during turns, because tests install and remove fake ones. Returns what undoes that. */
+function wrapTimer([holder, name, call]: (typeof TIMERS)[number]): () => void {
+  const original: AnyFunction = Reflect.get(holder, name)
+  const apply = (target: AnyFunction, self: unknown, args: unknown[]): unknown => {
+    watchers.getStore()?.onCall(apply, call, 'ctx.sleep')
+    return Reflect.apply(target, self, args)
+  }
+  const wrapper = new Proxy(original, { apply })
+  Reflect.set(holder, name, wrapper)
+  return () => {
+    if (Reflect.get(holder, name) === wrapper) Reflect.set(holder, name, original)
+  }
 }
 
 /** Returns the nearest stack frame outside Node.js, or undefined if the call is harmless. */

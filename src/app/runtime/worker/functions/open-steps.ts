@@ -1,4 +1,5 @@
 import { addressOfWait } from '../../../model/workflow/functions/inbox.js'
+import { unhandledFailure, WARNINGS_MAX } from '../../../model/workflow/functions/state.js'
 import { invalid, isAction, type NodeSpec } from '../../../model/workflow/graph.js'
 import { takesSignals } from '../../../model/workflow/node-groups.js'
 import type { TaskDefinition } from '../../../model/workflow/task.js'
@@ -25,6 +26,8 @@ export class OpenSteps {
   /** By address: the open wait or handler, and the last wait that has received a signal. */
   readonly #listeners = new Map<string, OpenStep>()
   readonly #served = new Map<string, OpenStep>()
+  /** The warnings for the steps that had no handler when they failed. The function may still await them. */
+  readonly #failures: { readonly promise: StepPromise; readonly warning: string }[] = []
 
   get size(): number {
     return this.#byName.size
@@ -55,6 +58,16 @@ export class OpenSteps {
     if (hasSignal) this.#served.set(addressOfWait(step.spec), step)
   }
 
+  noteFailure({ name, promise }: OpenStep, message: string): void {
+    if (!promise.isHandled) this.#failures.push({ promise, warning: unhandledFailure(name, message) })
+  }
+
+  /** Describes the failures that Node.js would have reported as unhandled rejections. */
+  unhandledFailures(): string[] {
+    const unhandled = this.#failures.filter(({ promise }) => !promise.isHandled)
+    return unhandled.slice(0, WARNINGS_MAX).map(({ warning }) => warning)
+  }
+
   /** Describes the signals that went to waits which had lost `Promise.race`. */
   ignoredSignals(): string[] {
     return [...this.#served.values()].filter(({ promise }) => promise.isIgnored).map(ignoredSignal)
@@ -68,7 +81,9 @@ export class OpenSteps {
   abandonedBranch(newSteps: ReadonlySet<string>): { message: string; isMistake: boolean } | null {
     const waiting = [...this.#byName.values()]
       .filter(({ spec }) => isAction(spec) || spec.type === 'timer')
-      .filter(({ name, promise }) => (newSteps.has(name) ? promise.isObserved : promise.isAwaited))
+      .filter(({ name, spec, promise }) =>
+        newSteps.has(name) || isAction(spec) ? promise.isObserved : promise.isAwaited,
+      )
     const forgotten = waiting.find(
       ({ name, spec, promise }) => newSteps.has(name) && isAction(spec) && promise.isAwaited,
     )

@@ -46,9 +46,15 @@ export class StepPromise extends Promise<unknown> {
     return this.#constructorReads > this.#reactions.length
   }
 
-  /** Whether any code would run with the step's result, after `await`, `then` or a combinator. */
+  /** Whether any code would run with the step's result, after `await`, `then` or an undecided combinator. */
   get isObserved(): boolean {
-    return this.isAwaited || this.#reactions.some(({ fulfilled }) => typeof fulfilled === 'function')
+    const isWaiting = (reaction: Reaction) => typeof reaction.fulfilled === 'function' && !this.#isDecided(reaction)
+    return this.isAwaited || this.#reactions.some(isWaiting)
+  }
+
+  /** Whether a rejection is passed on to any code or promise. */
+  get isHandled(): boolean {
+    return this.isAwaited || this.#reactions.length > 0
   }
 
   /** Whether the step's result went unused: it was only passed to races, which other promises had already won. */
@@ -65,11 +71,15 @@ export class StepPromise extends Promise<unknown> {
   }
 
   settle(status: keyof Reaction, valueOrError: unknown): void {
-    const wasCalled = (callback: Callback<unknown>) => typeof callback === 'function' && this.#called.has(callback)
-    this.#lostRaces = this.#reactions.filter((reaction) => Object.values(reaction).some(wasCalled)).length
+    this.#lostRaces = this.#reactions.filter((reaction) => this.#isDecided(reaction)).length
     this.#status = status
     for (const reaction of this.#reactions) this.#noteCall(reaction)
     this.#settlers[status](valueOrError)
+  }
+
+  /** Whether the reaction belongs to a combinator that another step has decided. */
+  #isDecided(reaction: Reaction): boolean {
+    return Object.values(reaction).some((callback) => typeof callback === 'function' && this.#called.has(callback))
   }
 
   #noteCall(reaction: Reaction): void {

@@ -1,0 +1,45 @@
+/** Reads the variables that a function has captured. Only V8's inspector can do that; it opens no port for it. */
+import type { Session } from 'node:inspector'
+
+export interface ClosureScope {
+  /** The kind of scope and the name of its function, such as `Closure (checkout)`. */
+  readonly description: string
+  /** The variables, with the values that they had when the scope was read. */
+  readonly object: Readonly<Record<string, unknown>>
+}
+
+/** The inspector exchanges only JSON, so objects pass through a global variable, which exists during one call. */
+const SLOT = '__holdfastClosure'
+const OUTERMOST_SCOPE = /^(Module|Script|Global)/
+
+let session: Session | undefined
+
+/** Returns the scopes between a function and its module, innermost first, or none if Node.js has no inspector. */
+export function scopesOf(closure: object): ClosureScope[] {
+  if (!process.features.inspector || 'permission' in process) return []
+  const inspector = connectedSession()
+  let scopes: ClosureScope[] = []
+  const receive = (list: ArrayLike<ClosureScope>) => {
+    scopes = Array.from(list)
+  }
+  Reflect.set(globalThis, SLOT, { closure, receive })
+  // A session on the same thread calls back synchronously.
+  inspector.post('Runtime.evaluate', { expression: `${SLOT}.closure`, objectGroup: SLOT }, (_, { result }) => {
+    inspector.post('Runtime.getProperties', { objectId: String(result.objectId), ownProperties: true }, (_, reply) => {
+      const objectId = reply.internalProperties?.find(({ name }) => name === '[[Scopes]]')?.value?.objectId
+      const functionDeclaration = `function () { ${SLOT}.receive(this) }`
+      if (objectId !== undefined) inspector.post('Runtime.callFunctionOn', { objectId, functionDeclaration })
+    })
+  })
+  inspector.post('Runtime.releaseObjectGroup', { objectGroup: SLOT })
+  Reflect.deleteProperty(globalThis, SLOT)
+  return scopes.filter(({ description }) => !OUTERMOST_SCOPE.test(description))
+}
+
+function connectedSession(): Session {
+  if (session !== undefined) return session
+  const inspector = process.getBuiltinModule('node:inspector')
+  session = new inspector.Session()
+  session.connect()
+  return session
+}
