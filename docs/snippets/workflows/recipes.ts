@@ -1,0 +1,114 @@
+/** The code of docs/guides/workflow-recipes.md. Its tests are in test/app/runtime/workflows/temporal. */
+import { type App, RejectedError, RetryAfter, workflow } from 'holdfast/app'
+
+/** Stands for other systems. Tests replace its method. */
+export const api = {
+  post: async (request: string, _options?: { signal: AbortSignal }): Promise<string> => request,
+}
+
+export const claim = workflow('claim', async (ctx, id: string) => {
+  const verdict = await ctx.race(
+    () => ctx.waitForSignal('approve').then(() => 'approved'),
+    () => ctx.waitForSignal('reject').then(() => 'rejected'),
+    () => ctx.sleep('deadline', '3d').then(() => 'expired'),
+  )
+  if (verdict === 'approved') await ctx.step('pay', () => api.post(`pay ${id}`))
+  return verdict
+})
+
+export const subscription = workflow('subscription', async (ctx, customer: string) => {
+  while (!ctx.shouldContinueAsNew) {
+    await ctx.step('bill', () => api.post(`bill ${customer}`))
+    if (await ctx.waitForSignal('unsubscribe', { timeout: '30d' })) return
+  }
+  return ctx.continueAsNew(customer)
+})
+
+export const auction = workflow('auction', async (ctx, firstEnd: Date) => {
+  let end: Date | undefined = firstEnd
+  while (end !== undefined) {
+    ctx.publish('end', end)
+    end = await ctx.waitForSignal<Date>('move', { timeout: end })
+  }
+  await ctx.step('close', () => api.post('close'))
+})
+
+export const packing = workflow('packing', async (ctx) => {
+  const packed = ctx.step('pack', () => api.post('pack'))
+  const isLate = await ctx.race(
+    () => packed.then(() => false),
+    () => ctx.sleep('patience', '20s').then(() => true),
+  )
+  if (isLate) await ctx.step('apologize', () => api.post('apologize'))
+  return packed
+})
+
+export const quotes = workflow('quotes', (ctx, carriers: string[]) => {
+  const ask = (carrier: string) => ctx.step(`ask ${carrier}`, ({ signal }) => api.post(carrier, { signal }))
+  return ctx.race(
+    () => Promise.all(carriers.map(ask)),
+    () => ctx.sleep('deadline', '10s').then(() => null),
+  )
+})
+
+export const download = workflow('download', (ctx) =>
+  ctx.step('poll', async () => {
+    const status = await api.post('status')
+    if (status === 'pending') throw new RetryAfter('1m')
+    return status
+  }),
+)
+
+export const signature = workflow('signature', async (ctx) => {
+  const question = ctx.uuid()
+  const signed = ctx.waitForSignal<string>('signed', { question, timeout: '14d' })
+  await ctx.step('ask', () => api.post(`sign ${ctx.runId} ${question}`))
+  return signed
+})
+
+export const payment = workflow('payment', async (ctx) => {
+  const authorized = ctx.step('authorize', () => api.post('authorize'))
+  ctx.onUpdate('authorization', () => authorized)
+  await authorized
+  await ctx.sleep('settlement', '1d')
+  return ctx.step('capture', () => api.post('capture'))
+})
+
+export const licences = workflow('licences', async (ctx, initiallyFree: number) => {
+  let free = initiallyFree
+  let isBusy = false
+  ctx.onUpdate('assign', async (user: string) => {
+    await ctx.condition(() => !isBusy)
+    isBusy = true
+    try {
+      if (free === 0) throw new RejectedError('NONE_LEFT')
+      await ctx.step(`activate ${user}`, () => api.post(`activate ${user}`))
+      free--
+    } finally {
+      isBusy = false
+    }
+  })
+  await ctx.condition(() => ctx.shouldContinueAsNew && ctx.allHandlersFinished)
+  return ctx.continueAsNew(free)
+})
+
+export const importRow = workflow('import-row', (ctx, row: number) => ctx.step('save', () => api.post(`save ${row}`)))
+
+export const importPages = workflow('import-pages', async (ctx, page: number) => {
+  const rows: number[] = JSON.parse(await ctx.step('list', () => api.post(`list ${page}`)))
+  if (rows.length === 0) return
+  await ctx.map(importRow, rows, { concurrency: 2, collect: false })
+  return ctx.continueAsNew(page + 1)
+})
+
+export const mailbox = workflow('mailbox', async (ctx) => {
+  while (!ctx.shouldContinueAsNew) {
+    const text = await ctx.waitForSignal<string>('message')
+    await ctx.step('deliver', () => api.post(`deliver ${text}`))
+  }
+  return ctx.continueAsNew()
+})
+
+export async function enqueue(app: App, user: string, text: string): Promise<void> {
+  await app.start(mailbox, undefined, { id: user, signal: { name: 'message', data: text } })
+}
