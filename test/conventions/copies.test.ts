@@ -23,7 +23,7 @@ const STATE_PER_COPY = {
   "only the host's copy runs reducers": ['UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
-  "only the host's copy makes a workflow's ctx": ['scopeStorage'],
+  "only the host's copy makes a workflow's ctx": ['inspectorSession', 'scopeStorage'],
   "only the host's copy trims output": ['lastTrims'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': [

@@ -12,7 +12,7 @@ export interface ClosureScope {
 const SLOT = '__holdfastClosure'
 const OUTERMOST_SCOPE = /^(Module|Script|Global)/
 
-let session: Session | undefined
+let inspectorSession: Session | undefined
 
 /** Returns the scopes between a function and its module, innermost first, or none if Node.js has no inspector. */
 export function scopesOf(closure: object): ClosureScope[] {
@@ -37,9 +37,9 @@ export function scopesOf(closure: object): ClosureScope[] {
 }
 
 function connectedSession(): Session {
-  if (session !== undefined) return session
+  if (inspectorSession !== undefined) return inspectorSession
   const inspector = process.getBuiltinModule('node:inspector')
-  session = new inspector.Session()
-  session.connect()
-  return session
+  inspectorSession = new inspector.Session()
+  inspectorSession.connect()
+  return inspectorSession
 }
