@@ -34,6 +34,8 @@ const EXPECTED_LINES = [
   /^warn: .*: finally blocks and handlers may not have finished, because the function cannot run/,
   // The loser of a race can begin a step in the turn in which the function returns.
   /^warn: the function has returned while a branch of it awaits .* unless it has lost a race/,
+  // Its step can also fail after the return.
+  /^warn: .*: the step .* failed, and the function has returned without handling that/,
   LargeValueWorkload.expectedLine,
 ]
 /** Unchanged code must never diverge. */
