@@ -151,8 +151,12 @@ const IN_TABLES: readonly Mistake[] = [
 const IN_PAGES: readonly Mistake[] = [
   ['entity', (client) => client.entity('cart', 'one', 'two'), 'entity(type, id) got an extra argument'],
   ['getRun', (client) => client.getRun('greet', 'one', 'two'), 'getRun(workflow, id) got an extra argument'],
-  ['start', (client) => client.start('greet', 'one', 2), 'its options are { id }'],
-  ['start with an object', (client) => client.start('greet', 'one', { id: 'a', count: 2 }), 'its options are { id }'],
+  ['start', (client) => client.start('greet', 'one', 2), 'its options are { id, signal }'],
+  [
+    'start with an object',
+    (client) => client.start('greet', 'one', { id: 'a', count: 2 }),
+    'its options are { id, signal }',
+  ],
   ['getRun(…).signal', (client) => client.getRun('greet', 'a').signal('go', 1, 2), 'signal(name, data) got'],
   ['entity(…).watch', (client) => client.entity('cart', 'a').watch('values', 1, ignore), 'watch([view, ...args]'],
   ['entity(…).live.setInput', (client) => client.entity('room', 'a').live.setInput(1, 2), 'setInput(value) got'],
