@@ -1,9 +1,18 @@
 breaks: a backfill reads each row in the transaction that indexes it
 standsFor: an index entry for a value that the row no longer has
+killedBy:
+  test: test/sim/client/tables
+  title: does not index the old value of a row that changes during the backfill
 edits:
   - file: src/client/tables/backfill.ts
     text: |-
       async (tx) => {
     replacement: |-
       async (tx) => {
-                tx.getMany = db.getMany.bind(db)
+        tx.getMany = (keys) => outsideTransaction(() => db.getMany(keys))
+  - file: src/client/tables/backfill.ts
+    text: |-
+      const BATCH_ROWS
+    replacement: |-
+      import { outsideTransaction } from '../transactions/callback-scope.js'
+      const BATCH_ROWS

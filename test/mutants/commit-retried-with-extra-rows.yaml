@@ -1,5 +1,8 @@
 breaks: a commit with an unknown outcome is retried unchanged
 standsFor: rows that count as written because the first attempt, which lacked them, succeeded
+killedBy:
+  test: test/app/runtime/entities/commit-faults
+  title: a commit is stored although it was queued behind a batch whose reply is lost
 edits:
   - file: src/app/runtime/owner/fence.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a failed sync terminates the process
 standsFor: a failed fsync that reports success when retried (ATC 2020)
+killedBy:
+  test: test/store/storage/wal/wal
+  title: does not retry a failed sync, even if the next one would succeed
 edits:
   - file: src/store/storage/wal/wal.ts
     text: |-

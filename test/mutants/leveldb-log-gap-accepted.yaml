@@ -1,5 +1,8 @@
 breaks: a gap in LevelDB's log files is detected before anything is read
 standsFor: LevelDB skipping a corrupt block of its log and continuing with later ones
+killedBy:
+  test: test/store/storage/leveldb-files
+  title: a zeroed block is detected before LevelDB replays the log
 edits:
   - file: src/store/storage/leveldb/log-check.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a run that has ended holds no permit
 standsFor: a terminated run that blocks its limit for ever
+killedBy:
+  test: test/app/runtime/limits/limits
+  title: is released by a run that is terminated
 edits:
   - file: src/app/model/workflow/permit-state.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a WAL segment's preamble holds each lineage link only once
 standsFor: a chain of 1,000 splits that puts 11.5 MiB of lineage at the start of every segment
+killedBy:
+  test: test/store/storage/wal/lineage
+  title: takes constant space per range at the start of a new segment
 edits:
   - file: src/store/storage/wal/contents.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: entities are loaded only after the claim of their shard is acknowledged
 standsFor: two histories with the same revision numbers (akka-core#30604)
+killedBy:
+  test: test/app/runtime/entities/commit-faults
+  title: a new owner sees its predecessor's commit that lands just before its claim
 edits:
   - file: src/app/runtime/owner/shard.ts
     text: |-

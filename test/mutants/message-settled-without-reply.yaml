@@ -1,5 +1,8 @@
 breaks: a message stays pending until its receiver has answered
 standsFor: a payment that is lost when its first attempt fails
+killedBy:
+  test: test/app/runtime/entities/commit-faults
+  title: a message is sent again if the host of its receiver crashes before it commits
 edits:
   - file: src/app/runtime/owner/outbox.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a transaction keeps its priority across attempts
 standsFor: a transaction that always is the youngest
+killedBy:
+  test: test/sim/client/transactions
+  title: keeps its priority when it is retried
 edits:
   - file: src/client/transactions/runner.ts
     text: |-

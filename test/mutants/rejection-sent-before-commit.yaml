@@ -1,5 +1,8 @@
 breaks: no reply, not even a rejection, is sent before the state that it depends on is committed
 standsFor: a player told "not your turn" because of a bet that was never committed
+killedBy:
+  test: test/app/runtime/entities/commit-faults
+  title: a rejection is not sent before it is committed
 edits:
   - file: src/app/runtime/owner/activation.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a replica id belongs to only one node
 standsFor: an id that the next leader assigns again after truncating the entry that assigned it
+killedBy:
+  test: test/sim/replication/replacement
+  title: a node learns the id of its new replica only after the range has committed it
 edits:
   - file: src/store/replicas/background/membership/membership-changer.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a sweep reads the lease of an upload before its head
 standsFor: the parts of a value that was published between the two reads are deleted
+killedBy:
+  test: test/sim/client/buckets
+  title: keeps an upload that is published between the reads of a sweep
 edits:
   - file: src/client/buckets/sweep.ts
     text: |-

@@ -1,5 +1,8 @@
 breaks: a waiting caller keeps rewriting the wake key
 standsFor: requests that time out while an app scales down (knative/serving#2078)
+killedBy:
+  test: test/app/runtime/routing/waker
+  title: a waiting caller rewrites the wake key once a second
 edits:
   - file: src/app/runtime/routing/waker.ts
     text: |-

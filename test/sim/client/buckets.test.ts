@@ -128,6 +128,27 @@ describe('a bucket', () => {
   )
 
   it(
+    'keeps an upload that is published between the reads of a sweep',
+    simulated(async ({ db, clock }) => {
+      const bucket = db.bucket(['b'])
+      async function* slow() {
+        yield bytesOf(3 * MiB)
+        await clock.sleep('2s')
+      }
+      const published = bucket.putStream('k', slow())
+      await clock.sleep('1s')
+      const getEntry = vi.spyOn(HoldfastClient.prototype, 'getEntry').mockImplementation(async (key) => {
+        getEntry.mockRestore()
+        const entry = await db.getEntry(key)
+        await published
+        return entry
+      })
+      await bucket.sweep()
+      expect(await bucket.get('k')).toHaveLength(3 * MiB)
+    }),
+  )
+
+  it(
     'completes a sweep that was interrupted',
     simulated(async ({ db }) => {
       const bucket = db.bucket(['b'])

@@ -1,5 +1,6 @@
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
+import { ClientCore } from '../../../src/client/core.js'
 import { type Holdfast, outsideTransaction } from '../../../src/client/index.js'
 import { type MigrationProgress, table, UniqueViolationError } from '../../../src/client/tables/index.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
@@ -35,6 +36,20 @@ async function idsOf(rows: AsyncIterable<User>): Promise<number[]> {
 
 const countKeys = async (db: Holdfast, kind: string) =>
   (await db.scanPage({ prefix: ['$table', 'users', kind], limit: 1_000 })).entries.length
+
+/** Holds back the next write to a key that contains `text`, by any client, until `action` has finished. */
+function beforeWriteOf(text: string, action: () => Promise<unknown>): void {
+  const { write } = ClientCore.prototype
+  const spy = vi.spyOn(ClientCore.prototype, 'write')
+  onTestFinished(() => spy.mockRestore())
+  spy.mockImplementation(async function (this: ClientCore, body, options) {
+    if (body.writes.some(({ key }) => key.includes(text))) {
+      spy.mockRestore()
+      await action()
+    }
+    return write.call(this, body, options)
+  })
+}
 
 describe('a table', () => {
   it(
@@ -278,6 +293,30 @@ describe('a migration', () => {
         await outsideTransaction(() => users.migrate(db))
       })
       expect(await users.in(db).index.byEmail.get(['ann'])).toMatchObject({ id: 1 })
+    }),
+  )
+
+  it(
+    'retries a write whose commit is delayed until the index is built',
+    simulated(async (cluster) => {
+      const { db } = cluster
+      await oldUsers.migrate(db)
+      beforeWriteOf('row', () => users.migrate(db))
+      await oldUsers.in(cluster.client(), { timeout: '2m' }).insert({ id: 1, email: 'ann' })
+      expect(await users.in(db).index.byEmail.get(['ann'])).toMatchObject({ id: 1 })
+    }),
+  )
+
+  it(
+    'does not index the old value of a row that changes during the backfill',
+    simulated(async (cluster) => {
+      const { db } = cluster
+      await oldUsers.migrate(db)
+      await oldUsers.in(db).insert({ id: 1, email: 'ann' })
+      beforeWriteOf('backfill', () => oldUsers.in(cluster.client()).put({ id: 1, email: 'bob' }))
+      await users.migrate(db)
+      expect(await users.in(db).index.byEmail.get(['bob'])).toMatchObject({ id: 1 })
+      expect(await countKeys(db, 'index')).toBe(1)
     }),
   )
 

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { ConditionFailedError, type Holdfast, outsideTransaction, type Transaction } from '../../../src/client/index.js'
 import { versionAt } from '../../../src/common/base/version.js'
@@ -155,6 +155,51 @@ describe('a transaction', () => {
         return [a, await tx.get('q'), tx.attempt]
       })
       expect(seen).toEqual([1, 1, 2])
+    }),
+  )
+
+  it(
+    'notices a batch although it has read an unchanged key of the same range since',
+    onThreeRanges(async ({ db, other }) => {
+      await putAll(db, { a: 'old', q: 'old', r: 'old', s: 'old' })
+      const seen = await db.transaction(async (tx) => {
+        const [a] = await tx.getMany(['a', 'q'])
+        if (tx.attempt === 1)
+          await outsideTransaction(async () => {
+            await putAll(other, { a: 'new', s: 'new' })
+            // This read waits until the lock is resolved.
+            await other.get('s')
+          })
+        await tx.get('r')
+        return [a, await tx.get('s')]
+      })
+      expect(seen).toEqual(['new', 'new'])
+    }),
+  )
+
+  it(
+    'notices a batch that commits between the replies to one read of two ranges',
+    onThreeRanges(async (fixture) => {
+      const commit = await prepareBatch(fixture, { a: 1, q: 1 })
+      const seen = fixture.db.transaction((tx) => tx.getMany(['a', 'q']))
+      await fixture.sleep(50)
+      await commit()
+      expect(await seen).toEqual([1, 1])
+    }),
+  )
+
+  it(
+    'keeps its priority when it is retried',
+    onThreeRanges(async ({ cluster, other }) => {
+      const { core } = cluster.clientCore()
+      const write = vi.spyOn(core, 'write')
+      await new HoldfastClient(core, 'msgpack').transaction(async (tx) => {
+        await tx.get('a')
+        if (tx.attempt === 1) await outsideTransaction(() => other.put('a', 1))
+        tx.put('b', 1)
+      })
+      const [first, second] = write.mock.calls.map(([{ transaction }]) => transaction?.priority)
+      expect(second).toEqual({ ...first, attempt: 2 })
     }),
   )
 

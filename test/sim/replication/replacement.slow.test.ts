@@ -45,6 +45,16 @@ describe('a node with an empty disk', () => {
   })
 })
 
+it('a node learns the id of its new replica only after the range has committed it', async () => {
+  const cluster = await startCluster({ seed: 'wiped' })
+  await fill(cluster, 'a', 1)
+  cluster.wipe(3)
+  cluster.restart(3)
+  const hasReplica = () => [...(cluster.node(3).store?.replicas ?? [])].some(({ range }) => range === DATA)
+  expect(await cluster.runWhile(() => !hasReplica(), 20_000)).toBe(true)
+  expect(replicasOf(cluster, DATA)).toContain('4@3 learner')
+})
+
 describe('a node that was down for too long', () => {
   it('keeps its replica id, and catches up by snapshot if the log was truncated', async () => {
     const cluster = await startCluster({ seed: 'away', limits: { logRetainedForFollowersBytes: 40_000 } })

@@ -4,7 +4,7 @@ import { INTERNAL_PROPOSAL } from '../../../src/store/replicas/replica/proposals
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { del } from '../../store/kv/helpers.js'
-import { Client, get, k, put, putWrite, scan, split, v, write } from '../../store/replicas/requests.js'
+import { bytes, Client, get, k, put, putWrite, scan, split, v, write } from '../../store/replicas/requests.js'
 import { stepwise } from './stepper.js'
 
 const set = (...keys: string[]) => keys.map((key) => putWrite(key, 'new'))
@@ -89,6 +89,19 @@ describe('two-phase commit', () => {
       expect(await s.send(tx.commit())).toBe('written')
       await s.cluster.runFor(1_000)
       expect(await s.values(...keys)).toEqual(keys.map(() => 'new'))
+    }),
+  )
+
+  it(
+    'keeps a read lock through a restart',
+    stepwise(async (s) => {
+      const tx = s.begin()
+      await s.send(tx.prepare(set('y'), [absent('x')]))
+      await s.restart(1)
+      const blocked = put('x', 'later')
+      expect(await s.send(blocked)).toBe('nothing')
+      await s.send(tx.commit())
+      expect(s.outcomes(blocked)).toBe('written')
     }),
   )
 
@@ -265,6 +278,22 @@ describe('contention', () => {
   )
 
   it(
+    'shares no read lock on a key that is waiting to expire',
+    stepwise(async (s) => {
+      const expiring = write([{ kind: 'put', key: k('q'), codec: 'utf8', value: bytes('old'), ttlMs: 500 }])
+      await s.send(expiring)
+      const [first, second] = [s.begin('a'), s.begin('b')]
+      const conditions = [unchanged(1, s.client.version(expiring))]
+      expect(await s.send(first.prepare([], conditions))).toBe('written')
+      await s.cluster.runFor(600)
+      const waiting = second.prepare([], conditions)
+      expect(await s.send(waiting)).toBe('nothing')
+      await s.send(first.push())
+      expect(s.outcomes(waiting)).toBe('CONDITION_FAILED')
+    }),
+  )
+
+  it(
     'aborts a younger transaction for an older one that waits behind another request',
     stepwise(async (s) => {
       const [older, younger] = [s.begin('a'), s.begin('b')]
@@ -363,6 +392,15 @@ describe('contention', () => {
 })
 
 describe('a watch', () => {
+  it(
+    'is not answered by a replica that has not reached its position',
+    stepwise(async (s) => {
+      await s.send(put('x', ''))
+      const { clock } = s.leader('x').replica
+      expect(await s.send(s.poll(clock, 0), s.poll(v(clock + 1), 0))).toBe('changed UNAVAILABLE')
+    }),
+  )
+
   it.each([
     ['memory', {}],
     ['the change log', { recentChangesBytesMax: 0, changesLogReadBytes: 1 }],

@@ -32,3 +32,13 @@ it('a heartbeat that reports a reachability change is sent before the replicas a
   while (iterations-- > 0) watch.onIteration()
   expect([sent, scanned.size]).toEqual([[0], 2_500])
 })
+
+it('a heartbeat becomes due in real time if ticks fall behind', () => {
+  let nowMs = 0
+  const deps = { self: 1, limits, replicas: new Map(), tick: () => 1, monotonicMs: () => nowMs, others: () => [] }
+  const heartbeats = new NodeHeartbeats(deps as unknown as NodeHeartbeatsDeps)
+  heartbeats.onIteration()
+  expect(heartbeats.isDue(1)).toBe(false)
+  nowMs += 2 * limits.heartbeatTicks * limits.tickMs
+  expect(heartbeats.isDue(1)).toBe(true)
+})

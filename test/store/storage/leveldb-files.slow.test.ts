@@ -22,6 +22,7 @@ import type { Key, NodeId, RangeId, StorageId, Version } from '../../../src/comm
 import { LAST_VERSION } from '../../../src/common/base/version.js'
 import { crc32c } from '../../../src/store/storage/leveldb/crc32c.js'
 import { openLevel } from '../../../src/store/storage/leveldb/database.js'
+import { checkLogs } from '../../../src/store/storage/leveldb/log-check.js'
 import { ManifestTail, readManifest } from '../../../src/store/storage/leveldb/manifest.js'
 import { openStateDb } from '../../../src/store/storage/leveldb/open.js'
 import { markerKey } from '../../../src/store/storage/leveldb/reserved-keys.js'
@@ -646,6 +647,15 @@ describe("LevelDB's log files", () => {
       outcomes.push(await healthOf(marker))
     }
     expect(outcomes).toEqual(['lost', 'lost', 'intact', 'lost', 'lost'])
+  })
+
+  test('a zeroed block is detected before LevelDB replays the log', async () => {
+    const { db, path } = await opening(400)
+    await db.close()
+    const bytes = await readFile(path)
+    await writeFile(path, bytes.fill(0, 32_768, 36_864))
+    const manifest = (await readManifest(directory))!
+    expect(await checkLogs(directory, manifest, null)).toMatchObject({ isIntact: false })
   })
 
   test('torn, zeroed or missing data after the last sync is not corruption', async () => {

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { type ConsumerContext, type ConsumerOptions, consumer } from '../../../../src/app/index.js'
 import type { ConsumerDefinition } from '../../../../src/app/model/consumer/consumer.js'
 import { writeOrigins } from '../../../../src/app/runtime/storage/consumers/source.js'
@@ -50,6 +50,24 @@ describe('a consumer', () => {
       expect([batches.flat(), (await app.consumer(notes).status()).lag]).toEqual([items, 0])
     }),
   )
+
+  it('handles a batch again if its host crashes before the rows are stored', () => {
+    const { notes, batches } = recordingConsumer({}, (item, ctx) => ctx.put(['noted'], item))
+    return scenario({}, async ({ app, cluster }) => {
+      const host = await cluster.host({ name: 'test', modules: [notes] })
+      const batch = host.db.batch.bind(host.db)
+      vi.spyOn(host.db, 'batch').mockImplementation((operations, options) => {
+        const hasRow = operations.some((operation) => 'put' in operation && String(operation.put).includes('noted'))
+        return hasRow ? new Promise(() => {}) : batch(operations, options)
+      })
+      await app.entity(List, 'a').add(1)
+      await cluster.clock.sleep(1_000)
+      await host.restart()
+      await cluster.clock.sleep(5_000)
+      expect(batches).toEqual([[1], [1]])
+      expect(await take(2, app.consumer(notes).rows())).toMatchObject([{ value: 1 }])
+    })
+  })
 
   it('limits batches by count, bytes and linger time', () => {
     const { notes, batches } = recordingConsumer({ batch: { maxSize: 4, maxBytes: 5_000, linger: 2_000 } })

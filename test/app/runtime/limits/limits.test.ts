@@ -23,6 +23,15 @@ describe('a limit on whole runs', () => {
       expect(calls.labels.filter((label) => label !== 'b1')).toEqual(['a1', 'a1', 'a2', 'a2'])
     }))
 
+  it('is released by a run that is terminated', () =>
+    withApp(serialApp(), async ({ calls, start, sleep }) => {
+      const [holder, waiter] = [await start('a1', 10), await start('a2', 10)]
+      await sleep(500)
+      await holder.terminate()
+      await waiter.result()
+      expect(calls.labels).toEqual(['a1', 'a2', 'a2'])
+    }))
+
   it('paces the starts of runs', () => {
     const { calls, work } = limitedApp([])
     const pace = limit('pace', { rate: { count: 2, per: '1s' } })

@@ -20,6 +20,19 @@ describe('continueAsNew', () => {
       expect(await run.journal()).toMatchObject({ round: 3, input: ['a', 'b', 'c'], turns: { length: 2 } })
     }))
 
+  it('keeps the journals of only the last two rounds', () => {
+    const count = workflow('count', { shards: 1 }, async (ctx, round: number): Promise<void> => {
+      if (round < 3) return ctx.continueAsNew(round + 1)
+    })
+    return withHost([count], async ({ app, cluster }) => {
+      await app.invoke(count, 0)
+      await cluster.clock.sleep(1_000)
+      const rows = await keysUnder(cluster, journalOf('count'))
+      const rounds = rows.map((key) => key.at(-3))
+      expect(new Set(rounds)).toEqual(new Set([2, 3]))
+    })
+  })
+
   it('leaves the start of the run safe to repeat', () =>
     withHost([chat], async ({ app }) => {
       await (await app.start(chat, [], { id: 'c' })).signal('word', 'a')

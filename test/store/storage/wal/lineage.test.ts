@@ -1,7 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Version } from '../../../../src/common/base/ids.js'
 import type { Lineage } from '../../../../src/store/kv/types.js'
 import type { WalItem } from '../../../../src/store/storage/types.js'
+import { WalContents } from '../../../../src/store/storage/wal/contents.js'
 import { append, checkpoint, entriesItem, entry, memoryFiles, nodeItem, openTestWal, rangeId } from './support.js'
 
 const MiB = 1024 * 1024
@@ -33,6 +34,19 @@ async function bytesOf(items: readonly WalItem[]): Promise<number> {
 describe('the lineage of ranges', () => {
   it('takes constant WAL space per range, however long the chain of splits', async () => {
     const [short, long] = [await bytesOf(chain(300)), await bytesOf(chain(1_200))]
+    expect(long / short).toBeLessThan(4.2)
+  })
+
+  it('takes constant space per range at the start of a new segment', async () => {
+    const preambleRecords = async (ranges: number) => {
+      const wal = await openTestWal(memoryFiles(), 64 * 1024)
+      await append(wal, [nodeItem({}), ...chain(ranges)])
+      const preamble = vi.spyOn(WalContents.prototype, 'preamble').mockClear()
+      for (let index = 1; preamble.mock.calls.length === 0; index++)
+        await append(wal, [entriesItem(99, [entry(index, 1, new Uint8Array(20_000))])])
+      return preamble.mock.results[0]!.value.length
+    }
+    const [short, long] = [await preambleRecords(10), await preambleRecords(40)]
     expect(long / short).toBeLessThan(4.2)
   })
 

@@ -260,6 +260,16 @@ describe('the WAL', () => {
     expect(reasons[0]).toContain(message)
   })
 
+  it('does not retry a failed sync, even if the next one would succeed', async () => {
+    const files = memoryFiles()
+    const reasons: string[] = []
+    const wal = await openTestWal(files, SEGMENT_BYTES, (reason) => reasons.push(reason) as never)
+    const failures = [new Error('i/o error')]
+    Object.defineProperty(files, 'syncFailure', { get: () => failures.shift() ?? null })
+    await append(wal, [entriesItem(1, [entry(1, 1)])])
+    expect(reasons).toEqual([expect.stringContaining('i/o error')])
+  })
+
   it('makes a batch durable during recovery if its original sync had failed', async () => {
     const files = memoryFiles()
     let isDead: (reason: string) => void = () => {}
