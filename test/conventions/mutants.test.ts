@@ -1,7 +1,15 @@
-import { expect, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { editSources, readMutants } from '../mutants/mutant.js'
+import { filesOf } from '../mutants/test-files.js'
 import { root } from './project.js'
 
-it.each(readMutants(root))('the mutant $name still applies to the sources', ({ edits }) => {
-  expect(() => editSources(root, edits)).not.toThrow()
+describe.each(readMutants(root))('the mutant $name', ({ name, edits, killedBy }) => {
+  it('still applies to the sources', () => {
+    expect(() => editSources(root, edits)).not.toThrow()
+  })
+
+  it('names a killer that exists', () => {
+    const exists = killedBy !== undefined && ('seed' in killedBy || filesOf(killedBy).length > 0)
+    expect(exists, `correct its killedBy, or run: npm run sim -- mutants --find ${name}`).toBe(true)
+  })
 })

@@ -2,7 +2,7 @@ breaks: recent calls are checked again after the log has been searched for a dup
 standsFor: two copies of a call that pass the duplicate check concurrently
 killedBy:
   test: test/app/runtime/entities/idempotency
-  title: runs a call once if two attempts are looked up together
+  title: a call runs once if the log is searched for two of its attempts together
 edits:
   - file: src/app/runtime/owner/search.ts
     text: |-

@@ -66,7 +66,10 @@ async function check(
   if (baseline.status !== 'passed') {
     return { isKilled: false, reason: `its killer does not pass on unmutated code: ${baseline.message}` }
   }
-  const outcome = await copy.withEdits(edits, () => runKiller(copy.folder, killedBy))
+  const outcome = await copy
+    .withEdits(edits, () => runKiller(copy.folder, killedBy))
+    // A mutant that no longer applies must not end the run.
+    .catch(({ message }: Error): Outcome => ({ status: 'inconclusive', message }))
   if (outcome.status === 'passed') return { isKilled: false, reason: 'its killer passes' }
   return { isKilled: outcome.status === 'failed', reason: outcome.message }
 }

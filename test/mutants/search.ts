@@ -35,13 +35,17 @@ async function kills(copy: WorkingCopy, killer: Killer, { edits }: Mutant): Prom
   return baseline.status === 'passed'
 }
 
-/** Puts the file of the previous killer first, and then those with a title that shares the most words with the mutant. */
+/** Puts the file of the previous killer first, and then those with a title that shares rare words with the mutant. */
 function rankFiles({ name, breaks, edits, killedBy }: Mutant, files: readonly string[]): string[] {
   const previous = killedBy !== undefined && 'test' in killedBy ? killedBy : undefined
   const wanted = wordsOf([name, breaks, previous?.title, ...edits.map(({ file }) => file)].join(' '))
-  const similarity = (text: string) => wordsOf(text).filter((word) => wanted.includes(word)).length
+  const titles = files.flatMap(titlesIn).map(wordsOf)
+  const rarity = (word: string) =>
+    Math.log(1 + titles.length / (1 + titles.filter((words) => words.includes(word)).length))
+  const weights = new Map(wanted.map((word) => [word, rarity(word)]))
+  const similarity = (text: string) => wordsOf(text).reduce((sum, word) => sum + (weights.get(word) ?? 0), 0)
   const scoreOf = (file: string): number => {
-    if (stemOf(file) === previous?.test) return wanted.length
+    if (stemOf(file) === previous?.test) return Number.MAX_VALUE
     return Math.max(0, ...titlesIn(file).map((title) => similarity(`${file} ${title}`)))
   }
   const scored = files.map((file) => ({ file, score: scoreOf(file) }))

@@ -1,5 +1,8 @@
 breaks: suspending a function never rejects its promises
 standsFor: catch and finally blocks that run whenever a function waits
+killedBy:
+  test: test/app/runtime/workflows/journal
+  title: passes on the input and the unread signals
 edits:
   - file: src/app/runtime/worker/functions/execution.ts
     text: |-

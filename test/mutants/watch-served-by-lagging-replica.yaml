@@ -8,3 +8,8 @@ edits:
     text: |2
           if (replica.clock < after) return this.#unavailable(poll, `has not reached version ${after}`)
     replacement: ''
+  - file: src/store/replicas/requests/changes/watches.ts
+    text: |-
+      replica.clock >= needed
+    replacement: |-
+      replica.clock >= 0

@@ -17,17 +17,6 @@ describe('an idempotency key without a time', () => {
       expect(await list.withOptions(once).as('bob').add('x')).toBe(22)
     }))
 
-  it('runs a call once if two attempts are looked up together', () =>
-    scenario({}, async ({ app, cluster, hosts }) => {
-      const callers = [app, await cluster.app({ name: 'test' })]
-      const heal = hosts[0]!.partition('nodes')
-      // Both attempts queue up behind the lookup of this key.
-      const first = hosts[0]!.entity(List, 'a').withOptions({ idempotencyKey: 'other' }).add('first')
-      const attempts = callers.map((each) => each.entity(List, 'a').withOptions(once).add('x'))
-      cluster.clock.setTimer(200, heal)
-      expect(await Promise.all([first, ...attempts])).toEqual([1, 2, 2])
-    }))
-
   it('runs a call once even if it has the form that is reserved for generated keys', () =>
     scenario({}, async ({ app, hosts }) => {
       const list = app.entity(List, 'a').withOptions({ idempotencyKey: 'order@42' })
@@ -58,3 +47,18 @@ describe('an idempotency key without a time', () => {
     })
   })
 })
+
+it('a call runs once if the log is searched for two of its attempts together', () =>
+  scenario({}, async ({ app, cluster, hosts: [host] }) => {
+    const callers = [app, await cluster.app({ name: 'test' })]
+    const [otherKey, idempotencyKey] = [app.idempotencyKey(), app.idempotencyKey()]
+    for (const each of callers) await each.entity(List, 'a').clear()
+    // The keys become older than the calls that the owner remembers.
+    await cluster.clock.sleep(10_000)
+    const heal = host!.partition('nodes')
+    // Both attempts queue up behind the search for this call.
+    const first = host!.entity(List, 'a').withOptions({ idempotencyKey: otherKey }).add('first')
+    const attempts = callers.map((each) => each.entity(List, 'a').withOptions({ idempotencyKey }).add('x'))
+    cluster.clock.setTimer(200, heal)
+    expect(await Promise.all([first, ...attempts])).toEqual([1, 2, 2])
+  }))

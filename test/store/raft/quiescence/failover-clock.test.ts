@@ -30,3 +30,23 @@ it('grants a pre-vote once the lease has expired, even if the candidate last rep
 it("a restarted replica still withholds its vote after the current leader's lease expires", () => {
   expect(answersToPreVote({ hasRestarted: true })).toEqual([])
 })
+
+it('a successor that is about to campaign waits a full election timeout after a late message of the leader', () => {
+  const harness = new QuiescenceHarness(3)
+  const [leader, ...followers] = harness.members as [Member, Member, Member]
+  harness.run(2 * testConfig.electionTicksMax)
+  harness.write()
+  harness.deliverAll()
+  harness.write()
+  const late = harness.messages.splice(0)
+  harness.kill(leader)
+  harness.interval()
+  for (const follower of followers) {
+    // The lease expires in real time, which shortens the election timeout of the successor.
+    follower.nowMs += testConfig.electionTicksMin
+    harness.iterate(follower)
+    follower.raft.step(late.find(({ to }) => to === follower.id)!)
+    for (let tick = 1; tick < testConfig.electionTicksMin; tick++) follower.raft.tick()
+    expect(follower.raft.role).toBe('follower')
+  }
+})
