@@ -83,6 +83,11 @@ export async function sendSignal(
   await context.access.change(action, send)
 }
 
+export function cancelRun(context: OperationContext, exposed: ExposedWorkflow, change: Change): Promise<void> {
+  const cancel = () => handleFor(context, exposed, change).cancel()
+  return context.access.change({ operation: 'cancel', id: change.id, input: {} }, cancel)
+}
+
 /** Validates, authorizes and queues an update. Returns a function that waits for its answer. */
 export async function queueUpdate(
   context: OperationContext,

@@ -10,6 +10,7 @@ import type { Action } from '../access.js'
 import { DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS } from '../expose.js'
 import { openOutput, publicFieldsOf } from '../operations.js'
 import {
+  cancelRun,
   type ExposedWorkflow,
   followPublished,
   prepareStart,
@@ -32,7 +33,7 @@ export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): 
   })
   const all = [
     { op: 'start', ...change(serveStart) },
-    { op: 'cancel', isChange: true, serve: serveCancel },
+    { op: 'cancel', ...change(serveCancel) },
     { op: 'result', serve: serveResult },
     { op: 'output', serve: serveOutput },
   ] as const
@@ -102,9 +103,8 @@ function publishedActionOf(request: SocketRequest): Action {
   return { operation: 'published', id, name }
 }
 
-function serveCancel(request: SocketRequest): Promise<void> {
-  const { type, id } = targetOf(request)
-  return request.access.change({ operation: 'cancel', id, input: {} }, () => request.app.getRun(type, id).cancel())
+function serveCancel(request: SocketRequest, exposed: ExposedWorkflow): Promise<void> {
+  return cancelRun(request, exposed, { id: targetOf(request).id, key: keyOf(request) })
 }
 
 async function serveResult(request: SocketRequest): Promise<unknown> {

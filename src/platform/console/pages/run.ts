@@ -1,3 +1,4 @@
+import { RejectedError } from '../../../app/model/entity/outcome.js'
 import { entityName } from '../../../app/model/entity/rows.js'
 import { toMermaid } from '../../../app/model/workflow/diagram.js'
 import { isFinished } from '../../../app/model/workflow/run.js'
@@ -72,6 +73,14 @@ const repairs: Readonly<Record<string, Repair>> = {
     run
       .restart(name || undefined, { value, force: request.optional('force') !== undefined })
       .then(() => `Restarted from ${name || 'the beginning'}.`),
+  async startOver(run, _name, _data, request) {
+    // The page of an ended run does not refresh itself, so it may be showing an earlier run.
+    const { status } = await run.graph()
+    if (!isFinished(status) || status === 'completed')
+      throw new RejectedError('INVALID_STATE', `${run.id} has already been started again`)
+    await run.restart(undefined, { force: request.optional('force') !== undefined })
+    return 'Started a new run.'
+  },
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
   terminate: (run) => run.terminate().then(() => 'Run terminated.'),
 }
@@ -128,7 +137,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       .slice(0, PROBLEMS_SHOWN)
       .map(({ text, failure }) => note('bad', [text, stackTrace(failure)])),
     stuckDescendantNote(app, graph),
-    graph.warnings?.map((warning) => note('warn', warning)),
+    graph.warnings?.map((warning) => note('warn', `Warning: ${warning}.`)),
     graph.waitingFor && note('warn', `The run has not begun, because it is waiting for the limit ${graph.waitingFor}.`),
     graph.endingAs && note('warn', `The run is stopping and compensating its steps. It will end as ${graph.endingAs}.`),
     page && waitsNote(graph),
@@ -211,7 +220,7 @@ function startOverMenu({ status, parent }: RunGraph, params: Params): Content {
   if (status === 'completed' || parent !== undefined) return null
   return html`<details class="menu" id="start-over"><summary class="button">Restart…</summary>
 <div class="card">Starts a new run with the same ID and input. It replaces this run, with its history and output.
-<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'restart' })}">
+<form method="post" action="${urlOf(PATHS.run, { ...params, action: 'startOver' })}">
 <label><input type="checkbox" name="force"> Also repeat work that was not undone</label>
 <label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
 }

@@ -30,6 +30,15 @@ it('a start that is sent again does not replace the run that it has started', ()
     expect([world.sockets.length, (await run.graph()).status]).toEqual([2, 'terminated'])
   }))
 
+it('a cancel that is sent again does not reach the next run of its id', () =>
+  withSockets({}, async (world) => {
+    const client = world.connect()
+    const run = await client.start('tab', 1, { id: 'a' })
+    world.socket.down.isStalled = true
+    await Promise.all([run.cancel(), client.start('tab', 2, { id: 'a' })])
+    expect(await run.update('add', 1)).toBe(3)
+  }))
+
 describe('the watch of a published value', () => {
   it('goes on after a deploy and a restart of the host', () =>
     withSockets({}, async (world) => {

@@ -119,6 +119,6 @@ export function consoleDriver(url: string, id: string): Driver {
     signal: (name, data, question = '') => act('signal', { name, data: text(data), question }),
     update: (name, data) => act('update', { name, data: text(data) }).then(numberAfter('Answer:')),
     query: (name) => open(`run?id=${id}`).then(numberAfter(`Published values .*?${name}`)),
-    restart: () => act('restart'),
+    restart: () => act('startOver'),
   }
 }

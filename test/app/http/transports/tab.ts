@@ -30,14 +30,15 @@ export const tab = workflow(
     async function ask() {
       for (const question of ['first', 'second']) answers.push(await ctx.waitForSignal('approve', { question }))
     }
-    void ask()
+    // A cancel rejects the open question, which Vitest would report.
+    ask().catch(() => {})
     if (!(await ctx.waitForSignal('close'))) throw new NonRetryableError('UNPAID')
     return total
   },
 )
 
 export const TAB_PARTS = {
-  operations: ['start', 'result', 'restart'],
+  operations: ['start', 'result', 'cancel', 'restart'],
   signals: ['tip', 'approve', 'close'],
   updates: ['add', 'reach', 'crash'],
   published: ['total', 'answers', 'unset'],

@@ -228,6 +228,11 @@ describe('an HTTP client', () => {
   )
 })
 
+it("the console's outdated page of a failed run does not restart its successor", async () => {
+  const { id } = await openTab()
+  await expect(consoleDriver(webConsole.url, id).restart!()).rejects.toThrow('already been started again')
+})
+
 it('describe shows published values, handlers and open questions', async () => {
   const { out } = await cli.run(['workflow', 'describe', `tab/${(await openTab()).id}`])
   expect(out).toMatch(/published total: 100.*add +handler.*takes updates.*question "first"/s)
