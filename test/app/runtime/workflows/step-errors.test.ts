@@ -65,6 +65,14 @@ const failTask = task('fail', ONCE, (_, index: number) => fail(index))
 const failFlow = workflow('failFlow', { onFailure: 'fail' }, (ctx, index: number) => ctx.run(failTask, index))
 const failGraph = graph('failGraph', { onFailure: 'fail' }, (w, index: number) => w.run(failTask, index))
 
+it("a thrown string fails the run as its step's error, and reaches the parent as a string", () => {
+  const child = workflow('child', { onFailure: 'fail' }, (ctx) => ctx.step('load', ONCE, () => Promise.reject('gone')))
+  const parent = workflow('parent', (ctx) => ctx.child(child, undefined).catch((error) => error))
+  return withHost([child, parent], async ({ app }) => {
+    expect(await app.invoke(parent)).toBe('gone')
+  })
+})
+
 describe("a step's error", () => {
   sweep(it).each<[string, (ctx: WorkflowContext, index: number) => Promise<unknown>]>([
     ['an inline step', (ctx, index) => ctx.step('a', ONCE, () => fail(index))],

@@ -6,7 +6,8 @@ import type { StepFailure } from '../types.js'
 /**
  * Matches, with `instanceof`, the rejection of any step that has failed permanently. That rejection is a copy of the
  * error that the step threw: it has the same name, message, fields and `cause`, and is an instance of the same classes.
- * Reading a field that could not be stored throws a `TypeError`.
+ * Reading a field that could not be stored throws a `TypeError`. A thrown string or other primitive arrives as it is,
+ * and so does not match.
  *
  * @example
  * ```ts
@@ -33,10 +34,12 @@ export abstract class StepFailedError extends Error {
 brandClass(StepFailedError, 'StepFailedError')
 
 /** Builds the error with which a step rejects. It comes from the stored failure, and so is the same during replay. */
-export function rejectionOf(failure: StepFailure): StepFailedError {
+export function rejectionOf(failure: StepFailure): unknown {
+  const isPrimitive = 'value' in failure && Object(failure.value) !== failure.value
+  if (isPrimitive) return failure.value
   const error = rebuildError(fromStepError(failure))
   brandObject(error, 'StepFailedError')
   if (!('step' in error)) defineHidden(error, 'step', failure.step)
   defineHidden(error, 'mayHaveBeenApplied', failure.mayHaveBeenApplied)
-  return error as StepFailedError
+  return error
 }

@@ -123,7 +123,7 @@ export class Execution implements ContextTarget {
   readonly #nameUses = new Map([[FUNCTION_NAME, 1]])
   readonly #patches = new Map<string, boolean>()
   /** The errors that steps were rejected with. Only these, and not ones that the function has made, name a step. */
-  readonly #stepErrors = new WeakMap<object, string>()
+  readonly #stepErrors = new Map<unknown, string>()
   readonly #watcher: NondeterminismWatcher | null
   readonly #variables: CapturedVariables | null
   /** Null until the current turn draws a value. */
@@ -441,20 +441,20 @@ export class Execution implements ContextTarget {
     if (isDecided && !isCancellation(error))
       this.#record('warnings', `after the outcome of the run was decided, the function threw ${messageOf(error)}`)
     if (this.ending !== null) return
-    const stepError = this.#stepErrorIn(error)
-    const step = stepError && this.#stepErrors.get(stepError)
+    const cause = this.#unwrap(error)
+    const step = this.#stepErrors.get(cause)
     const failsRun = step === undefined ? error instanceof NonRetryableError : this.#call.failsOnUncaught
     if (failsRun || isDecided) {
-      const failure = toStepError(step ?? FUNCTION_NAME, describeFailure(stepError ?? error))
+      const failure = toStepError(step ?? FUNCTION_NAME, describeFailure(cause))
       this.#end({ type: 'failed', error: failure, value: undefined, bytes: 0 })
     } else this.fault ??= { type: 'threw', error, ...(step !== undefined && { uncaughtStep: step }) }
   }
 
-  /** Returns the error if it is a step's, or the last of the steps' errors that `Promise.any` has wrapped in it. */
-  #stepErrorIn(error: unknown): object | undefined {
-    if (this.#stepErrors.has(error as object)) return error as object
-    const members: object[] = error instanceof AggregateError ? error.errors : []
-    return members.every((member) => this.#stepErrors.has(member)) ? members.at(-1) : undefined
+  /** Returns the last of the steps' errors that `Promise.any` has wrapped in this error, or else the error itself. */
+  #unwrap(error: unknown): unknown {
+    if (this.#stepErrors.has(error) || !(error instanceof AggregateError)) return error
+    const isFromSteps = error.errors.length > 0 && error.errors.every((member) => this.#stepErrors.has(member))
+    return isFromSteps ? error.errors.at(-1) : error
   }
 
   #end(ending: Ending): void {

@@ -25,6 +25,7 @@ export const CONTROL_FLOW: Programs = {
       .then((a) => fail(`${a}b`))
       .catch((error) => call(error.message))
       .finally(() => call('last')),
+  'a thrown string': ({ fail }) => fail('load', 1, 'gone').catch((error) => error === 'gone'),
   'reduce over promises': ({ call }) =>
     ['a', 'b', 'c'].reduce(async (path, item) => call(`${await path}/${item}`), Promise.resolve('')),
   'recursion over a tree'({ call }) {

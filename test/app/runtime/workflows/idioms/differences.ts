@@ -185,12 +185,6 @@ export const SILENT: readonly (Difference & { readonly results: readonly [unknow
     results: [true, false],
   },
   {
-    title: 'a string that is thrown',
-    rule: 'Errors are copies',
-    program: ({ fail }) => fail('load', 1, 'gone').catch((error) => typeof error),
-    results: ['string', 'object'],
-  },
-  {
     title: 'a variable that a body reads through a helper',
     rule: 'A body starts later, and may run again',
     program({ step }) {
