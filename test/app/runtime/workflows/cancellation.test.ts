@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { CancelledError, NonRetryableError } from '../../../../src/app/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf } from '../entities/fixtures.js'
-import { stepsOf } from './fixtures.js'
+import { stepsOf, untilEnded } from './fixtures.js'
 import { blocks, forever, note, type Program, withProgram } from './program-fixtures.js'
 
 const KINDS: [string, Program][] = [
@@ -200,6 +200,25 @@ describe('ctx.race', () => {
       async ({ run }) => expect(await errorOf(run.result())).toMatch(/^STUCK.*must be a function/),
     ))
 
+  it('keeps its waits if a restart takes back the turn that decided it', () =>
+    withProgram(
+      async (ctx) => {
+        const startedMs = ctx.nowMs
+        const onlyIfEarly = async () => {
+          await ctx.sleep('short', 100)
+          await ctx.condition(() => ctx.nowMs < startedMs + 500)
+          return 'early'
+        }
+        await ctx.run(note, String(await ctx.race(onlyIfEarly, () => ctx.waitForSignal('go'))))
+      },
+      async ({ run, effects, pause }) => {
+        await run.restart('note')
+        await run.signal('go', 'signalled')
+        await pause(1_000)
+        expect(effects).toEqual(['early', 'signalled'])
+      },
+    ))
+
   it('is decided in the same way after a restart from a later step', () =>
     withProgram(
       async (ctx) => {
@@ -215,6 +234,48 @@ describe('ctx.race', () => {
         await pause(1_000)
         const { status, warnings } = await run.graph()
         expect([status, warnings, effects]).toEqual(['completed', undefined, ['ship', 'ship']])
+      },
+    ))
+})
+
+describe('a return does not cut off cleanup at a condition', () => {
+  const release: Program = (ctx) => ctx.nonCancellable(() => ctx.run(note, 'release'))
+
+  it.each([true, false])('that is %s in the finally block of a loser', (holds) =>
+    withProgram(
+      (ctx, world) => {
+        const cleanUp = () => ctx.condition(() => holds, { timeout: 100 }).then(() => release(ctx, world))
+        return ctx.race(
+          () => ctx.sleep('long', '30d').finally(() => ctx.nonCancellable(cleanUp)),
+          () => ctx.sleep('short', 100),
+        )
+      },
+      async ({ effects }) => expect(effects).toEqual(['release']),
+    ),
+  )
+
+  it('that loses a race in its first turn', () =>
+    withProgram(
+      (ctx, world) =>
+        ctx.race(
+          () => ctx.condition(() => false).finally(() => release(ctx, world)),
+          () => ctx.condition(() => true),
+        ),
+      async ({ effects }) => expect(effects).toEqual(['release']),
+    ))
+
+  it('in another branch of a run that is cancelled', () =>
+    withProgram(
+      (ctx, world) => {
+        const cleanUp = () => ctx.condition(() => true).then(() => release(ctx, world))
+        return Promise.all([ctx.sleep('first', '30d'), ctx.sleep('second', '30d').finally(cleanUp)]).catch(
+          () => 'caught',
+        )
+      },
+      async ({ run, effects }) => {
+        await run.cancel()
+        await untilEnded(run)
+        expect(effects).toEqual(['release'])
       },
     ))
 })
@@ -239,6 +300,19 @@ describe('a return is final', () => {
       { runTimeout: '2s' },
     ),
   )
+
+  it('so a restart from the cleanup after it is rejected', () =>
+    withProgram(
+      (ctx) =>
+        ctx.race(
+          () => ctx.run(blocks).finally(() => ctx.nonCancellable(() => ctx.run(note, 'release'))),
+          () => ctx.sleep('limit', 100).then(() => 'late'),
+        ),
+      async ({ run }) => {
+        expect(await errorOf(run.restart('note'))).toMatch(/^INVALID_STATE.*after the function had returned/)
+        expect(await run.result()).toBe('late')
+      },
+    ))
 
   it('and completes the run, which is kept until its open child has ended', () =>
     withProgram(

@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { NonRetryableError, type Run, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, take } from '../entities/fixtures.js'
-import { PRODUCTION, type Scenario, Wallet, withHost } from './fixtures.js'
+import { ownerOf, PRODUCTION, type Scenario, Wallet, withHost, workerOf } from './fixtures.js'
 import { note, type Program, withProgram } from './program-fixtures.js'
 
 describe('signals', () => {
@@ -55,6 +55,28 @@ describe('signals', () => {
       },
     ),
   )
+
+  it('keep their order if the turn that sets a handler is late', () => {
+    const cart = workflow('cart', { shards: 1 }, async (ctx) => {
+      const items: unknown[] = []
+      const paid = ctx.waitForSignal('pay')
+      await ctx.sleep('opening', '2s')
+      ctx.onSignal('add', (item) => items.push(item))
+      await paid
+      return items
+    })
+    return withHost([ownerOf(cart)], async ({ app, cluster, addHost }) => {
+      const worker = await addHost([workerOf(cart)])
+      const run = await app.start(cart, undefined)
+      await cluster.clock.sleep('1s')
+      await worker.close()
+      await cluster.clock.sleep('2s')
+      for (const item of [1, 2]) await run.signal('add', item)
+      await run.signal('pay')
+      await addHost([workerOf(cart)])
+      expect(await run.result()).toEqual([1, 2])
+    })
+  })
 
   it('are delivered before a timeout that is later than they are', () =>
     withProgram(

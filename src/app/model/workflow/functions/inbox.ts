@@ -1,7 +1,7 @@
 /**
  * Delivers a function's signals, updates and timeouts in the order in which they came (decision 0122).
  *
- * Only one signal is matched with its wait at a time, because the turn that receives it may open and close other waits.
+ * Only the oldest signal is matched with its wait, because the turn that receives it may open and close other waits.
  * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
  */
 
@@ -33,15 +33,25 @@ export function advanceInbox(run: FunctionRun, at: number): void {
   if (next?.node.status !== 'pending') return
   setStatus(next.node, 'triggered', at)
   collectOutcome(run, next.node, at)
+  moveBeforeNewerSignals(run, next.node)
 }
 
-/** Returns the signal that is on its way to the function, or else the oldest one that has a wait or a handler. */
+/** A newer signal may have been matched while the turn that has opened this wait was still to come. */
+function moveBeforeNewerSignals(run: FunctionRun, { number }: WaitNode): void {
+  const { ready } = run.function
+  const matched = indexOf(run).members('matched')
+  if (matched.length < 2) return
+  const first = Math.min(...matched.map((node) => ready.indexOf(node.number)))
+  ready.splice(ready.indexOf(number), 1)
+  ready.splice(first, 0, number)
+}
+
+/** Returns the oldest signal that has a wait or a handler. It may already be on its way to the function. */
 export function nextMatch(run: FunctionRun): Match | undefined {
   const { signals } = run.function
   if (signals.length === 0) return undefined
   const index = indexOf(run)
-  const matched = index.find('matched')
-  const waits = matched === undefined ? index.members('listening') : [matched]
+  const waits = [...index.members('listening'), ...index.members('matched')]
   const waitsByAddress = new Map(waits.map((node) => [addressOfWait(node.spec), node]))
   for (const signal of signals) {
     const node = waitsByAddress.get(addressKey(signal))
@@ -52,7 +62,9 @@ export function nextMatch(run: FunctionRun): Match | undefined {
 
 /** Returns the signal with which a step has ended, if it has. */
 export function signalFor(run: FunctionRun, node: NodeState): QueuedSignal | undefined {
-  return takesSignals(node) && node.status === 'triggered' ? nextMatch(run)?.signal : undefined
+  if (!takesSignals(node) || node.status !== 'triggered') return undefined
+  const address = addressOfWait(node.spec)
+  return run.function.signals.find((signal) => addressKey(signal) === address)
 }
 
 export function addressOfWait({ target, question, isUpdate }: Omit<NodeSpec, 'inputs'>): string {

@@ -23,6 +23,8 @@ export interface RestartPlan {
   readonly firstEntry: number
   readonly firstNumber: number
   readonly redeliveries: readonly Redelivery[]
+  /** See `RestartedEvent.reopened`. */
+  readonly reopened: readonly number[]
   /** Some of the withdrawn steps that the function has received, and that run again only if the restart is forced. */
   readonly repeated: readonly string[]
   /** The withdrawn steps that the function has received, and that may have added to the run's output. */
@@ -37,6 +39,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
   const position =
     step === undefined ? 0 : turns.findIndex(([, turn]) => stepsOf(turn).some(({ name }) => name === step))
   if (position < 0) throw unknownStep(turns, step!)
+  expectNoKeptReturn(turns.slice(0, position), step)
   const withdrawn = turns.slice(position)
   const [firstEntry = entries.length, firstTurn] = withdrawn[0] ?? []
   const asked = new Map(withdrawn.flatMap(([, turn]) => stepsOf(turn).map((each) => [each.name, each] as const)))
@@ -71,6 +74,7 @@ export function planRestart(run: FunctionRun, entries: readonly JournalEntry[], 
     firstEntry,
     firstNumber: step === undefined ? FUNCTION_NODE + 1 : Math.min(nextNumber, ...numbers),
     redeliveries,
+    reopened: (firstTurn?.closes ?? []).filter((name) => !asked.has(name)).map((name) => closedWaitOf(run, name)),
     repeated: repeated.slice(0, NAMES_SHOWN),
     writers,
     firstHandled: handled?.[1].outcome?.step,
@@ -86,14 +90,33 @@ export function needsForce({ type, isTransaction }: JournalStep | NodeSpec, isBe
   return isBesideStep || isTransaction === true || (type !== 'task' && type !== 'step')
 }
 
-/** A cancelled step cannot be opened again. The first withdrawn turn gets the same outcome, and so cancels it again. */
+/** A restart forgets the run's result, so the function must return again. */
+function expectNoKeptReturn(kept: ReturnType<typeof validTurns>, step: string | undefined): void {
+  if (!kept.some(([, { ending }]) => ending === 'returned' || ending === 'continued')) return
+  throw rejection(
+    'INVALID_STATE',
+    `${step} is cleanup that began after the function had returned; restart from an earlier step`,
+  )
+}
+
+/** Only the first withdrawn turn is certain to get the same outcome again, and so may have ended a step that is kept. */
 function expectNoKeptStepEnded(
   { cancels = [], closes = [] }: StoredTurn,
   withdrawn: ReadonlyMap<string, unknown>,
 ): void {
   const kept = [...cancels, ...closes].find((name) => !withdrawn.has(name))
-  if (kept === undefined) return
-  throw rejection(
+  if (kept !== undefined) throw endedSince(kept)
+}
+
+/** Returns the number of a closed wait. The state has only the last few, and a restart's placeholder has no target. */
+function closedWaitOf(run: FunctionRun, name: string): number {
+  const node = nodesOf(run).find((each) => each.name === name && each.spec.target !== '')
+  if (node === undefined) throw endedSince(name)
+  return node.number
+}
+
+function endedSince(kept: string): Error {
+  return rejection(
     'INVALID_STATE',
     `${kept} was open at that point, and the function has ended it since; restart from ${kept}`,
   )

@@ -4,7 +4,7 @@ import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { advance } from '../advance.js'
 import { isAction } from '../graph.js'
 import { indexOf } from '../node-index.js'
-import { type FunctionRun, functionNodeOf, nodesOf, type RunState, reopen } from '../run.js'
+import { type FunctionRun, functionNodeOf, nodeAt, nodesOf, type RunState, reopen } from '../run.js'
 import { NO_VALUE, type NodeState, newNode } from '../steps/node.js'
 import { isActionNode, setStatus, touch } from '../steps/status.js'
 import { functionSteps, removeStep } from './state.js'
@@ -28,9 +28,11 @@ export interface RestartedEvent {
   /** The steps from this number on are withdrawn. */
   readonly firstNumber: number
   readonly redeliveries: readonly Redelivery[]
+  /** The waits that the first withdrawn turn has closed. With other code or at another time, it may leave them open. */
+  readonly reopened: readonly number[]
 }
 
-export function restarted(run: FunctionRun, { at, firstNumber, redeliveries }: RestartedEvent): void {
+export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reopened }: RestartedEvent): void {
   const state = run.function
   for (const node of nodesOf(run).filter(({ number }) => number >= firstNumber)) {
     // A forced restart abandons running attempts, which may have an effect.
@@ -40,6 +42,7 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries }: R
   for (const redelivery of redeliveries) makeReady(run, redelivery, at)
   state.ready = [...redeliveries.map(({ number }) => number), ...state.ready.filter((number) => number < firstNumber)]
   for (const node of functionSteps(run)) if (node.delivery === 'abandoned') resume(node, at)
+  for (const number of reopened) resume(nodeAt(run, number), at)
   state.entries++
   // Every turn but the first has delivered an outcome.
   if (redeliveries.length === 0) state.startsOver = true
@@ -72,7 +75,7 @@ function makeReady(run: RunState, { name, number, status, entry }: Redelivery, a
   if (!isAction(node.spec) || node.status === 'completed') node.outcomeEntry = entry
 }
 
-/** Reopens a step whose outcome the function has never received, because it returned first. */
+/** Reopens a step whose outcome the function has never received, because it returned or closed the step first. */
 function resume(node: NodeState, at: number): void {
   const { spec, startedAt = at } = node
   touch(node)

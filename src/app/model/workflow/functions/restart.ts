@@ -21,7 +21,7 @@ export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): vo
   const run = requireFunction(ctx.id, requireRun(ctx))
   expectRestartable(ctx, run, plan)
   if (force !== true && run.function.job !== undefined) throw isRunning(`the function of ${ctx.id}`)
-  const { step, firstEntry, firstNumber, redeliveries } = plan
+  const { step, firstEntry, firstNumber, redeliveries, reopened } = plan
   const withdrawn = functionSteps(run).filter(({ number }) => number >= firstNumber)
   const kept = functionSteps(run).filter(({ number }) => number < firstNumber)
   for (const node of withdrawn.filter(isActionNode)) expectWithdrawable(run, node, force === true)
@@ -33,7 +33,13 @@ export function restart(ctx: RunContext, plan: RestartPlan, force?: boolean): vo
   const writers = withdrawn.filter((node) => mayHaveOutput(run, node)).map(({ name }) => name)
   for (const name of new Set([...plan.writers, ...writers]))
     ctx.emit('outputReset', { step: outputNameOf(run, { name }) })
-  ctx.emit('restarted', { at: ctx.nowMs, ...(step !== undefined && { name: step }), firstNumber, redeliveries })
+  ctx.emit('restarted', {
+    at: ctx.nowMs,
+    ...(step !== undefined && { name: step }),
+    firstNumber,
+    redeliveries,
+    reopened,
+  })
   appendEntries(ctx, run, [{ withdraws: firstEntry, andLater: true }])
 }
 

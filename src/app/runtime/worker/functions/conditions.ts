@@ -28,6 +28,11 @@ export class Conditions {
     this.#target = target
   }
 
+  /** Like `OpenSteps.hasCleanup`, but it includes the conditions that are not steps yet. */
+  get hasCleanup(): boolean {
+    return [...this.#open].some(({ scope }) => scope.isNonCancellable || lostBranchOf(scope) !== undefined)
+  }
+
   add(predicate: () => unknown, deadline: Deadline | undefined): Promise<boolean> {
     const scope = this.#target.scopes.current
     const context = new AsyncResource('holdfast')

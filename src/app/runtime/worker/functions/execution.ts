@@ -21,6 +21,7 @@ import {
   exceedsLimit,
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
+import { takesSignals } from '../../../model/workflow/node-groups.js'
 import { MESSAGE_BYTES_MAX } from '../../../model/workflow/outbox-room.js'
 import { decodeResult } from '../../../model/workflow/results.js'
 import type { Ending } from '../../../model/workflow/run.js'
@@ -50,7 +51,7 @@ const NODE_BYTES = 200
 const COMPENSATED_BYTES_MAX = 2 * 1024
 /** The mark that records `shouldContinueAsNew`. The name of a patch cannot contain "#". */
 const CONTINUE_MARK = '#continueAsNew'
-/** The mark of a turn in which the function has thrown while its run was stopping. */
+/** The mark of the first turn that was taken in the knowledge that the run is stopping. */
 const UNWINDING_MARK = '#unwinding'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
@@ -129,6 +130,8 @@ export class Execution implements ContextTarget {
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
   #stepCount = 0
+  /** Follows `isUnwinding`, but is the same in a replay. */
+  #hasBegunUnwinding = false
   #turn: TurnActions | null = null
   /** The journal's version of the current turn, or null if the turn is live. */
   #recorded: JournalTurn | null = null
@@ -167,6 +170,11 @@ export class Execution implements ContextTarget {
 
   isOpen(step: string): boolean {
     return this.#open.get(step) !== undefined
+  }
+
+  waitsForSignal(step: string): boolean {
+    const open = this.#open.get(step)
+    return open !== undefined && takesSignals(open)
   }
 
   bodyOf(step: string): TaskDefinition | undefined {
@@ -293,6 +301,7 @@ export class Execution implements ContextTarget {
     this.#recorded = recorded
     this.nowMs = at
     this.#random = null
+    if (!this.#hasBegunUnwinding) this.#hasBegunUnwinding = this.#mark(UNWINDING_MARK, this.isUnwinding)
     const resume = () => (outcome === undefined ? this.#start() : this.#deliver(outcome))
     if (this.#watcher === null) resume()
     else this.#watcher.beginTurn(resume)
@@ -333,11 +342,11 @@ export class Execution implements ContextTarget {
 
   /** Whether the function's code goes on. Unlike `takesTurns`, this is the same in a replay. */
   get #isLive(): boolean {
-    return this.ending === null || this.ending.type === 'failed' || this.#hasCleanup
+    return this.ending === null || this.ending.type === 'failed' || this.#hasBegunUnwinding || this.#hasCleanup
   }
 
   get #hasCleanup(): boolean {
-    return this.handlers.running > 0 || this.#open.hasCleanup
+    return this.handlers.running > 0 || this.#open.hasCleanup || this.conditions.hasCleanup
   }
 
   get #actions(): TurnActions {
@@ -437,7 +446,7 @@ export class Execution implements ContextTarget {
   /** Only a deliberate error fails the run. A bad deploy must not undo the work of every open run. */
   #onThrow(error: unknown): void {
     if (this.#turn === null) return this.#endOutsideTurn(`threw ${messageOf(error)}`)
-    const isDecided = this.ending !== null || this.#mark(UNWINDING_MARK, this.isUnwinding)
+    const isDecided = this.ending !== null || this.#hasBegunUnwinding
     if (isDecided && !isCancellation(error))
       this.#record('warnings', `after the outcome of the run was decided, the function threw ${messageOf(error)}`)
     if (this.ending !== null) return

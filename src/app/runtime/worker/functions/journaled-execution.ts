@@ -11,6 +11,7 @@ import type { TurnActions } from '../../../model/workflow/functions/turn-actions
 import { journalTurnOf } from '../../../model/workflow/functions/turns.js'
 import { TURNS_PER_REPORT_MAX } from '../../../model/workflow/functions/work.js'
 import { isLargeValue, type LargeValue, type ValueKey } from '../../../model/workflow/large-values.js'
+import { takesSignals } from '../../../model/workflow/node-groups.js'
 import type { JournalOutcome, JournalTurn } from '../../../model/workflow/types.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import { rethrowExpiredScan } from '../../base/log.js'
@@ -125,9 +126,13 @@ export class JournaledExecution {
     const reports: TurnReport[] = []
     const taken: JournalTurn[] = []
     let bytes = 0
+    // Once a turn has taken a signal, or has opened or closed a wait, only the run knows which signal is next.
+    let hasChangedInbox = false
     for (const delivery of deliveries.slice(0, TURNS_PER_REPORT_MAX)) {
       if (execution.fault !== null || !execution.takesTurns || bytes > TURNS_BYTES_TARGET) break
       if (delivery !== undefined && !execution.isOpen(delivery.step)) continue
+      const isSignal = delivery !== undefined && execution.waitsForSignal(delivery.step)
+      if (isSignal && hasChangedInbox) break
       const outcome =
         delivery?.isSpilled && delivery.encoded === undefined
           ? await this.#retry(() => withValue(this.#ports.db, this.#journal, delivery))
@@ -149,6 +154,7 @@ export class JournaledExecution {
       })
       // An ending removes the handlers, whose signals may be among the outcomes at hand.
       if (actions.ending !== undefined) break
+      hasChangedInbox ||= isSignal || actions.closes !== undefined || actions.steps.some(takesSignals)
       bytes += sizeOfTurn(actions, delivery)
     }
     this.entries += reports.length
