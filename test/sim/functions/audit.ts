@@ -4,11 +4,12 @@ import type { App, HistoryEvent, Run, RunGraph } from '../../../src/app/index.js
 import type { World } from '../entities/world.js'
 import { type Attempt, type Bank, itemOf, takesItem, writesOutput } from './bank.js'
 import type { Code, Version } from './code.js'
+import { inboxProblems, turnsBefore } from './inbox-audit.js'
 import type { Input, Receipt } from './interpreter.js'
 import type { IndexedTurn, Journals } from './journals.js'
 import type { Operator, Requested } from './operator.js'
-import { type AskedWork, callPlainly, type Expected } from './oracle.js'
-import { SIGNALS } from './programs.js'
+import { callPlainly } from './oracle.js'
+import type { AskedWork, Expected, RunFacts } from './plain-call.js'
 
 interface Sources {
   readonly world: World
@@ -50,26 +51,32 @@ export class Audit {
     if (parent !== undefined) this.#attempts.push({ request: parent, number, entries: Number.POSITIVE_INFINITY })
     world.count(`${run.workflow} ${graph.status}`)
     for (const { type } of history) world.count(type)
-    const rounds = await this.#callRounds(graph)
+    const facts = { runId: run.id, stop: stopOf(history) }
+    const rounds = await this.#callRounds(graph, facts)
+    const calls = rounds.flatMap((round) => [...round.withdrawn, round])
+    for (const { events, answers } of rounds) {
+      for (const event of events) world.count(event)
+      world.count('updates answered', answers.size)
+    }
     const requested = operator.requested.get(run.id)
     const problems = [
       ...rounds.flatMap((round, at) => round.problems.map((problem) => `round ${at}, ${problem}`)),
       ...rounds.flatMap((round, at) => [...this.#attemptProblems(run.id, at, round)]),
       ...rounds.flatMap((round, at) => [...this.#balanceProblems(graph, at, round)]),
-      ...endingProblems(graph, rounds.at(-1)!, requested),
-      ...signalProblems(graph, rounds, requested),
-      ...historyProblems(graph, history),
+      ...endingProblems(graph, rounds.at(-1)!, facts, requested),
+      ...cleanupProblems(rounds, history),
+      ...(await inboxProblems(run, { graph, history, calls, sent: requested?.messages ?? [] })),
       ...(await outputProblems(run, rounds)),
     ]
     world.report(problems.map((problem) => `in the ${graph.status} run ${run.workflow}/${run.id}, ${problem}`))
   }
 
   /** Each round gets the input that the oracle has computed in the round before. */
-  async #callRounds({ id, input, round: lastRound = 0 }: RunGraph): Promise<Round[]> {
-    const rounds = [await this.#callRound(id, input as Input)]
+  async #callRounds({ input, round: lastRound = 0 }: RunGraph, facts: RunFacts): Promise<Round[]> {
+    const rounds = [await this.#callRound(facts, input as Input)]
     while (rounds.length <= lastRound) {
       const { ending, problems } = rounds.at(-1)!
-      if (ending !== undefined && 'next' in ending) rounds.push(await this.#callRound(id, ending.next))
+      if (ending !== undefined && 'next' in ending) rounds.push(await this.#callRound(facts, ending.next))
       else {
         problems.push('a round follows, although a plain call does not continue')
         break
@@ -78,30 +85,30 @@ export class Audit {
     return rounds
   }
 
-  async #callRound(runId: string, input: Input): Promise<Round> {
+  async #callRound(facts: RunFacts, input: Input): Promise<Round> {
     const { world, journals } = this.#sources
-    const histories = journals.historiesOf(runId, input.round)
+    const histories = journals.historiesOf(facts.runId, input.round)
     const turns = histories.at(-1)!
-    const entries = journals.entriesOf(runId, input.round)
+    const entries = journals.entriesOf(facts.runId, input.round)
     world.count('turns', turns.length)
     world.count('patched turns', turns.filter(({ patches }) => patches !== undefined).length)
     world.count('spilled results', turns.filter(({ outcome }) => outcome?.isSpilled).length)
     world.count('withdrawals', entries.filter((entry) => 'withdraws' in entry && !entry.andLater).length)
     const calls: Expected[] = []
-    for (const history of histories) calls.push(await this.#callHistory(runId, input, history))
+    for (const history of histories) calls.push(await this.#callHistory(facts, input, history))
     return { ...calls.at(-1)!, problems: calls.flatMap(({ problems }) => problems), withdrawn: calls.slice(0, -1) }
   }
 
   /** After a deploy, the old or the new code must explain all the turns. */
-  async #callHistory(runId: string, input: Input, turns: readonly IndexedTurn[]): Promise<Expected> {
+  async #callHistory(facts: RunFacts, input: Input, turns: readonly IndexedTurn[]): Promise<Expected> {
     const { world, code } = this.#sources
-    const call = (version: Version) => callPlainly((steps) => code.run(steps, input, version), { runId, turns })
+    const call = (version: Version) => callPlainly((steps) => code.run(steps, input, version), facts, turns)
     const old = await call(1)
     if (!world.plan.deploys) return old
     const changed = await call(2)
     // The attempts only break a tie, because those from before a restart may have been made by the other version.
     const strayAttempts = (expected: Expected) =>
-      [...this.#attemptProblems(runId, input.round, { ...expected, withdrawn: [] })].length
+      [...this.#attemptProblems(facts.runId, input.round, { ...expected, withdrawn: [] })].length
     const advantage = old.problems.length - changed.problems.length || strayAttempts(old) - strayAttempts(changed)
     return advantage > 0 ? changed : old
   }
@@ -113,6 +120,8 @@ export class Audit {
       const asked = allWork.find((each) => isEqual(each.request, request))
       if (asked === undefined) yield `an attempt got ${JSON.stringify(request)}, which a plain call does not ask for`
       else if (entries <= asked.askedIn) yield `${request.site} started before its step was committed`
+      else if (allWork.every((each) => each.isRefused || each.request.site !== request.site))
+        yield `${request.site} started, although its scope was cancelled before`
     }
     for (const { request, outcome } of work) {
       const receipt = outcome?.value as Receipt | undefined
@@ -142,45 +151,46 @@ export class Audit {
 }
 
 /** How often a step of a round that has ended by itself may hold its item. Steps that nobody awaits run too. */
-function holdingsAfter({ request, outcome }: AskedWork): number[] {
-  if (outcome?.error !== undefined)
-    return outcome.error.mayHaveBeenApplied && request.type !== 'transaction' ? [0, 1] : [0]
-  if (outcome === undefined && request.isImpatient) return [0, 1]
+function holdingsAfter({ request, outcome, scope }: AskedWork): number[] {
+  const rejection = outcome?.error ?? outcome?.cancelled
+  if (rejection !== undefined) return rejection.mayHaveBeenApplied && request.type !== 'transaction' ? [0, 1] : [0]
+  if (outcome === undefined && (request.isImpatient || scope.hasLost)) return [0, 1]
   if (outcome !== undefined || request.declines === 'never') return [1]
   return request.declines === 'once' ? [0, 1] : [0]
 }
 
-function* endingProblems(graph: RunGraph, { ending }: Expected, requested: Requested | undefined): Generator<string> {
+function stopOf(history: readonly HistoryEvent[]): RunFacts['stop'] {
+  const event = history.find(({ type }) => type === 'cancelRequested' || type === 'timedOut')
+  return event && { reason: event.type === 'timedOut' ? 'timeout' : 'cancel', turns: turnsBefore(history, event) }
+}
+
+/** Whichever comes first decides: a return, a failure, a cancel or the timeout. */
+function expectedStatus({ ending }: Expected, { stop }: RunFacts): RunGraph['status'] {
+  if (ending !== undefined && !ending.isOverruled && !('next' in ending))
+    return 'result' in ending ? 'completed' : 'failed'
+  if (stop === undefined) return 'running'
+  return stop.reason === 'cancel' ? 'cancelled' : 'failed'
+}
+
+function* endingProblems(graph: RunGraph, last: Expected, facts: RunFacts, requested?: Requested): Generator<string> {
   const { status, result, error, parent } = graph
-  if (status === 'completed') {
-    if (!isEqual(ending, { result })) yield `the result is ${JSON.stringify(result)}, not ${JSON.stringify(ending)}`
-  } else if (status === 'failed') {
-    if (ending === undefined || !('error' in ending)) yield `a plain call does not fail (${error?.message})`
-  } else if (parent === undefined && requested?.stop !== status) yield 'nobody has stopped it'
+  const expected = expectedStatus(last, facts)
+  if (status !== 'terminated' && status !== expected) yield `a plain call is ${expected} (${error?.message})`
+  if (status === 'completed' && !isEqual(last.ending, { result, isOverruled: false }))
+    yield `the result is ${JSON.stringify(result)}, not ${JSON.stringify(last.ending)}`
+  const needsRequest = parent === undefined && (status === 'cancelled' || status === 'terminated')
+  if (needsRequest && requested?.stop !== status) yield 'nobody has stopped it'
 }
 
-/** Each acknowledged signal must have been received once and in order, or else be listed as unread. */
-function* signalProblems(graph: RunGraph, rounds: readonly Round[], requested?: Requested): Generator<string> {
-  const received = rounds.flatMap((round) => [...round.withdrawn, round]).flatMap(({ signals }) => signals)
-  // A restart repeats the outcomes of the waits that it does not withdraw.
-  const distinct = new Map(received.map((signal) => [`${signal.node} ${signal.value}`, signal]))
-  const all = [...distinct.values(), ...(graph.unreadSignals ?? [])]
-  for (const signal of SIGNALS) {
-    const values = all.filter(({ name }) => name === signal).map(({ value }) => value)
-    const acknowledged = requested?.signals.get(signal) ?? 0
-    const isComplete = values.length === acknowledged || values.length === acknowledged + 1
-    if (!isComplete || values.some((value, at) => value !== at + 1))
-      yield `${acknowledged} signals ${signal} were acknowledged, but [${values}] were received or are unread`
+/** Cleanup may be cut off only by a termination, or with a warning that the function cannot run. */
+function* cleanupProblems(rounds: readonly Expected[], history: readonly HistoryEvent[]): Generator<string> {
+  const excused = new Set<number>()
+  for (const { type, error, revision } of history) {
+    if (type !== 'terminated' && !(type === 'warned' && error?.includes('the function cannot run'))) continue
+    excused.add(history.filter((each) => each.type === 'continued' && each.revision < revision).length)
   }
-}
-
-function* historyProblems({ nodes }: RunGraph, history: readonly HistoryEvent[]): Generator<string> {
-  const stop = history.findIndex(({ type }) => type === 'cancelRequested')
-  const turns = stop < 0 ? [] : history.slice(stop).filter(({ type }) => type === 'resumed')
-  const started = turns.flatMap(({ changes }) => Object.keys(changes).filter((step) => changes[step] === 'running'))
-  const compensations = new Set(nodes.filter(({ compensates }) => compensates).map(({ name }) => name))
-  // The last turn may start a compensation.
-  for (const step of started.filter((name) => !compensations.has(name))) yield `${step} started after the cancellation`
+  for (const [round, { unfinished }] of rounds.entries())
+    if (unfinished.length > 0 && !excused.has(round)) yield `round ${round} has silently cut off [${unfinished}]`
 }
 
 /** After its last reset, the output of a step must be that of the attempt whose result the function has received. */

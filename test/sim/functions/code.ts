@@ -12,6 +12,7 @@ import {
   randomChildProgram,
   randomProgram,
   SAFE_CHANGE,
+  UPDATE,
 } from './programs.js'
 
 export type Version = 1 | 2
@@ -20,6 +21,7 @@ export type Version = 1 | 2
 export class Code {
   /** Whether an uncaught failure fails a run of `main`, instead of waiting for an operator. */
   readonly failsOnUncaught: boolean
+  readonly runTimeoutMs: number | undefined
   readonly #world: World
   readonly #bank: Bank
   readonly #seed: number
@@ -33,6 +35,7 @@ export class Code {
     this.#bank = bank
     this.#seed = seed
     this.failsOnUncaught = random.chance(0.4)
+    this.runTimeoutMs = random.chance(0.25) ? random.pick([500, 1_500, 4_000]) : undefined
     this.#features = {
       declines: this.failsOnUncaught ? 'always' : 'once',
       hasChildren: random.chance(0.6),
@@ -46,7 +49,11 @@ export class Code {
   }
 
   definitions(version: Version): object[] {
-    const options = { shards: this.#world.plan.shards, onFailure: this.failsOnUncaught ? 'fail' : 'wait' } as const
+    const options = {
+      shards: this.#world.plan.shards,
+      onFailure: this.failsOnUncaught ? 'fail' : 'wait',
+      ...(this.runTimeoutMs !== undefined && { runTimeout: this.runTimeoutMs }),
+    } as const
     const main = workflow('main', options, (ctx, input: Input) => this.run(this.#stepsOf(ctx), input, version))
     const { charge, refund, release, stock, pool } = this.#bank
     return [main, this.#child, charge, refund, release, stock, ...(this.#features.hasLimits ? [pool] : [])]
@@ -81,18 +88,27 @@ export class Code {
   }
 
   #stepsOf(ctx: WorkflowContext<Input>): Steps {
-    return {
+    const steps: Steps = {
       runId: ctx.runId,
       nowMs: () => ctx.nowMs,
       work: (name, request) => this.#work(ctx, name, request),
       onReceipt: (request, receipt) => this.#bank.checkArgument(request, receipt),
       sleep: (name, ms) => ctx.sleep(name, ms),
       waitForSignal: (name, timeout) => ctx.waitForSignal<number>(name, { timeout }),
+      condition: (predicate, timeout) => ctx.condition(predicate, timeout === undefined ? {} : { timeout }),
+      onMessage(name, handler) {
+        const receive = (value: unknown) => handler(value as number)
+        return name === UPDATE ? ctx.onUpdate(name, receive) : ctx.onSignal(name, receive)
+      },
+      allHandlersFinished: () => ctx.allHandlersFinished,
+      race: ([first, ...others]) => ctx.race(() => first!(steps), ...others.map((branch) => () => branch(steps))),
+      nonCancellable: (block) => ctx.nonCancellable(() => block(steps)),
       patched: (name) => ctx.patched(name),
       continueAsNew: (input) => ctx.continueAsNew(input),
       // A replay that is about to diverge may get the result of another step, but a live turn may not.
       report: (problem) => ctx.log.error(problem),
     }
+    return steps
   }
 
   #work(ctx: WorkflowContext<Input>, name: string, request: Request): Promise<Receipt> {

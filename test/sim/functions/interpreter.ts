@@ -33,6 +33,16 @@ export interface Receipt {
   readonly padding?: string
 }
 
+/** Code that runs in a scope of its own. */
+export type Block = (steps: Steps) => Promise<number>
+export type MessageHandler = (value: number) => Promise<number>
+
+/** Where a statement runs: in which scope, and in which iterations of loops and calls of handlers. */
+interface Place {
+  readonly steps: Steps
+  readonly path: string
+}
+
 /** What a program needs of its `ctx`. */
 export interface Steps {
   readonly runId: string
@@ -43,6 +53,12 @@ export interface Steps {
   onReceipt?(request: Request, receipt: Receipt): void
   sleep(name: string, ms: number): Promise<void>
   waitForSignal(name: string, timeoutMs: number): Promise<number | undefined>
+  condition(predicate: () => boolean, timeoutMs?: number): Promise<boolean>
+  /** Sets the handler of a signal or an update, and returns a function that removes it. */
+  onMessage(name: string, handler: MessageHandler): () => void
+  allHandlersFinished(): boolean
+  race(branches: readonly Block[]): Promise<number>
+  nonCancellable(block: Block): Promise<number>
   patched(name: string): boolean
   continueAsNew(input: Input): Receipt
   report(problem: string): void
@@ -57,8 +73,9 @@ export class Interpreter {
   readonly #steps: Steps
   readonly #input: Input
   readonly #isSensitive: boolean
-  /** Only one wait for a signal can be open, so branches share it. */
-  readonly #waits = new Map<string, Promise<number | undefined>>()
+  /** The messages that have a wait or a handler. Each can have only one. */
+  readonly #listening = new Set<string>()
+  #tokens = 0
   #hash: number
 
   constructor(steps: Steps, input: Input, { isSensitive }: { isSensitive: boolean }) {
@@ -68,13 +85,17 @@ export class Interpreter {
     this.#hash = input.carry
   }
 
-  async run({ body, rounds, catches, hasRendezvous }: Program): Promise<Receipt> {
+  async run({ body, handlers, rounds, catches, hasRendezvous }: Program): Promise<Receipt> {
     const { name, round } = this.#input
+    const steps = this.#steps
+    const root = { steps, path: '' }
     if (hasRendezvous) await this.#rendezvous()
-    const evaluated = this.#evaluate(body, '')
+    for (const [message, handler] of handlers) this.#listen(message, handler, root)
+    const evaluated = this.#evaluate(body, root)
     const sum = await (catches ? evaluated.catch(() => -1) : evaluated)
     if (round + 1 === rounds) return { site: name, number: (sum + this.#hash) | 0 }
-    return this.#steps.continueAsNew({ ...this.#input, round: round + 1, carry: this.#hash })
+    await steps.condition(() => steps.allHandlersFinished())
+    return steps.continueAsNew({ ...this.#input, round: round + 1, carry: this.#hash })
   }
 
   /** This never ends unless the job that runs the first step is told about the timer. */
@@ -83,13 +104,13 @@ export class Interpreter {
     await Promise.all([half('wait for gate'), this.#steps.sleep('gate', 700).then(() => half('open gate'))])
   }
 
-  #evaluate(statement: Statement, path: string): Promise<number> {
-    if ('parts' in statement) return this.#compound(statement, path)
-    return 'ms' in statement ? this.#wait(statement, path) : this.#work(statement, path)
+  #evaluate(statement: Statement, place: Place): Promise<number> {
+    if ('parts' in statement) return this.#compound(statement, place)
+    return 'ms' in statement ? this.#wait(statement, place) : this.#work(statement, place)
   }
 
-  async #compound({ type, parts, items }: Compound, path: string): Promise<number> {
-    const start = (part: Statement) => this.#evaluate(part, path)
+  async #compound({ type, parts, items, message }: Compound, place: Place): Promise<number> {
+    const start = (part: Statement) => this.#evaluate(part, place)
     let sum = 0
     switch (type) {
       case 'sequence':
@@ -99,13 +120,13 @@ export class Interpreter {
         for (const promise of parts.map(start).map(withoutUnhandledRejection)) sum += await promise
         return sum
       case 'loop':
-        for (const item of items) sum += await this.#evaluate(parts[0]!, `${path}.${item}`)
+        for (const item of items) sum += await this.#evaluate(parts[0]!, { ...place, path: `${place.path}.${item}` })
         return sum
       case 'if':
         sum = await start(parts[0]!)
         return start(parts[1 + ((sum + this.#hash) & 1)]!)
       case 'try':
-        return this.#try(parts, path)
+        return this.#try(parts, place)
       case 'all':
         return sumOf(await Promise.all(parts.map(start)))
       case 'allSettled':
@@ -114,48 +135,93 @@ export class Interpreter {
         return Promise.race(parts.map(start))
       case 'any':
         return Promise.any(parts.map(start))
+      case 'ctx.race':
+        return place.steps.race(parts.map((part) => this.#blockOf(part, place)))
+      case 'cleanup':
+        return this.#withCleanup(parts, place)
+      case 'handle':
+        return this.#withHandler(message, parts, place)
     }
   }
 
-  async #try([body, handler, finalizer]: readonly Statement[], path: string): Promise<number> {
+  #blockOf(statement: Statement, { path }: Place): Block {
+    return (steps) => this.#evaluate(statement, { steps, path })
+  }
+
+  async #withCleanup([body, cleanup]: readonly Statement[], place: Place): Promise<number> {
     try {
-      return await this.#evaluate(body!, path)
+      return await this.#evaluate(body!, place)
+    } finally {
+      await place.steps.nonCancellable(this.#blockOf(cleanup!, place))
+    }
+  }
+
+  async #withHandler(message: string, [body, handler]: readonly Statement[], place: Place): Promise<number> {
+    if (this.#listening.has(message)) return this.#evaluate(body!, place)
+    const remove = this.#listen(message, handler!, place)
+    try {
+      return await this.#evaluate(body!, place)
+    } finally {
+      remove()
+      this.#listening.delete(message)
+    }
+  }
+
+  #listen(message: string, handler: Statement, { steps, path }: Place): () => void {
+    this.#listening.add(message)
+    return steps.onMessage(message, async (value) => {
+      this.#note(`${message} ${value}`)
+      this.#tokens++
+      const sum = await this.#evaluate(handler, { steps, path: `${path}.m${value}` })
+      return (value + sum + this.#hash) | 0
+    })
+  }
+
+  async #try([body, handler, finalizer]: readonly Statement[], place: Place): Promise<number> {
+    try {
+      return await this.#evaluate(body!, place)
     } catch {
       this.#note('caught')
-      return await this.#evaluate(handler!, path)
+      return await this.#evaluate(handler!, place)
     } finally {
-      await this.#evaluate(finalizer!, path)
+      await this.#evaluate(finalizer!, place)
     }
   }
 
-  async #work({ id, hops, patch, suffix = '', ...work }: Work, path: string): Promise<number> {
-    if (patch !== undefined && this.#steps.patched(`patch ${id}`)) await this.#work(patch, path)
-    const request = this.#requestOf(work, `${id}${path}`)
-    const name = this.#nameOf(work.type, id, path) + suffix
-    const receipt = await this.#watched(this.#steps.work(name, request))
+  async #work({ id, hops, patch, suffix = '', ...work }: Work, place: Place): Promise<number> {
+    if (patch !== undefined && this.#steps.patched(`patch ${id}`)) await this.#work(patch, place)
+    const request = this.#requestOf(work, `${id}${place.path}`)
+    const name = this.#nameOf(work.type, id, place.path) + suffix
+    const receipt = await this.#watched(place.steps.work(name, request))
     if (receipt.site !== request.site) this.#steps.report(`${request.site} got the result of ${receipt.site}`)
     this.#steps.onReceipt?.(request, receipt)
     for (let hop = 0; hop < hops; hop++) await Promise.resolve()
     this.#note(`${id} ${receipt.number} ${receipt.padding?.length}`)
+    if (id % 3 === 0) this.#tokens++
     // This changes the result, which must not reach the journal.
     return receipt.number++
   }
 
-  async #wait({ type, id, ms }: Wait, path: string): Promise<number> {
-    const waiting =
-      type === 'sleep'
-        ? this.#steps.sleep(this.#nameOf(type, id, path), ms).then(() => 0)
-        : this.#signal(SIGNALS[id % SIGNALS.length]!, ms)
-    const value = await this.#watched(waiting)
-    this.#note(`${id} ${value}`)
+  async #wait(wait: Wait, place: Place): Promise<number> {
+    const value = await this.#watched(this.#startWait(wait, place))
+    this.#note(`${wait.id} ${value}`)
     return value ?? 0
   }
 
-  #signal(name: string, timeoutMs: number): Promise<number | undefined> {
-    const wait =
-      this.#waits.get(name) ?? this.#steps.waitForSignal(name, timeoutMs).finally(() => this.#waits.delete(name))
-    this.#waits.set(name, wait)
-    return wait
+  #startWait({ type, id, ms }: Wait, { steps, path }: Place): Promise<number | undefined> {
+    if (type === 'condition') return this.#takeToken(steps, ms)
+    const name = SIGNALS[id % SIGNALS.length]!
+    if (type === 'sleep' || this.#listening.has(name))
+      return steps.sleep(this.#nameOf('sleep', id, path), ms).then(() => 0)
+    this.#listening.add(name)
+    return steps.waitForSignal(name, ms).finally(() => this.#listening.delete(name))
+  }
+
+  async #takeToken(steps: Steps, timeoutMs: number): Promise<number | undefined> {
+    if (!(await steps.condition(() => this.#tokens > 0, timeoutMs))) return undefined
+    if (this.#tokens === 0) steps.report('a condition was woken, but does not hold')
+    this.#tokens--
+    return this.#tokens
   }
 
   #watched<T>(step: Promise<T>): Promise<T> {

@@ -6,8 +6,14 @@ import type { Key } from '../../../src/common/base/ids.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import type { World } from '../entities/world.js'
 
-/** A turn with its index in the journal. */
-export type IndexedTurn = StoredTurn & { readonly index: number }
+export interface IndexedTurn extends StoredTurn {
+  /** Its position in the journal of its round. */
+  readonly index: number
+  /** How many turns the run had taken before, in all rounds and including withdrawn ones. */
+  readonly ordinal: number
+  /** A restart has made the function receive this outcome again. */
+  readonly isRedelivery: boolean
+}
 
 interface Round {
   readonly entries: JournalEntry[]
@@ -41,6 +47,8 @@ export class Journals {
   historiesOf(runId: string, round: number): IndexedTurn[][] {
     const stored = this.#round(runId, round)
     const histories: IndexedTurn[][] = []
+    const earlier = Array.from({ length: round }, (_, each) => this.entriesOf(runId, each)).flat()
+    let ordinal = earlier.filter((entry) => !('withdraws' in entry)).length
     let turns: IndexedTurn[] = []
     for (const [index, entry] of this.entriesOf(runId, round).entries()) {
       if ('withdraws' in entry) {
@@ -48,7 +56,15 @@ export class Journals {
         turns = turns.filter((turn) => (entry.andLater ? turn.index < entry.withdraws : turn.index !== entry.withdraws))
         continue
       }
-      turns.push({ ...entry, index, ...(entry.outcome && { outcome: withValue(stored, entry.outcome) }) })
+      const isRedelivery = entry.outcome?.entry !== undefined
+      turns.push({
+        ...entry,
+        index,
+        ordinal,
+        isRedelivery,
+        ...(entry.outcome && { outcome: withValue(stored, entry.outcome) }),
+      })
+      ordinal++
     }
     return [...histories, turns]
   }

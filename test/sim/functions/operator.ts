@@ -4,15 +4,14 @@ import type { World } from '../entities/world.js'
 import { ignoreExpectedError } from '../workflows/graphs.js'
 import type { Code } from './code.js'
 import type { Input } from './interpreter.js'
-import { SAFE_CHANGE, SIGNALS } from './programs.js'
+import { SAFE_CHANGE } from './programs.js'
+import { type Message, Senders } from './senders.js'
 
 const RUNS = 8
-const SIGNALS_PER_NAME_MAX = 4
 
 /** What callers have done to a run. */
 export interface Requested {
-  /** By name, how many signals were acknowledged. Their values count from 1. One more may have been sent. */
-  readonly signals: Map<string, number>
+  readonly messages: readonly Message[]
   stop?: 'cancelled' | 'terminated'
 }
 
@@ -58,33 +57,25 @@ export class Operator {
     return open
   }
 
-  async #driveRun(app: App, id: string): Promise<void> {
-    const random = this.#random
-    const requested: Requested = { signals: new Map() }
-    this.requested.set(id, requested)
-    await this.#world.sleep(random.between(0, 0.8 * this.#world.plan.store.healedMs))
-    const run = await app.start('main', { name: id, round: 0, carry: 0 } satisfies Input, { id })
-    const signalling = SIGNALS.map((name) => this.#signal(run, name).catch(ignoreExpectedError))
-    await Promise.all([...signalling, this.#interfere(run).catch(ignoreExpectedError)])
+  /** Without a step, a retry or a restart would replace a failed run before it has been audited. */
+  get #runsCanFail(): boolean {
+    return this.#code.failsOnUncaught || this.#code.runTimeoutMs !== undefined
   }
 
-  async #signal(run: Run, name: string): Promise<void> {
+  async #driveRun(app: App, id: string): Promise<void> {
     const random = this.#random
-    const count = random.below(SIGNALS_PER_NAME_MAX + 1)
-    for (let value = 1; value <= count; value++) {
-      await this.#world.sleep(random.between(0, random.pick([10, 600])))
-      const send = () => run.signal(name, value, { idempotencyKey: String(value) })
-      await send().catch((error: RejectedError) => (error.code === 'FINISHED' ? Promise.reject(error) : send()))
-      this.requested.get(run.id)!.signals.set(name, value)
-      if (random.chance(0.2)) await send()
-    }
+    const senders = new Senders(this.#world, random)
+    this.requested.set(id, { messages: senders.messages })
+    await this.#world.sleep(random.between(0, 0.8 * this.#world.plan.store.healedMs))
+    const run = await app.start('main', { name: id, round: 0, carry: 0 } satisfies Input, { id })
+    await Promise.all([senders.drive(run), this.#interfere(run).catch(ignoreExpectedError)])
   }
 
   async #interfere(run: Run): Promise<void> {
     const random = this.#random
-    await this.#world.sleep(random.between(0, random.pick([100, 2_000])))
-    if (random.chance(0.2)) return this.#stop(run, random.chance(0.15) ? 'terminated' : 'cancelled')
-    if (random.chance(0.5)) await run.retry()
+    await this.#world.sleep(random.between(0, random.pick([100, 700, 2_000])))
+    if (random.chance(0.3)) return this.#stop(run, random.chance(0.15) ? 'terminated' : 'cancelled')
+    if (!this.#runsCanFail && random.chance(0.5)) await run.retry()
     while (random.chance(0.5)) await this.#restart(run)
   }
 
@@ -93,6 +84,7 @@ export class Operator {
     const { turns } = await run.journal()
     const steps = turns.flatMap((turn) => turn.steps).filter(({ compensates }) => compensates === undefined)
     const step = random.pick([undefined, ...steps.slice(-4)])
+    if (step === undefined && this.#runsCanFail) return
     // The run may have gone on to its next round.
     const ignore = (error: RejectedError) => error.code === 'UNKNOWN_NAME' || ignoreExpectedError(error)
     await run.restart(step?.name, { force: true }).catch(ignore)

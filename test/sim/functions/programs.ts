@@ -6,7 +6,22 @@ const KiB = 1024
 const PADDINGS = [70 * KiB, 260 * KiB]
 const COMBINATORS = ['sequence', 'sequence', 'all', 'all', 'race', 'any', 'allSettled', 'early'] as const
 const WORK_TYPES = ['step', 'step', 'step', 'task', 'task', 'command', 'transaction', 'transaction'] as const
-export const SIGNALS = ['north', 'south'] as const
+const CONSTRUCTS = [
+  'try',
+  'if',
+  'loop',
+  'ctx.race',
+  'ctx.race',
+  'ctx.race',
+  'cleanup',
+  'cleanup',
+  'handle',
+  'handle',
+] as const
+const PART_COUNTS: Partial<Record<Compound['type'], number>> = { loop: 1, cleanup: 2, try: 3, if: 3 }
+export const SIGNALS = ['north', 'south', 'east'] as const
+export const UPDATE = 'ask'
+export const MESSAGES = [...SIGNALS, UPDATE] as const
 
 /** A step that does work. All but children and `check`, which is an inline step, take an item from the bank. */
 export interface Work {
@@ -26,23 +41,32 @@ export interface Work {
   patch?: Work
 }
 
+/** All waits have a timeout, so that each program ends. A `condition` waits for a token from a message or a step. */
 export interface Wait {
-  readonly type: 'sleep' | 'signal'
+  readonly type: 'sleep' | 'signal' | 'condition'
   readonly id: number
   readonly ms: number
 }
 
-/** `early` starts all its parts, and then awaits them one by one. `loop` runs its only part for each of `items`. */
+/**
+ * - `early` starts all its parts, and then awaits them one by one.
+ * - `loop` runs its only part for each of `items`.
+ * - `cleanup` runs its first part, and then its second in `finally` and `ctx.nonCancellable`.
+ * - `handle` runs its first part, and meanwhile its second for each `message` that comes.
+ */
 export interface Compound {
-  readonly type: (typeof COMBINATORS)[number] | 'try' | 'if' | 'loop'
+  readonly type: (typeof COMBINATORS | typeof CONSTRUCTS)[number]
   readonly parts: Statement[]
   readonly items: number[]
+  readonly message: string
 }
 
 export type Statement = Work | Wait | Compound
 
 export interface Program {
   readonly body: Statement
+  /** The handlers that the function sets before its body, and never removes. */
+  readonly handlers: readonly (readonly [message: string, body: Statement])[]
   readonly rounds: number
   /** Whether the function catches a failure of its body. */
   readonly catches: boolean
@@ -63,15 +87,18 @@ export interface Features {
 
 export function randomProgram(random: SeededRandom, features: Features): Program {
   const rounds = random.pick([1, 1, 1, 2, 3])
-  const body = new Generator(random, features).compound(rounds === 1 ? 3 : 2)
-  return { body, rounds, catches: random.chance(0.4), hasRendezvous: random.chance(0.3) }
+  const generator = new Generator(random, features)
+  const body = generator.compound(rounds === 1 ? 3 : 2)
+  const handled = MESSAGES.filter((name) => random.chance(name === UPDATE ? 0.6 : 0.2))
+  const handlers = handled.map((name) => [name, generator.handlerBody()] as const)
+  return { body, handlers, rounds, catches: random.chance(0.4), hasRendezvous: random.chance(0.3) }
 }
 
 /** A child fails only in its first step, which has no effect, so that its parent can retry it. */
 export function randomChildProgram(random: SeededRandom, features: Features, declines: Work['declines']): Program {
   const rest = new Generator(random, { ...features, declines: 'never', hasChildren: false }).compound(1)
   const body = sequence({ type: 'check', id: -1, declines, hops: 0 }, rest)
-  return { body, rounds: 1, catches: false, hasRendezvous: false }
+  return { body, handlers: [], rounds: 1, catches: false, hasRendezvous: false }
 }
 
 class Generator {
@@ -86,18 +113,28 @@ class Generator {
 
   compound(depth: number): Compound {
     const random = this.#random
-    const type = random.pick([...COMBINATORS, 'try', 'if', 'loop'] as const)
-    const length = type === 'loop' ? 1 : type === 'try' || type === 'if' ? 3 : 2 + random.below(2)
+    const type = random.pick([...COMBINATORS, ...CONSTRUCTS])
+    const length = PART_COUNTS[type] ?? 2 + random.below(2)
     const part = () => (depth === 1 || random.chance(0.35) ? this.#leaf() : this.compound(depth - 1))
-    return { type, parts: Array.from({ length }, part), items: [0, 1] }
+    const parts = type === 'handle' ? [part(), this.handlerBody()] : Array.from({ length }, part)
+    return { type, parts, items: [0, 1], message: random.pick(MESSAGES) }
+  }
+
+  handlerBody(): Statement {
+    if (this.#random.chance(0.3)) return sequence()
+    return this.#random.chance(0.7) ? this.#leaf() : this.compound(1)
   }
 
   #leaf(): Work | Wait {
     const random = this.#random
     const { declines, hasChildren, hasLimits, hasLargeResults, checkRatio } = this.#features
     const id = this.#nextId++
-    if (random.chance(0.3))
-      return { type: random.pick(['sleep', 'signal'] as const), id, ms: random.pick([1, 200, 900]) }
+    if (random.chance(0.42))
+      return {
+        type: random.pick(['sleep', 'signal', 'signal', 'condition', 'condition'] as const),
+        id,
+        ms: random.pick([1, 200, 900]),
+      }
     const plainType = random.chance(checkRatio) ? 'check' : random.pick(WORK_TYPES)
     const type = hasChildren && random.chance(0.08) ? 'child' : plainType
     const hasHandler = type === 'step' || type === 'task'
@@ -116,7 +153,7 @@ class Generator {
 }
 
 function sequence(...parts: Statement[]): Compound {
-  return { type: 'sequence', parts, items: [] }
+  return { type: 'sequence', parts, items: [], message: '' }
 }
 
 function statementsOf(statement: Statement): Statement[] {

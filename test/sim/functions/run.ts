@@ -13,6 +13,11 @@ await runSuite({
     ...['seeds without eager replay', 'seeds with eager replay', 'checks for old rounds'],
     ...['main completed', 'main failed', 'main cancelled', 'child completed', 'child failed', 'child cancelled'],
     ...['compensated: completed', 'compensated: unknown', 'failures beyond repair', 'withdrawals'],
+    ...['signals awaited', 'messages handled', 'updates answered', 'conditions woken'],
+    ...['steps refused', 'losers that succeeded'],
+    ...['work', 'timer', 'signal', 'handler'].map((kind) => `lost a race: ${kind}`),
+    ...['race', 'cancel', 'timeout', 'failure'].map((cause) => `cancelled by a ${cause}`),
+    ...['return', 'cancel', 'timeout', 'failure'].map((cause) => `cleanup after a ${cause}`),
     ...['patched turns', 'runs rolled back', 'spilled results'],
     ...[
       'continued',

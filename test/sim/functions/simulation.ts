@@ -30,7 +30,9 @@ const EXPECTED_LINES = [
   /^warn: task .* when it had timed out/,
   /^warn: a task of .* succeeded, but (the|its) result/,
   /^warn: .* the run has ended with \d+ unread signals/,
-  /^warn: .*: (the step .* did not run, because the run was stopping|after the outcome of the run was decided)/,
+  /^warn: .*: (the step .* did not run, because|after the outcome of the run was decided)/,
+  /^warn: .* lost a race, but had its effect anyway/,
+  /^warn: the handler of the update ask failed/,
   /^warn: .*: finally blocks and handlers may not have finished, because the function cannot run/,
   // The loser of a race can begin a step in the turn in which the function returns.
   /^warn: the function has returned while a branch of it awaits .* unless it has lost a race/,

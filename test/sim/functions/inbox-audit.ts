@@ -1,0 +1,90 @@
+/** Accounts for every signal and update of a finished run, with a list as the model of its inbox. */
+import { isDeepStrictEqual as isEqual } from 'node:util'
+import type { HistoryEvent, Run, RunGraph } from '../../../src/app/index.js'
+import type { Expected, Wakeup } from './plain-call.js'
+import { UPDATE } from './programs.js'
+import { type Message, sendUpdate } from './senders.js'
+
+interface Arrival {
+  readonly name: string
+  readonly value: number
+  /** How many turns the run had taken. */
+  readonly turns: number
+}
+
+interface Evidence {
+  readonly graph: RunGraph
+  readonly history: readonly HistoryEvent[]
+  readonly sent: readonly Message[]
+  /** The oracle's calls for all rounds, including those that a restart has withdrawn, oldest first. */
+  readonly calls: readonly Expected[]
+}
+
+export async function inboxProblems(run: Run, evidence: Evidence): Promise<string[]> {
+  const { history, sent } = evidence
+  const arrivals = history
+    .filter(({ type }) => type === 'signalQueued')
+    .map((event) => ({ name: event.node!, value: event.value as number, turns: turnsBefore(history, event) }))
+  return [
+    ...arrivalProblems(arrivals, sent),
+    ...deliveryProblems(arrivals, evidence),
+    ...(await answerProblems(run, arrivals, evidence)),
+  ]
+}
+
+export function turnsBefore(history: readonly HistoryEvent[], event: HistoryEvent): number {
+  return history.slice(0, history.indexOf(event)).filter(({ type }) => type === 'resumed').length
+}
+
+/** The run decides the order of concurrent messages, but must agree with all that the senders know. */
+function* arrivalProblems(arrivals: readonly Arrival[], sent: readonly Message[]): Generator<string> {
+  const arrived = new Set<number>()
+  for (const { name, value } of arrivals) {
+    const message = sent.find((each) => each.name === name && each.value === value)
+    if (message === undefined || arrived.has(value)) yield `${name} ${value} has arrived more often than it was sent`
+    else if (!message.after.every((each) => arrived.has(each)))
+      yield `${name} ${value} did not arrive after [${message.after}]`
+    arrived.add(value)
+  }
+  for (const { name, value, isAcknowledged } of sent)
+    if (isAcknowledged && !arrived.has(value)) yield `${name} ${value} was acknowledged, but has not arrived`
+}
+
+/** Each message must have been received once and in order, or else be listed as unread. */
+function* deliveryProblems(arrivals: readonly Arrival[], { graph, history, calls }: Evidence): Generator<string> {
+  // The calls before and after a restart share the turns that it has kept.
+  const wakeups = new Map(calls.flatMap((call) => call.wakeups).map((wakeup) => [wakeup.ordinal, wakeup]))
+  let inbox = arrivals
+  for (const wakeup of wakeups.values()) {
+    const { ordinal, target, message } = wakeup
+    const due = inbox.find((arrival) => isDue(arrival, wakeup))
+    if (due?.value !== message || (due !== undefined && due.name !== target))
+      yield `in turn ${ordinal}, ${target} got ${message ?? 'a timeout'}, but the next message was ${JSON.stringify(due)}`
+    inbox = inbox.filter(({ value }) => value !== message)
+  }
+  const unread = inbox.map(({ name, value }) => ({ name, value }))
+  if (!isEqual(graph.unreadSignals ?? [], unread))
+    yield `${JSON.stringify(unread)} were not received, but ${JSON.stringify(graph.unreadSignals)} are listed as unread`
+  if (unread.length > 0 && !history.some(({ type }) => type === 'signalsDiscarded'))
+    yield 'the history does not mention the unread signals'
+}
+
+/** A timeout is known to be later than a message only if the message and its listener were there when the timer began. */
+function isDue({ name, turns }: Arrival, { target, since, message, listeners }: Wakeup): boolean {
+  const listener = listeners.find((each) => each.target === name)
+  if (message !== undefined) return listener !== undefined || name === target
+  return listener !== undefined && listener.since <= since && turns <= since
+}
+
+/** The first answer of a handler is what its sender gets, and what a repeated call gets after the run has ended. */
+async function answerProblems(run: Run, arrivals: readonly Arrival[], { sent, calls }: Evidence): Promise<string[]> {
+  const problems: string[] = []
+  for (const { value } of arrivals.filter(({ name }) => name === UPDATE)) {
+    const expected = calls.find(({ answers }) => answers.has(value))?.answers.get(value)
+    const repeated = await sendUpdate(run, value, 60_000)
+    const first = sent.find((each) => each.value === value)?.answer ?? repeated
+    if (first !== expected || repeated !== expected)
+      problems.push(`the update ${value} was answered with ${first} and then ${repeated}, instead of ${expected}`)
+  }
+  return problems
+}

@@ -1,0 +1,275 @@
+/** The state of one call of the oracle: its open steps, and what it expects of the run. */
+import { isDeepStrictEqual } from 'node:util'
+import { CancelledError } from '../../../src/app/index.js'
+import type { StoredOutcome } from '../../../src/app/model/workflow/functions/journal.js'
+import { rejectionOf } from '../../../src/app/model/workflow/functions/step-failed-error.js'
+import { isLargeValue } from '../../../src/app/model/workflow/large-values.js'
+import { type Input, paddedReceiptOf, type Receipt, type Request } from './interpreter.js'
+import type { IndexedTurn } from './journals.js'
+
+export interface RunFacts {
+  readonly runId: string
+  /** What has stopped the run from outside, and how many turns it had taken by then. */
+  readonly stop: { readonly reason: 'cancel' | 'timeout'; readonly turns: number } | undefined
+}
+
+export interface Scope {
+  readonly hasLost: boolean
+  /** Whether it is inside `ctx.nonCancellable`. */
+  readonly isShielded: boolean
+}
+
+export interface AskedWork {
+  readonly name: string
+  readonly request: Request
+  readonly scope: Scope
+  /** The index of the journal entry that has asked for the step. */
+  readonly askedIn: number
+  /** Its scope was already cancelled, so it must never start. */
+  readonly isRefused: boolean
+  outcome?: StoredOutcome
+}
+
+/** `since` is the ordinal of the turn that has opened the wait. */
+interface Listener {
+  readonly target: string
+  readonly since: number
+}
+
+/** A turn that has ended a wait, with a message or else with a timeout. */
+export interface Wakeup extends Listener {
+  readonly ordinal: number
+  readonly message: number | undefined
+  /** The waits and handlers that could have taken a message in this turn. */
+  readonly listeners: readonly Listener[]
+}
+
+type Ending = { readonly result: Receipt } | { readonly next: Input } | { readonly error: unknown }
+
+/** What a round must have done, given the order of its outcomes. */
+export interface Expected {
+  readonly work: AskedWork[]
+  readonly wakeups: Wakeup[]
+  /** The answer or error code for each update whose handler has finished. */
+  readonly answers: Map<number, number | string>
+  /** How the journal differs from the plain call. */
+  readonly problems: string[]
+  /** The code that had a right to finish, but has not by the last turn. */
+  readonly unfinished: string[]
+  /** The features that the call has exercised. */
+  readonly events: string[]
+  /** An ending is overruled if the run was stopped before it. */
+  ending?: Ending & { readonly isOverruled: boolean }
+}
+
+interface OpenStep extends Listener {
+  readonly kind: 'work' | 'timer' | 'signal' | 'handler'
+  readonly scope: Scope
+  readonly isRefused: boolean
+  hasLost: boolean
+  resolve(value: unknown): void
+  reject(error: unknown): void
+}
+
+interface Condition {
+  readonly scope: Scope
+  /** Its timer, from the end of its first turn. */
+  step?: string
+  predicate(): boolean
+  resolve(holds: boolean): void
+  reject(error: unknown): void
+}
+
+export class PlainCall {
+  readonly runId: string
+  readonly expected: Expected = { work: [], wakeups: [], answers: new Map(), problems: [], unfinished: [], events: [] }
+  readonly patches = new Map<string, boolean>()
+  readonly conditions = new Set<Condition>()
+  runningHandlers = 0
+  turn!: IndexedTurn
+  readonly #stop: RunFacts['stop']
+  readonly #open = new Map<string, OpenStep>()
+  readonly #names = new Set<string>()
+  #stopReason: 'cancel' | 'timeout' | 'failure' | undefined
+  /** A worker learns of a stop some time after it. */
+  #knowsOfStop = false
+  #asked: string[] = []
+  #ended: string[] = []
+
+  constructor({ runId, stop }: RunFacts) {
+    this.runId = runId
+    this.#stop = stop
+  }
+
+  async takeTurn(turn: IndexedTurn, start: () => Promise<Receipt>): Promise<void> {
+    const hadEnded = this.expected.ending !== undefined
+    this.turn = turn
+    this.#asked = []
+    this.#ended = []
+    if (this.#stop !== undefined && turn.ordinal >= this.#stop.turns) this.#stopReason ??= this.#stop.reason
+    if (turn.patches?.includes('#unwinding')) this.#knowsOfStop = true
+    if (turn.outcome !== undefined) this.#deliver(turn.outcome)
+    else
+      start().then(
+        (result) => this.end({ result }),
+        (error) => this.end({ error }),
+      )
+    do await microtasksDrained()
+    while (this.#goesOn() && this.#maybeWakeCondition())
+    if (this.#goesOn()) this.#startConditionTimers()
+    this.#compare(turn, hadEnded ? undefined : this.expected.ending)
+  }
+
+  ask<T>(scope: Scope, kind: OpenStep['kind'], target: string): { name: string; promise: Promise<T> } {
+    let name = target
+    for (let use = 2; this.#names.has(name); use++) name = `${target}#${use}`
+    this.#names.add(name)
+    this.#asked.push(name)
+    const { hasLost } = scope
+    if (hasLost) this.#ended.push(name)
+    const step = { kind, target, scope, hasLost, since: this.turn.ordinal, isRefused: this.#isCancelled(scope) }
+    const promise = new Promise<T>((resolve, reject) => this.#open.set(name, { ...step, resolve, reject }))
+    return { name, promise }
+  }
+
+  askForWork(scope: Scope, target: string, request: Request): Promise<Receipt> {
+    const { name, promise } = this.ask<Receipt>(scope, 'work', target)
+    this.expected.work.push({ name, request, scope, askedIn: this.turn.index, isRefused: this.#isCancelled(scope) })
+    return promise
+  }
+
+  close(name: string): void {
+    if (this.#open.has(name)) this.#ended.push(name)
+    this.#open.delete(name)
+  }
+
+  /** A wait is rejected at once. Work stays open, because it may still succeed. */
+  cancelLosers(): void {
+    for (const [name, step] of this.#open) {
+      if (step.hasLost || !step.scope.hasLost) continue
+      step.hasLost = true
+      this.#ended.push(name)
+      this.expected.events.push(`lost a race: ${step.kind}`)
+      if (step.kind === 'work') continue
+      this.#open.delete(name)
+      step.reject(new CancelledError(name, { reason: 'race', mayHaveBeenApplied: false }))
+    }
+  }
+
+  /** The first ending stands. */
+  end(ending: Ending): void {
+    if (this.expected.ending !== undefined) return
+    this.expected.ending = { ...ending, isOverruled: this.#stopReason !== undefined }
+    if (!('error' in ending)) return
+    this.#stopReason ??= 'failure'
+    this.#knowsOfStop = true
+  }
+
+  report(problem: string): void {
+    this.expected.problems.push(`in entry ${this.turn.index}, ${problem}`)
+  }
+
+  /** Only a return may leave branches behind. A run that stops must unwind all of them. */
+  unfinished(): string[] {
+    const hasReturned = this.expected.ending !== undefined && this.#stopReason === undefined
+    const steps = [...this.#open].filter(([, { kind }]) => kind !== 'handler').map(([name]) => name)
+    return [...new Set([...this.#cleanup(), ...(hasReturned ? [] : steps)])]
+  }
+
+  /** Lists what even a return must not cut off. */
+  #cleanup(): string[] {
+    const isCleanup = ({ scope }: { scope: Scope }) => scope.isShielded || scope.hasLost
+    return [
+      ...[...this.#open].filter(([, step]) => step.kind !== 'handler' && isCleanup(step)).map(([name]) => name),
+      ...[...this.conditions].filter(isCleanup).map(({ step }) => step ?? 'a condition'),
+      ...(this.runningHandlers > 0 ? ['a handler'] : []),
+    ]
+  }
+
+  #goesOn(): boolean {
+    return this.expected.ending === undefined || this.#knowsOfStop || this.#cleanup().length > 0
+  }
+
+  #isCancelled({ hasLost, isShielded }: Scope): boolean {
+    return hasLost || (this.#stopReason !== undefined && !isShielded)
+  }
+
+  #maybeWakeCondition(): boolean {
+    const condition = [...this.conditions].find((each) => !each.scope.hasLost && each.predicate())
+    if (condition === undefined) return false
+    this.conditions.delete(condition)
+    if (condition.step !== undefined) {
+      this.close(condition.step)
+      this.expected.events.push('conditions woken')
+    }
+    condition.resolve(true)
+    return true
+  }
+
+  #startConditionTimers(): void {
+    for (const condition of this.conditions) {
+      if (condition.step !== undefined) continue
+      const { name, promise } = this.ask(condition.scope, 'timer', 'condition')
+      condition.step = name
+      void promise.then(() => condition.resolve(false), condition.reject).then(() => this.conditions.delete(condition))
+    }
+  }
+
+  #compare({ steps, cancels = [], closes = [], ending: recorded }: IndexedTurn, ending: Ending | undefined): void {
+    const asked = steps.filter(({ compensates }) => compensates === undefined).map(({ name }) => name)
+    if (!isDeepStrictEqual(asked.sort(), this.#asked.sort()))
+      this.report(`the journal has the steps [${asked}], but a plain call asks for [${this.#asked}]`)
+    const ended = [...cancels, ...closes]
+    if (!isDeepStrictEqual(ended.sort(), this.#ended.sort()))
+      this.report(`the journal ends the steps [${ended}], but a plain call ends [${this.#ended}]`)
+    const type = ending && ('result' in ending ? 'returned' : 'next' in ending ? 'continued' : 'failed')
+    if (type !== recorded) this.report(`the journal has the ending ${recorded}, but a plain call has ${type}`)
+  }
+
+  #deliver(outcome: StoredOutcome): void {
+    const { step: name, cancelled, error } = outcome
+    const step = this.#open.get(name)
+    if (step === undefined) return this.report(`${name} is delivered, but is not open`)
+    const work = this.expected.work.find((each) => each.name === name)
+    const value = isLargeValue(outcome.value) ? paddedReceiptOf(work!.request) : outcome.value
+    if (work !== undefined) work.outcome = { ...outcome, value }
+    else if (cancelled === undefined && !this.turn.isRedelivery) this.#noteWakeup(step, value as number | undefined)
+    this.#checkCancellation(step, outcome)
+    this.#countOutcome(step, outcome)
+    this.#open.delete(name)
+    if (cancelled !== undefined) step.reject(new CancelledError(name, cancelled))
+    else if (error === undefined) step.resolve(structuredClone(value))
+    else step.reject(rejectionOf(error))
+  }
+
+  #noteWakeup({ target, since }: OpenStep, message: number | undefined): void {
+    const kinds = this.expected.ending === undefined ? ['signal', 'handler'] : ['signal']
+    const listeners = [...this.#open.values()].filter(
+      ({ kind, scope }) => kinds.includes(kind) && !this.#isCancelled(scope),
+    )
+    this.expected.wakeups.push({ ordinal: this.turn.ordinal, target, since, message, listeners })
+  }
+
+  #checkCancellation({ scope, isRefused }: OpenStep, { step, cancelled }: StoredOutcome): void {
+    if (isRefused && cancelled === undefined) this.report(`${step} was not refused, although its scope was cancelled`)
+    if (cancelled === undefined) return
+    const { reason } = cancelled
+    const isJustified = reason === 'race' ? scope.hasLost : reason === this.#stopReason && !scope.isShielded
+    if (!isJustified) this.report(`${step} was cancelled by a ${reason} that does not apply to it`)
+  }
+
+  #countOutcome({ kind, scope, isRefused }: OpenStep, { cancelled, value }: StoredOutcome): void {
+    const { events, ending } = this.expected
+    const cause = this.#stopReason ?? (ending && 'return')
+    if (cancelled !== undefined) events.push(isRefused ? 'steps refused' : `cancelled by a ${cancelled.reason}`)
+    if (scope.isShielded && cause !== undefined) events.push(`cleanup after a ${cause}`)
+    if (value === undefined) return
+    if (kind !== 'work') events.push(kind === 'handler' ? 'messages handled' : 'signals awaited')
+    else if (scope.hasLost) events.push('losers that succeeded')
+  }
+}
+
+/** The simulator forbids real timers. Programs wait for at most 25 microtasks at each of a few levels. */
+async function microtasksDrained(): Promise<void> {
+  for (let count = 0; count < 300; count++) await Promise.resolve()
+}

@@ -1,0 +1,123 @@
+/**
+ * What a function's `ctx` means, on plain promises. The host finds the scope of a step through the async context,
+ * whereas here each scope is an object that the program passes on.
+ */
+import { RejectedError } from '../../../src/app/index.js'
+import type { Block, Input, MessageHandler, Receipt, Request, Steps } from './interpreter.js'
+import type { PlainCall, Scope } from './plain-call.js'
+import { UPDATE } from './programs.js'
+
+/** The steps that are named after what they call. */
+const NAMES: Partial<Record<Request['type'], string>> = { task: 'charge', command: 'stock.take', child: 'child' }
+
+export class PlainSteps implements Steps, Scope {
+  readonly runId: string
+  readonly isShielded: boolean
+  readonly #call: PlainCall
+  /** The scope around a branch of a race. */
+  readonly #outer: PlainSteps | undefined
+  #isLoser = false
+
+  constructor(call: PlainCall, { isShielded, outer }: { isShielded: boolean; outer?: PlainSteps }) {
+    this.runId = call.runId
+    this.isShielded = isShielded
+    this.#call = call
+    this.#outer = outer
+  }
+
+  get hasLost(): boolean {
+    return this.#isLoser || this.#outer?.hasLost === true
+  }
+
+  nowMs(): number {
+    return this.#call.turn.at
+  }
+
+  work(name: string, request: Request): Promise<Receipt> {
+    return this.#call.askForWork(this, NAMES[request.type] ?? name, request)
+  }
+
+  sleep(name: string): Promise<void> {
+    return this.#call.ask<void>(this, 'timer', name).promise
+  }
+
+  waitForSignal(name: string): Promise<number | undefined> {
+    return this.#call.ask<number | undefined>(this, 'signal', name).promise
+  }
+
+  condition(predicate: () => boolean): Promise<boolean> {
+    return new Promise((resolve, reject) => this.#call.conditions.add({ scope: this, predicate, resolve, reject }))
+  }
+
+  onMessage(name: string, handler: MessageHandler): () => void {
+    let step: string
+    const listen = () => {
+      const wait = this.#call.ask<number>(this, 'handler', name)
+      step = wait.name
+      wait.promise.then(receive, () => {})
+    }
+    const receive = (value: number) => {
+      listen()
+      return this.#handle(name, handler, value)
+    }
+    listen()
+    return () => this.#call.close(step)
+  }
+
+  allHandlersFinished(): boolean {
+    return this.#call.runningHandlers === 0
+  }
+
+  /** A program sees in which order its branches continue, so this must take as many microtasks as `ctx.race`. */
+  async race(blocks: readonly Block[]): Promise<number> {
+    const branches = blocks.map(() => new PlainSteps(this.#call, { isShielded: this.isShielded, outer: this }))
+    const results = blocks.map(async (block, at) => await block(branches[at]!))
+    const first = await Promise.race(results.map((result, at) => Promise.allSettled([result]).then(() => at)))
+    for (const loser of branches.toSpliced(first, 1)) {
+      loser.#isLoser = true
+      this.#call.cancelLosers()
+    }
+    return results[first]!
+  }
+
+  async nonCancellable(block: Block): Promise<number> {
+    return await block(new PlainSteps(this.#call, { isShielded: true }))
+  }
+
+  patched(name: string): boolean {
+    const { patches, turn } = this.#call
+    if (!patches.has(name)) patches.set(name, turn.patches?.includes(name) === true)
+    return patches.get(name)!
+  }
+
+  continueAsNew(next: Input): Receipt {
+    this.#call.end({ next })
+    return { site: next.name, number: 0 }
+  }
+
+  report(problem: string): void {
+    this.#call.report(problem)
+  }
+
+  async #handle(name: string, handler: MessageHandler, value: number): Promise<void> {
+    const call = this.#call
+    call.runningHandlers++
+    try {
+      const answer = await handler(value)
+      if (name === UPDATE) call.expected.answers.set(value, answer)
+    } catch (error) {
+      if (name === UPDATE) call.expected.answers.set(value, codeOf(error))
+      else if (!isCancelled(error)) call.end({ error })
+    }
+    call.runningHandlers--
+  }
+}
+
+function codeOf(error: unknown): string {
+  if (isCancelled(error)) return 'CANCELLED'
+  return error instanceof RejectedError ? error.code : 'FAILED'
+}
+
+function isCancelled(error: unknown): boolean {
+  return error instanceof AggregateError ? error.errors.some(isCancelled) : (error as Error).name === 'CancelledError'
+}
