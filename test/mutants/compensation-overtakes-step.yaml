@@ -1,8 +1,8 @@
 breaks: compensations start only once no step is running
 standsFor: a refund that overtakes its charge
 killedBy:
-  test: test/app/runtime/workflows/failures
-  title: wait for an inline step that is running, after which no further step starts
+  test: test/app/runtime/graphs/sagas
+  title: waits for a running task even if the run moves to a new owner
 edits:
   - file: src/app/model/workflow/stop.ts
     text: |-

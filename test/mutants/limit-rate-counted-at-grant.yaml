@@ -1,8 +1,8 @@
 breaks: a start counts toward a rate from when the work begins
 standsFor: a burst of calls after a worker was busy
 killedBy:
-  test: test/app/runtime/limits/functions
-  title: holds a shared rate and a concurrency per tenant on all hosts together
+  test: test/app/runtime/limits/tasks
+  title: keeps its rate when attempts have queued up for a busy worker
 edits:
   - file: src/app/model/limit/state.ts
     text: |-

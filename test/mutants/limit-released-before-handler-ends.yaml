@@ -1,8 +1,8 @@
 breaks: a cancelled attempt keeps its permit until its handler ends
 standsFor: two handlers under a concurrency of 1
 killedBy:
-  test: test/app/runtime/limits/functions
-  title: is held by a cancelled run until its body has ended
+  test: test/app/runtime/limits/tasks
+  title: is held by a cancelled attempt until its handler has ended
 edits:
   - file: src/app/model/workflow/stop.ts
     text: |-
