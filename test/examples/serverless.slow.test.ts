@@ -74,7 +74,7 @@ describe.sequential('holdfast dev with a file', () => {
     await dev.until(/release 3 of maths is active/)
     for (const name of ['nap', 'pay']) expect((await cli(`invoke ${name} --id first`)).err).toContain('STUCK')
     const { out, err } = await cli('workflow describe nap/first')
-    expect(out.match(/is not a step/g)).toHaveLength(1)
+    expect(out.match(/setTimeout\(\)/g)).toHaveLength(1)
     expect(err).toContain('Fix the code or roll it back, and then use retry or restart')
 
     save("ctx.sleep('nap', 1)")
