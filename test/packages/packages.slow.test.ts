@@ -2,6 +2,7 @@
 // one file, so that they share one installation.
 
 import { afterAll, beforeAll, describe } from 'vitest'
+import { sweep } from '../support/sweep.js'
 import { isFullVolume } from '../support/volume.js'
 import { contentsSuite } from './contents.js'
 import { copiesSuite } from './copies.js'
@@ -14,8 +15,10 @@ beforeAll(installProjects)
 afterAll(removeProjects)
 
 describe('the contents of the packages', contentsSuite)
-describe('both packages, installed with npm', () => usageSuite(projects.npm, { isBrief: false }))
-describe("both packages, in pnpm's strict layout", () => usageSuite(projects.pnpm, { isBrief: !isFullVolume }))
+sweep(describe).each([
+  ['installed with npm', projects.npm, { isBrief: false }],
+  ["in pnpm's strict layout", projects.pnpm, { isBrief: !isFullVolume }],
+])('both packages, %s', (_, project, options) => usageSuite(project, options))
 describe('the templates of holdfast new', templatesSuite)
 describe('two copies of the SDK', copiesSuite)
 describe('the SDK alone', runtimesSuite)

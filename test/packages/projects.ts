@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { packageVersion } from '../../src/common/process/package.js'
 import { root } from '../conventions/project.js'
 import { ProjectFolder } from '../support/project-folder.js'
+import { runsWholeSweeps } from '../support/sweep.js'
 
 /** Without hoisting, a package finds only what it declares. */
 const PNPM_ADD = 'npx --yes pnpm@10 add --config.hoist=false'
@@ -48,7 +49,7 @@ export function readPage(name: string): string {
   return readFileSync(join(root, 'docs', name), 'utf8')
 }
 
-/** Packs both packages and installs them: the SDK alone, and both of them with npm and with pnpm. */
+/** Packs both packages and installs them: the SDK alone, and both of them with npm and, for whole sweeps, pnpm. */
 export async function installProjects(): Promise<void> {
   const { sdkOnly, npm, pnpm } = projects
   const { pack } = await import(pathToFileURL(join(root, 'tools/lib/pack.mjs')).href)
@@ -63,7 +64,7 @@ export async function installProjects(): Promise<void> {
   await Promise.all([
     sdkOnly.run(installSdk),
     npm.run(installBoth),
-    pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
+    runsWholeSweeps && pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
   ])
 }
 
