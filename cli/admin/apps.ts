@@ -118,7 +118,8 @@ export function parseValue(name: string, text: string | undefined): unknown {
   try {
     JSON.parse(text)
   } catch {
-    throw invalidArgument(name, text, `JSON; write a string as '"ann"'`)
+    const example = /^[\w .@:/-]{1,60}$/.test(text) ? text : 'text'
+    throw invalidArgument(name, text, `JSON; write a string as '"${example}"'`)
   }
   return decode(bytesOfArgument(text, 'msgpack'))
 }
