@@ -12,17 +12,7 @@ export class OriginPolicy {
   readonly #cors: CorsOptions
 
   constructor({ publicOrigins = [], cors = { origins: [] } }: HttpHandlerOptions) {
-    expectOptions(cors, {
-      origins: 'an array of strings',
-      credentials: 'true or false or undefined',
-      sockets: 'true or false or undefined',
-    })
-    if (cors.credentials && cors.origins.includes('*'))
-      throw invalidArgument('cors.origins', cors.origins, 'a list of sites, because credentials is true')
-    for (const origin of [...publicOrigins, ...cors.origins.filter((each) => each !== '*')]) {
-      if (!URL.canParse(origin) || new URL(origin).origin !== origin)
-        throw invalidArgument('an origin', origin, "a scheme and host without a path, such as 'https://example.com'")
-    }
+    expectOrigins({ publicOrigins, cors })
     this.#publicOrigins = publicOrigins
     this.#cors = cors
   }
@@ -94,6 +84,21 @@ export class OriginPolicy {
       const advice = 'needs Content-Type: application/json, unless cors.credentials is true'
       throw new HoldfastError('PERMISSION_DENIED', `a POST from another site ${advice}`)
     }
+  }
+}
+
+/** Validates the options `publicOrigins` and `cors`. */
+export function expectOrigins({ publicOrigins = [], cors = { origins: [] } }: HttpHandlerOptions): void {
+  expectOptions(cors, {
+    origins: 'an array of strings',
+    credentials: 'true or false or undefined',
+    sockets: 'true or false or undefined',
+  })
+  if (cors.credentials && cors.origins.includes('*'))
+    throw invalidArgument('cors.origins', cors.origins, 'a list of sites, because credentials is true')
+  for (const origin of [...publicOrigins, ...cors.origins.filter((each) => each !== '*')]) {
+    if (!URL.canParse(origin) || new URL(origin).origin !== origin)
+      throw invalidArgument('an origin', origin, "a scheme and host without a path, such as 'https://example.com'")
   }
 }
 

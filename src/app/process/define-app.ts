@@ -6,9 +6,12 @@ import {
   ONE_OPTIONS_OBJECT,
 } from '../../common/base/arguments.js'
 import { type Duration, durationMs } from '../../common/base/duration.js'
+import { parseProxies } from '../http/admission/client-address.js'
+import { expectClientLimits } from '../http/admission/client-limits.js'
 import type { Exposure } from '../http/expose.js'
 import { expectFetchOption } from '../http/node-handler.js'
 import { HTTP_OPTION_TYPES, type HttpOptions } from '../http/options.js'
+import { expectOrigins } from '../http/origins.js'
 import type { CreateAppOptions } from './create-app.js'
 
 /** The scaling options of an app, validated and with defaults applied. */
@@ -121,6 +124,9 @@ export function parseConfig(config: AppConfig): {
     ...http
   } = config
   expectFetchOption(http.fetch)
+  expectOrigins(http)
+  expectClientLimits(http.clientLimits ?? {})
+  parseProxies(http.trustedProxies ?? [])
   if (minHosts > maxHosts) throw invalidArgument('minHosts', minHosts, `at most maxHosts, which is ${maxHosts}`)
   if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
   if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)

@@ -218,6 +218,11 @@ it.each([
   [{ memoryMb: 64 }, 'memoryMb is 64; expected at least 128'],
   [{ idleTimeout: 5 }, 'idleTimeout is 5'],
   [{ http: '0.0.0.0:80' }, 'http'],
+  [{ publicOrigins: ['example.com'] }, 'an origin is "example.com"'],
+  [{ cors: { origins: ['example.com'] } }, 'an origin is "example.com"'],
+  [{ trustedProxies: ['localhost'] }, 'a trusted proxy is "localhost"'],
+  [{ clientLimits: { callsPerSecond: 5 } }, 'expected { perCaller, perAddress }'],
+  [{ clientLimits: { perCaller: { watches: 0 } } }, 'watches is 0'],
 ])('defineApp refuses %j', (config, message) => {
   expect(() => defineApp(config as object)).toThrow(message)
 })

@@ -2,9 +2,22 @@ import { BlockList, isIP, isIPv6 } from 'node:net'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Logger } from '../../../common/base/ports.js'
 
+/** Validates the option `trustedProxies`, and returns the subnets that it lists. */
+export function parseProxies(entries: readonly string[]): BlockList {
+  const subnets = new BlockList()
+  for (const entry of entries) {
+    const [, address = '', prefix] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
+    const bits = isIPv6(address) ? 128 : 32
+    if (isIP(address) === 0 || Number(prefix) > bits)
+      throw invalidArgument('a trusted proxy', entry, "an IP address or subnet, such as '127.0.0.1' or '10.0.0.0/8'")
+    subnets.addSubnet(address, Number(prefix ?? bits), familyOf(address))
+  }
+  return subnets
+}
+
 /** Finds a client's address. Anybody can send `X-Forwarded-For`, so only what trusted proxies have appended counts. */
 export class TrustedProxies {
-  readonly #subnets = new BlockList()
+  readonly #subnets: BlockList
   readonly #isEmpty: boolean
   readonly #logger: Logger
   #hasWarned = false
@@ -13,13 +26,7 @@ export class TrustedProxies {
   constructor(entries: readonly string[], logger: Logger) {
     this.#isEmpty = entries.length === 0
     this.#logger = logger
-    for (const entry of entries) {
-      const [, address = '', prefix] = /^([^/]+)(?:\/(\d+))?$/.exec(entry) ?? []
-      const bits = isIPv6(address) ? 128 : 32
-      if (isIP(address) === 0 || Number(prefix) > bits)
-        throw invalidArgument('a trusted proxy', entry, "an IP address or subnet, such as '127.0.0.1' or '10.0.0.0/8'")
-      this.#subnets.addSubnet(address, Number(prefix ?? bits), familyOf(address))
-    }
+    this.#subnets = parseProxies(entries)
   }
 
   /** A peer without an address, as on a Unix socket, is trusted if any proxy is. */

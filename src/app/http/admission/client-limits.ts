@@ -61,8 +61,8 @@ export function quotasOf(
   options: ClientLimits,
   server: Pick<Quota, 'connections' | 'memoryMb'>,
 ): Readonly<Record<Scope, Quota>> {
-  const { perCaller = {}, perAddress = {}, ...others } = options
-  if (Object.keys(others).length > 0) throw invalidArgument('clientLimits', options, '{ perCaller, perAddress }')
+  expectClientLimits(options)
+  const { perCaller = {}, perAddress = {} } = options
   const callerMb = Math.max(CALLER_MEMORY_MB_MIN, server.memoryMb / 8)
   const address = withDefaults(perAddress, { ...PER_ADDRESS, memoryMb: 4 * callerMb })
   return {
@@ -73,10 +73,15 @@ export function quotasOf(
   }
 }
 
+export function expectClientLimits(options: ClientLimits): void {
+  const { perCaller = {}, perAddress = {}, ...others } = options
+  if (Object.keys(others).length > 0) throw invalidArgument('clientLimits', options, '{ perCaller, perAddress }')
+  const types = mapLimits(() => 'a positive integer or undefined' as const)
+  for (const quota of [perCaller, perAddress]) if (quota !== false) expectOptions(quota, types)
+}
+
 function withDefaults(given: ClientQuota | false, defaults: Quota): Quota {
   if (given === false) return UNLIMITED
-  const types = mapLimits(() => 'a positive integer or undefined' as const)
-  expectOptions(given, types)
   return mapLimits((name) => given[name] ?? defaults[name])
 }
 
