@@ -100,7 +100,7 @@ export interface SimulatedCluster {
    *
    * Only the first 30 s and the last 130 s are simulated, and all wall clocks jump over the rest. Durable timers and
    * TTLs that were due meanwhile fire late, as after an outage, so skip one period of a loop at a time. The timers of
-   * `clock` count only the simulated time.
+   * `clock` count only the simulated time. Skip a little more than a workflow's wait, which may not have begun yet.
    *
    * @example
    * ```ts
