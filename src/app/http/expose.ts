@@ -12,7 +12,7 @@ import { expectPriority } from '../model/limit/priority.js'
 import type { Priority } from '../model/limit/types.js'
 import { workflowOf } from '../model/workflow/definition.js'
 import { expectIdReuse } from '../model/workflow/start-options.js'
-import type { IdReuse, UpdatePart, Workflow } from '../model/workflow/types.js'
+import type { IdReuse, SentUpdatePart, UpdatePart, Workflow } from '../model/workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =
@@ -194,7 +194,10 @@ export function expose<
   result: ReturnType<NonNullable<Target['signature']>>
   signals: Pick<NonNullable<Target['signalTypes']>, Signal>
   updates: {
-    [Name in Update]: { [Part in 'input' | 'output']: UpdatePart<NonNullable<Target['updateTypes']>[Name], Part> }
+    [Name in Update]: {
+      input: SentUpdatePart<NonNullable<Target['updateTypes']>[Name], 'input'>
+      output: UpdatePart<NonNullable<Target['updateTypes']>[Name], 'output'>
+    }
   }
   /** A page reads these like views without parameters. */
   published: { [Name in Published]: (state: never) => NonNullable<Target['publishedTypes']>[Name] }
@@ -208,7 +211,7 @@ export function expose(
   expectNoExtraArguments('expose', extra, ONE_OPTIONS_OBJECT)
   const definition = definitionOf(target, 'the first argument of expose')
   const [names, authorize] = ['an array of strings or undefined', 'a function or undefined'] as const
-  const { commands = [], views = [], signals = [], operations = [] } = options
+  const { commands = [], views = [], operations = [] } = options
   if (definition.category === 'workflow') expectWorkflowExposure(definition, options)
   else if (definition.category === 'entity')
     expectOptions(options, { commands: names, views: names, live: 'an object or undefined', authorize })
@@ -218,7 +221,7 @@ export function expose(
     throw invalidArgument(`the exposure of ${definition.type}`, options, 'a list of commands or views to serve')
   for (const name of commands) handlerOf(definition, 'commands', name)
   for (const name of views) expectExposable(definition.type, handlerOf(definition, 'views', name), 'schemas')
-  for (const name of [...commands, ...views, ...signals]) expectName('an exposed name', name)
+  for (const name of [...commands, ...views]) expectName('an exposed name', name)
   const unknown = operations.find((name) => !Object.hasOwn(RUN_PERMISSIONS, name))
   if (unknown !== undefined) throw invalidArgument('an operation', unknown, Object.keys(RUN_PERMISSIONS).join(', '))
   return { ...options, definition }
@@ -237,7 +240,7 @@ function expectWorkflowExposure(definition: EntityDefinition, options: ExposeWor
   })
   expectPriority(options.priority)
   expectIdReuse(options.reuseId)
-  for (const kind of ['updates', 'published'] as const) {
+  for (const kind of ['signals', 'updates', 'published'] as const) {
     const declared = [...workflowOf(definition).runSchemas[kind].keys()]
     for (const name of options[kind] ?? []) {
       expectName('an exposed name', name)

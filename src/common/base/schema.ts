@@ -13,7 +13,7 @@ export interface Schema<T = unknown> {
   readonly '~standard': {
     /** Returns the validated value, or the issues that were found. */
     readonly validate: (value: unknown) => unknown
-    readonly types?: { readonly output: T } | undefined
+    readonly types?: { readonly input: unknown; readonly output: T } | undefined
   }
 }
 

@@ -32,6 +32,7 @@ import { reducers } from './reducers.js'
 import type { RunEntityState } from './run.js'
 import { expectDeclared, type FunctionSchemas, type RunSchemas, runSchemasOf } from './run-schemas.js'
 import { warningOf } from './run-views.js'
+import type { AcceptedValues, Sent, SentSignals } from './sent-types.js'
 import { startCommands } from './start-commands.js'
 import { optionsAndFunction, tasksIn } from './task.js'
 import type { AnySignals, GraphOptions, Workflow } from './types.js'
@@ -87,11 +88,22 @@ export function graph<Input = void, Result = void, Name extends string = string>
   build: (w: GraphBuilder, input: Input) => Result,
 ): Workflow<Input, Result extends Ref<infer Value> ? Value : Result> & { readonly type: Name }
 /** Defines a graph with its own retention, version or number of shards. See {@link GraphOptions}. */
-export function graph<Input = void, Result = void, Signals = AnySignals, Name extends string = string>(
+export function graph<
+  Input = void,
+  Result = void,
+  Signals = AnySignals,
+  Name extends string = string,
+  RawInput = unknown,
+  RawSignals = unknown,
+>(
   name: Name,
-  options: GraphOptions<Input, Signals>,
+  options: GraphOptions<Input, Signals> & AcceptedValues<RawInput, RawSignals>,
   build: (w: GraphBuilder<Signals>, input: Input) => Result,
-): Workflow<Input, Result extends Ref<infer Value> ? Value : Result, Signals> & { readonly type: Name }
+): Workflow<
+  Sent<RawInput, Input>,
+  Result extends Ref<infer Value> ? Value : Result,
+  SentSignals<RawSignals, Signals>
+> & { readonly type: Name }
 export function graph(name: string, ...rest: unknown[]): Workflow {
   const [options, build] = optionsAndFunction<GraphOptions>('graph', rest)
   expectArgument('the options', options, 'an object')

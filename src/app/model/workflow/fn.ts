@@ -1,5 +1,6 @@
 import { expectArgument } from '../../../common/base/arguments.js'
 import { graph } from './definition.js'
+import type { AcceptedInput, Sent } from './sent-types.js'
 import { optionsAndFunction, TASK_OPTION_TYPES, task } from './task.js'
 import type { Task, TaskContext, TaskOptions } from './task-types.js'
 import type { GraphOptions, Workflow } from './types.js'
@@ -11,7 +12,9 @@ import type { GraphOptions, Workflow } from './types.js'
 export interface FnOptions<Input = unknown> extends TaskOptions, Omit<GraphOptions<Input>, 'signals' | 'limit'> {}
 
 /** A function definition, as returned by {@link fn}. It can be used wherever a task or a workflow can. */
-export interface Fn<Input = never, Result = unknown> extends Task<[Input], Result>, Workflow<Input, Result> {}
+export interface Fn<Input = never, Result = unknown, RunInput = Input>
+  extends Task<[Input], Result>,
+    Workflow<RunInput, Result> {}
 
 /**
  * Defines a function: a task, and a workflow of the same name whose only step is that task. Call it with
@@ -30,11 +33,11 @@ export function fn<Input = void, Result = void, Name extends string = string>(
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
 ): Fn<Input, Result> & { readonly type: Name }
 /** Defines a function with its own timeout, retry policy or retention. See {@link FnOptions}. */
-export function fn<Input = void, Result = void, Name extends string = string>(
+export function fn<Input = void, Result = void, Name extends string = string, RawInput = unknown>(
   name: Name,
-  options: FnOptions<Input>,
+  options: FnOptions<Input> & AcceptedInput<RawInput>,
   handler: (context: TaskContext, input: Input) => Result | PromiseLike<Result>,
-): Fn<Input, Result> & { readonly type: Name }
+): Fn<Input, Result, Sent<RawInput, Input>> & { readonly type: Name }
 export function fn(name: string, ...rest: unknown[]): Fn {
   const [options, handler] = optionsAndFunction<FnOptions>('fn', rest)
   expectArgument('the options', options, 'an object')

@@ -8,6 +8,7 @@ import type {
   RunGraph,
   RunOptions,
   RunStatus,
+  SentUpdatePart,
   UpdatePart,
   Workflow,
 } from './types.js'
@@ -95,7 +96,7 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    */
   update<Name extends keyof Updates & string>(
     name: Name,
-    data?: UpdatePart<Updates[Name], 'input'>,
+    data?: SentUpdatePart<Updates[Name], 'input'>,
     options?: UpdateOptions,
   ): Promise<UpdatePart<Updates[Name], 'output'>>
   /**
@@ -145,6 +146,8 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
    * `step` would be repeated. `TOO_MANY_RESTARTS` after ten restarts in one round.
    */
   restart(step?: string, options?: RestartRunOptions): Promise<void>
+  /** Restarts the run without naming a step, as in `run.restart({ force: true })`. */
+  restart(options: Pick<RestartRunOptions, 'force'>): Promise<void>
   /**
    * Immediately retries the named step, or all failed steps, with a fresh attempt count. The retry is passed on to
    * stuck children and their descendants. Returns the number of steps and children retried. Without `step`, a run that

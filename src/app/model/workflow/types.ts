@@ -2,6 +2,7 @@ import type { Duration } from '../../../common/base/duration.js'
 import type { Schema } from '../../../common/base/schema.js'
 import type { Entity } from '../entity/types.js'
 import type { Limits, Priority } from '../limit/types.js'
+import type { Accepting, Sent } from './sent-types.js'
 
 /**
  * A task definition, whatever its arguments and result.
@@ -37,6 +38,13 @@ export type AnyPublished = Record<string, unknown>
  */
 export type UpdatePart<Schemas, Part extends keyof UpdateSchemas> =
   Schemas extends Record<Part, Schema<infer T>> ? T : unknown
+
+/**
+ * The same before its schema has parsed it: the data that a caller sends, or the answer that a handler returns.
+ * @inline
+ */
+export type SentUpdatePart<Schemas, Part extends keyof UpdateSchemas> =
+  Schemas extends Record<Part, Accepting<infer T>> ? Sent<T, UpdatePart<Schemas, Part>> : UpdatePart<Schemas, Part>
 
 /**
  * What has cancelled a step: `ctx.race`, `run.cancel`, the `runTimeout`, or a failure of the run.

@@ -256,7 +256,12 @@ export class RunHandle implements Run {
     return true
   }
 
-  async restart(step?: string, options: RestartRunOptions = {}): Promise<void> {
+  async restart(stepOrOptions?: string | RestartRunOptions, options?: RestartRunOptions): Promise<void> {
+    if (options === undefined && canBeOptions(stepOrOptions)) return this.#restart(undefined, stepOrOptions)
+    return this.#restart(stepOrOptions as string | undefined, options)
+  }
+
+  async #restart(step: string | undefined, options: RestartRunOptions = {}): Promise<void> {
     expectArgument('the step', step, 'a string or undefined')
     if (!canBeOptions(options)) throw invalidArgument('the options', options, 'an object, such as { value }')
     const { value, ...others } = options

@@ -78,7 +78,7 @@ const repairs: Readonly<Record<string, Repair>> = {
     const { status } = await run.graph()
     if (!isFinished(status) || status === 'completed')
       throw new RejectedError('INVALID_STATE', `${run.id} has already been started again`)
-    await run.restart(undefined, { force: request.optional('force') !== undefined })
+    await run.restart({ force: request.optional('force') !== undefined })
     return 'Started a new run.'
   },
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),

@@ -131,7 +131,7 @@ describe('a failed run', () => {
       const run = await app.start(job, 'a', { id, signal: { name: 'end', data: 'fail' } })
       await expect(run.result()).rejects.toThrow('FAILED')
       await expect(run.retry()).rejects.toThrow(/would repeat work.*force/)
-      await run.restart(undefined, { force: true })
+      await run.restart({ force: true })
       await run.signal('end')
       expect(await run.result()).toMatchObject({ input: 'a' })
     }))

@@ -12,6 +12,7 @@ import type {
   ChildRunOptions,
   GraphOptions,
   RunOptions,
+  SentUpdatePart,
   UpdatePart,
   Workflow,
 } from '../types.js'
@@ -253,7 +254,7 @@ export interface WorkflowContext<
         name: Name,
         handler: (
           data: UpdatePart<Updates[Name], 'input'>,
-        ) => UpdatePart<Updates[Name], 'output'> | PromiseLike<UpdatePart<Updates[Name], 'output'>>,
+        ) => SentUpdatePart<Updates[Name], 'output'> | PromiseLike<SentUpdatePart<Updates[Name], 'output'>>,
       ) => () => void
   /**
    * Resolves to true once `predicate` holds, or to false after `timeout`. The predicate is checked whenever the function

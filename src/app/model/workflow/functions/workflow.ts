@@ -2,6 +2,7 @@ import { expectArgument, expectOptions, invalidArgument } from '../../../../comm
 import { durationMs } from '../../../../common/base/duration.js'
 import { copyIntoRun } from '../builder.js'
 import { defineWorkflow } from '../definition.js'
+import type { AcceptedValues, Sent, SentSignals } from '../sent-types.js'
 import { functionTask, optionsAndFunction } from '../task.js'
 import type { AnyPublished, AnySignals, AnyUpdates, Workflow } from '../types.js'
 import type { WorkflowContext, WorkflowOptions } from './types.js'
@@ -37,11 +38,15 @@ export function workflow<
   Updates extends AnyUpdates = AnyUpdates,
   Published = AnyPublished,
   Name extends string = string,
+  RawInput = unknown,
+  RawSignals = unknown,
 >(
   name: Name,
-  options: WorkflowOptions<Input, Signals, Updates, Published>,
+  options: WorkflowOptions<Input, Signals, Updates, Published> & AcceptedValues<RawInput, RawSignals>,
   handler: (ctx: WorkflowContext<Input, Signals, Updates, Published>, input: Input) => PromiseLike<Result>,
-): Workflow<Input, Result, Signals, Updates, Published> & { readonly type: Name }
+): Workflow<Sent<RawInput, Input>, Result, SentSignals<RawSignals, Signals>, Updates, Published> & {
+  readonly type: Name
+}
 export function workflow(name: string, ...rest: unknown[]): Workflow {
   const [options, handler] = optionsAndFunction<WorkflowOptions>('workflow', rest)
   expectArgument('the options', options, 'an object')

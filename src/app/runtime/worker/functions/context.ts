@@ -140,7 +140,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
     sleep: (name: string, duration: Duration | Date) =>
       step(`sleep(${quoted(name)})`, () => {
         expectStepName(name)
-        return add({ type: 'timer', target: name, ...parseDeadline('the duration, which follows the name', duration) })
+        return add({ type: 'timer', target: name, ...parseDeadline('the duration, which follows the name,', duration) })
       }),
     waitForSignal: (name: string, options: WaitOptions = {}) =>
       step(`waitForSignal(${quoted(name)})`, () => {
