@@ -64,7 +64,7 @@ export async function installProjects(): Promise<void> {
   await Promise.all([
     sdkOnly.run(installSdk),
     npm.run(installBoth),
-    runsWholeSweeps && pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
+    runsWholeSweeps() && pnpm.run(installBoth.replaceAll('npm install', PNPM_ADD)),
   ])
 }
 

@@ -1,5 +1,7 @@
 /** False in the runs for every commit, which try only a sample of each expensive table. */
-export const runsWholeSweeps = process.env.TEST_SWEEPS !== 'first'
+export function runsWholeSweeps(): boolean {
+  return process.env.TEST_SWEEPS !== 'first'
+}
 
 interface TableApi {
   each(cases: readonly unknown[]): unknown
@@ -13,6 +15,6 @@ interface TableApi {
  * sweep(it).each(['crash', 'pause', 'partition'])('survives a %s', async (fault) => {})
  */
 export function sweep<Api extends TableApi>(api: Api): Pick<Api, 'each'> {
-  if (runsWholeSweeps) return api
+  if (runsWholeSweeps()) return api
   return { each: (cases) => api.each(cases.slice(0, 1)) }
 }

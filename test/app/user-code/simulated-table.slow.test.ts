@@ -8,7 +8,7 @@ import { FIRST_USER } from './misbehaviours.js'
 import { TABLE } from './table.js'
 
 /** The runs for every commit take every fourth cell, along diagonals, so that the sample spreads over rows and columns. */
-const STRIDE = runsWholeSweeps ? 1 : 4
+const STRIDE = runsWholeSweeps() ? 1 : 4
 
 for (const [row, place] of TABLE.entries()) {
   const cells = hostCellsOf(place, 'simulated').filter((_, index) => (row + index) % STRIDE === 0)
