@@ -192,9 +192,13 @@ export interface WorkflowContext<
     workflow: Workflow<OtherInput, unknown, OtherSignals>,
     id: string,
   ): {
+    /** Starts the run, without waiting for its result. */
     start(input: OtherInput, options?: RunOptions<OtherSignals>): Step<void>
+    /** Sends the run a signal. */
     signal<Name extends keyof OtherSignals & string>(name: Name, data?: OtherSignals[Name]): Step<void>
+    /** Cancels the run, which can still clean up. */
     cancel(): Step<void>
+    /** Ends the run at once, without cleanup. */
     terminate(): Step<void>
   }
   /** Starts a child run for each of up to 10,000 items, as one step. The results are in the order of the items. */
@@ -280,6 +284,7 @@ export interface WorkflowContext<
    * helpers. Those reject with `CancelledError`, and a cancelled wait leaves its signal queued. The race does not wait
    * for its losers. If a step of one succeeds anyway, the run has a warning.
    *
+   * @typeParam Branches - The functions that race, which take no arguments.
    * @example
    * ```ts
    * const offer = workflow('offer', (ctx) => ctx.race(() => ctx.waitForSignal('accept'), () => ctx.sleep('open', '1d')))
