@@ -53,7 +53,7 @@ function element(tag, properties, ...children) {
 
 function changeQuantity(sku, by) {
   const quantity = cart.lines.find((line) => line.sku === sku)?.quantity ?? 0
-  return post(`cart/${user}/setQuantity`, [sku, quantity + by])
+  return post(`cart/${encodeURIComponent(user)}/setQuantity`, [sku, quantity + by])
 }
 
 function productCard({ sku, name, cents, warehouse, available }) {
@@ -101,7 +101,8 @@ function reasonOf(error) {
 async function refreshStockAndBalance() {
   products = await request('products')
   byId('products').replaceChildren(...products.map(productCard))
-  byId('balance').textContent = `${user} · ${money(await request(`account/${user}/balance`))} credit`
+  byId('balance').textContent =
+    `${user} · ${money(await request(`account/${encodeURIComponent(user)}/balance`))} credit`
 }
 
 function drawCart(contents) {
@@ -146,7 +147,7 @@ async function pollOrders() {
 function watchCartWhileVisible() {
   cartStream?.close()
   if (document.hidden) return
-  cartStream = new EventSource(`/api/cart/${user}/contents`)
+  cartStream = new EventSource(`/api/cart/${encodeURIComponent(user)}/contents`)
   cartStream.onmessage = ({ data }) => drawCart(JSON.parse(data))
 }
 
@@ -171,7 +172,7 @@ addEventListener('unhandledrejection', ({ reason }) => byId('error').replaceChil
 onSubmit('login', (fields) => post('session', fields).then(reload))
 onSubmit('signup', (fields) => post('customers', fields).then(reload))
 onSubmit('checkout', async () => {
-  await post(`cart/${user}/checkOut`, [byId('address').value])
+  await post(`cart/${encodeURIComponent(user)}/checkOut`, [byId('address').value])
   byId('status').value = ''
   await turnPage([])
 })

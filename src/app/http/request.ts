@@ -40,17 +40,19 @@ export function rejectCrossOrigin(request: IncomingMessage): void {
 
 /**
  * Decodes the id in a path. It refuses what a URL parser would read as another path, because `authenticate` or a proxy
- * might have approved that one.
+ * might have approved that one. Each id has one spelling, because middleware compares paths without decoding them.
  */
 export function decodeId(segment: string, url: string): string {
   if (/[\\#]|^(\.|%2e){1,2}$/i.test(segment))
     throw invalidArgument('the id', segment, 'a result of encodeURIComponent other than "." and ".."')
-  if (hasNeedlessEscape(segment))
-    throw invalidArgument(
-      'the id',
-      segment,
-      'a result of encodeURIComponent, which leaves letters and digits as they are',
-    )
+  const id = decodeSegment(segment, url)
+  const expected = encodeURIComponent(id)
+  if (segment !== expected)
+    throw invalidArgument('the id', segment, `${formatArgument(expected)}, as encodeURIComponent spells it`)
+  return id
+}
+
+function decodeSegment(segment: string, url: string): string {
   try {
     // URLSearchParams would silently accept a malformed query.
     decodeURIComponent(url)
