@@ -48,8 +48,8 @@ export function streamModeOf(query: URLSearchParams): StreamMode {
 /** Returns a function that formats each value of one stream as an event. */
 export function createValueFormatter(exchange: Exchange, mode: StreamMode): (id: number, value: unknown) => string {
   const dataOf =
-    mode === 'values' ? (json: unknown) => json : createDiffer(exchange, { isStandard: mode === 'patches' })
-  return (id, value) => `id: ${id}\ndata: ${JSON.stringify(dataOf(jsonFormOf(value)))}\n\n`
+    mode === 'values' ? createSerializer(exchange) : createDiffer(exchange, { isStandard: mode === 'patches' })
+  return (id, value) => `id: ${id}\ndata: ${dataOf(jsonFormOf(value))}\n\n`
 }
 
 /** Sends server-sent events. The next text is pulled only after the previous one is written, so no buffer grows. */
@@ -108,8 +108,19 @@ function jsonFormOf(value: unknown): unknown {
   return jsonForms.get(value)
 }
 
+/** A stream of whole values keeps its last one too, because the host sends only edits. */
+function createSerializer(exchange: Exchange): (json: unknown) => string {
+  let heldBytes = 0
+  return (json) => {
+    const text = JSON.stringify(json)
+    exchange.trackMemory(text.length - heldBytes)
+    heldBytes = text.length
+    return text
+  }
+}
+
 /** Returns a function that diffs each JSON form against the previous one. Its paths include wrappers such as `$object`. */
-function createDiffer(exchange: Exchange, options: DiffOptions): (json: unknown) => unknown {
+function createDiffer(exchange: Exchange, options: DiffOptions): (json: unknown) => string {
   let base: unknown
   let bytes = { measured: 0, added: 0 }
   return (json) => {
@@ -122,6 +133,6 @@ function createDiffer(exchange: Exchange, options: DiffOptions): (json: unknown)
       exchange.trackMemory(measured - bytes.measured)
       bytes = { measured, added: 0 }
     }
-    return patch
+    return JSON.stringify(patch)
   }
 }

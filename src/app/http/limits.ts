@@ -14,7 +14,7 @@ export const gatewayLimits = {
   /** Besides its sockets and event streams, one address may have this many connections to a gateway. */
   requestConnectionsMax: 2_000,
   /**
-   * The total memory of open requests: bodies, unsent responses, the last value of each patch stream, and
+   * The total memory of open requests: bodies, unsent responses, the last value of each event stream, and
    * `requestBytes` of overhead each.
    */
   heldBytesMax: 256 * MiB,

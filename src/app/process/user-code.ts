@@ -1,15 +1,20 @@
+import { realClock } from '../../client/real-ports.js'
 import type { Logger } from '../../common/base/ports.js'
 import { type EntityKey, entityName } from '../model/entity/rows.js'
+import type { TimeLimit } from '../model/entity/view.js'
 import { logUnhandledRejection } from '../runtime/base/call-handler.js'
 import type { HandlerScope, Invocation, UserCodeRunner } from '../runtime/base/ports.js'
 import { containRejections, currentHandlerScope, inHandlerScope } from './async-context.js'
 import { handlesOneInput, reportInput } from './input-report.js'
-import { createViewTimeLimit } from './view-time-limit.js'
+import { Interrupter } from './time-limit.js'
 import { type WatchdogOptions, WatchdogThread } from './watchdog.js'
+
+/** The part of the watchdog's limit. By default it is well below the second after which callers try another host. */
+const TIME_LIMIT_RATIO = 1 / 8
 
 /** The production `UserCodeRunner`. It adds listeners to the process only once user code has run. */
 export class ProcessUserCodeRunner implements UserCodeRunner {
-  readonly viewTimeLimit = createViewTimeLimit()
+  readonly timeLimit: TimeLimit | undefined
   readonly #watchdog: WatchdogThread | null
   readonly #logger: Logger
   readonly #runnerFd: number | undefined
@@ -18,6 +23,7 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
 
   constructor(watchdog: WatchdogOptions | null, logger: Logger) {
     this.#watchdog = watchdog && new WatchdogThread(watchdog, logger, () => this.#currentScope())
+    this.timeLimit = watchdog ? new Interrupter(realClock, TIME_LIMIT_RATIO * watchdog.limitMs).run : undefined
     this.#runnerFd = watchdog?.runnerFd
     this.#logger = logger
   }

@@ -221,6 +221,7 @@ async function writeVerdict(
   const { keys, suspensionRows } = await import('../model/entity/rows.js')
   const { fingerprintOf } = await import('../runtime/owner/quarantine.js')
   const { operationOf } = await import('../runtime/owner/fence.js')
+  const { recordBlockingHandler } = await import('../runtime/owner/blocking-handlers.js')
   const key = keys.entity(entity)
   try {
     const found = await db.getEntry<Suspension>(key)
@@ -229,6 +230,8 @@ async function writeVerdict(
       { check: key, ifVersion: found?.version ?? 0 },
       ...suspensionRows(entity, suspensionFor(verdict, input && fingerprintOf(input), found?.value)).map(operationOf),
     ])
+    if (verdict === 'stuck' && input !== null)
+      await recordBlockingHandler(db, entity.shard, { handler: input.handler, ttlMs: QUARANTINE_MS })
     return true
   } catch {
     return false

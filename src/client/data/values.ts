@@ -1,5 +1,5 @@
 import { Buffer, isUtf8 } from 'node:buffer'
-import { addExtension, Packr } from 'msgpackr'
+import { addExtension, clearSource, Packr } from 'msgpackr'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { isBytes } from '../../common/base/bytes.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -21,6 +21,8 @@ const packr = new Packr({
   useToJSON: false,
 })
 
+/** msgpackr caches decoded keys in this many slots, which it selects by a key's length and first two bytes. */
+const KEY_CACHE_SLOTS = 4_096
 const LARGE_PARTS_MAX = 8_000_000
 const KEPT_BUFFER_BYTES_MAX = 1024 * 1024
 
@@ -111,6 +113,21 @@ export function decodeValue(bytes: Uint8Array, codec: Codec): unknown {
     const reason = error instanceof Error ? error.message : String(error)
     const message = `a stored value of ${bytes.length} bytes is not ${codec}: ${reason}`
     throw new HoldfastError('INTERNAL', message, { cause: error, mayHaveBeenApplied: false })
+  }
+}
+
+/**
+ * Repairs msgpackr's module state after code that may have been using it was terminated. A half-grown buffer or a
+ * half-written entry of the key cache would silently corrupt later values.
+ */
+export function resetMsgpack(): void {
+  packr.useBuffer(Buffer.allocUnsafeSlow(Buffer.poolSize))
+  clearSource()
+  // The cache is private, so each slot is overwritten by decoding `{ key: 0 }`. No real key has the byte 0xff.
+  const object = Buffer.of(0x81, 0xa3, 0, 0, 0xff, 0)
+  for (let slot = 0; slot < KEY_CACHE_SLOTS; slot++) {
+    object.writeUInt16BE(slot, 2)
+    packr.unpack(object)
   }
 }
 

@@ -67,6 +67,19 @@ describe('a host process', () => {
     expect((await holdfast('entity list --suspended --app input')).out).toBe('')
   })
 
+  it('is the only one killed by a command, whatever the later ids and inputs, and the command stays usable', async () => {
+    const first = await startHost('inputs', 2_000)
+    const app = await openHere('inputs')
+    const call = errorOf(app.entity('spinner', 'a').hang!(600_000))
+    await once(first, 'exit')
+    const second = await startHost('inputs', 2_000)
+    await call
+    for (const [at, id] of ['b', 'a', 'a', 'a'].entries())
+      expect(await errorOf(app.entity('spinner', id).hang!(700_000 + at))).toMatch(/^COMMAND_FAILED: .*was stopped/)
+    await expect.poll(() => app.entity('spinner', 'a').hang!(1)).toBe('timed-out')
+    expect(second.signalCode).toBeNull()
+  })
+
   it('is killed by a workflow definition that never returns, which its replacement does not run again', async () => {
     const host = await startHost('define', 2_000)
     const start = errorOf((await openHere('define')).start('endless'))

@@ -157,7 +157,7 @@ function hostRows(): Row[] {
     type,
     calls: [{ id: name, issuedAt: host.nowMs(), name, caller, args }],
   })
-  const watch = { view: 'n', args, cursors: [[null, null, 0]] }
+  const watch = { view: 'n', args, cursors: [[null, null, 0, null]] }
   const cases: Record<HostRequest['op'], [what: string, verb: string, fields: object][]> = {
     calls: [
       ['a command', 'call', calls('add', null)],

@@ -23,7 +23,7 @@ export interface ClientQuota {
    */
   readonly callsPerSecond?: number | undefined
   /**
-   * The memory of open requests, watched values and unsent responses, in MiB.
+   * The memory of open requests, the values of event streams, and unsent responses, in MiB.
    * @defaultValue an eighth of the server's budget per caller, and half of it per address
    */
   readonly memoryMb?: number | undefined

@@ -1,5 +1,6 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Account, Feed, Holdings, Resource } from './account.js'
+import { networkOf } from './client-address.js'
 import type { LimitName } from './client-limits.js'
 import { measureInput } from './input-size.js'
 
@@ -56,6 +57,11 @@ export class Ticket {
   get isOverdrawn(): boolean {
     if (this.#held.bytes < OVERDRAFT.bytesMin) return false
     return this.#accounts.some((account) => account.utilization('bytes') > OVERDRAFT.factor)
+  }
+
+  /** The name under which hosts count the feeds of this address. Empty if it is unknown, or has no limits. */
+  get network(): string {
+    return this.address !== null && Number.isFinite(this.#addressAccount.quota.memoryMb) ? networkOf(this.address) : ''
   }
 
   /** This socket's share of the messages that are read from its address. */

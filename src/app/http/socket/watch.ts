@@ -14,9 +14,10 @@ export async function sendChanges(
   const { app, access, message, session, signal } = request
   // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
   const hasValue = message.hasValue === true && request.updates === 0
+  const options = { ...target, caller: access.caller, network: session.ticket.network, hasValue, signal }
   const sender = new EditSender(request, target.isLive)
   try {
-    for await (const change of viewPollerOf(app).watch({ ...target, caller: access.caller, hasValue, signal })) {
+    for await (const change of viewPollerOf(app).watch(options)) {
       const checked = access.expectValid()
       if (checked !== undefined) await checked
       sender.add(change)

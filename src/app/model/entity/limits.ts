@@ -21,7 +21,7 @@ const defaults = {
   shardCallsMax: 10_000,
   /**
    * A host-wide budget that applies separately to each of: waiting requests plus uncommitted rows, unsent query
-   * results, updates retained for watchers, and the watched views that have arguments.
+   * results, updates retained for watchers, and the watched views that have arguments or are per caller.
    */
   hostBytesMax: 128 * MiB,
   /** Maximum number of calls and queries that one process has in flight. Further ones fail with OVERLOADED. */

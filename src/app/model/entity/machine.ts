@@ -38,7 +38,14 @@ import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
-import { callView, type ViewCall } from './view.js'
+import { callView, type TimeLimit, type ViewCall } from './view.js'
+
+interface CallGuards {
+  /** The call fails with this error instead of running. */
+  readonly refusal?: HoldfastError | RejectedError | null
+  /** An interrupted command is rolled back like one that has thrown. */
+  readonly timeLimit?: TimeLimit | undefined
+}
 
 const HANDLER_ADVICE = 'commands and views reject a call by throwing RejectedError'
 const TICK_ADVICE = "a live state outlasts a deploy, so raise the entity's version if you have changed its fields"
@@ -309,13 +316,13 @@ export class EntityMachine {
 
   /**
    * Runs a command. Rejections and failures also produce a commit, so that they pass through the shard's fence and a
-   * retry of the call finds the same outcome. With a `refusal`, the call fails with that error instead of running.
+   * retry of the call finds the same outcome.
    */
   call(
     { id, issuedAt, name, caller, args, traceparent }: Call,
     nowMs: number,
     argsHash?: string,
-    refusal?: HoldfastError | RejectedError | null,
+    { refusal, timeLimit }: CallGuards = {},
   ): CallStep {
     const call = argsHash === undefined ? { id, name, caller } : { id, name, caller, argsHash }
     const timeMs = this.#nextCommitTime(Math.max(nowMs, issuedAt))
@@ -327,7 +334,8 @@ export class EntityMachine {
       if (refusal) throw refusal
       if (this.isOutboxExhausted) throw this.#exhaustedError()
       const values = validateArguments(name, this.definition.commandSchemas.get(name), decodeArguments(args))
-      const reply = HandlerContext.run(this, commit, (ctx) => command(ctx, ...values), owner)
+      const run = (ctx: HandlerContext) => command(ctx, ...values)
+      const reply = HandlerContext.run(this, commit, timeLimit ? (ctx) => timeLimit(() => run(ctx)) : run, owner)
       commit.outcome = reply === undefined ? {} : { reply }
       const outcome = reply === undefined ? NO_REPLY : encodeChecked('the reply', commit.outcome, this.limits)
       this.#expectUnshared('the reply', reply, owner)

@@ -31,6 +31,7 @@
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
+ * | `[A, 'blockingHandlers', type, handler]` | true, for an hour after the handler has blocked a host |
  * | `[A, 'deletedConsumers', name]` | the `EntityTypeRow` of a deleted consumer, until its rows are purged |
  * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
  * | `[A, 'heartbeats', name]` | `HeartbeatRow` |
@@ -347,6 +348,7 @@ export const keys = {
   ...appKeys,
   largeValues: (app: string, workflow: string): RowKey => [[APP_KEY_TAG, app, null, 'values', workflow]],
   blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
+  blockingHandlers: (app: string, ...rest: string[]): RowKey => [[APP_KEY_TAG, app], 'blockingHandlers', ...rest],
   deletedConsumer: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'deletedConsumers', name],
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
   registryChanged: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsChanged'],

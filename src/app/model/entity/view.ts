@@ -22,7 +22,7 @@ export interface ViewInvocation {
   readonly args: Uint8Array
 }
 
-/** Calls a view, and throws if it has to interrupt it. */
+/** Calls a command or view, and throws if it has to interrupt it. */
 export type TimeLimit = (call: () => unknown) => unknown
 
 /** An invocation that is about to run. */

@@ -119,7 +119,13 @@ export const VIEW_CURSORS_MAX = 500
  * One watcher of a view. `feed` and `position` identify its current value, and `feed` is null if it has none. The position
  * in a durable view is a revision.
  */
-export type ViewCursor = readonly [caller: string | null, feed: string | null, position: number]
+export type ViewCursor = readonly [
+  caller: string | null,
+  feed: string | null,
+  position: number,
+  /** Where a visitor connects from, or empty if that is unknown. Null for the app's own code. */
+  network: string | null,
+]
 
 /** A long poll for a process's watchers of one durable or live view. It returns once any of them has a newer value. */
 export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'caller'> {

@@ -75,8 +75,8 @@ export interface UserCodeRunner {
   /** Runs the synchronous code of an entity. Calls do not nest. */
   runEntity<T>(entity: EntityKey, action: () => T, invocation?: Invocation): T
   runHandler<T>(scope: HandlerScope, action: () => T): T
-  /** Missing where code cannot be interrupted, as in the simulator. */
-  readonly viewTimeLimit?: TimeLimit
+  /** Missing without a watchdog, as in the simulator. */
+  readonly timeLimit?: TimeLimit | undefined
 }
 
 /** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0087). */

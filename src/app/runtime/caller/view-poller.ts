@@ -25,6 +25,8 @@ export interface ViewWatchOptions extends EntityAddress {
   readonly view: readonly [name: string, ...args: unknown[]]
   readonly isLive: boolean
   readonly caller: string | null
+  /** Set for a visitor of an HTTP service. See `ViewCursor`. */
+  readonly network?: string | undefined
   /** The last revision that the watcher of a durable view has seen. */
   readonly from?: number | undefined
   /** How long the first value of a durable view may take. By default, the app's timeout. */
@@ -68,7 +70,7 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
     const args = encodeChecked('the arguments', values, deps.limits).slice()
     this.target = { op: 'watch', type, id, view, args, isLive }
     this.key = JSON.stringify([type, id, isLive, viewKeyOf(this.target)])
-    this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0]
+    this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0, options.network ?? null]
     // A live view has no value until somebody is present.
     this.timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
     this.hasEnded = signal?.aborted === true
@@ -94,7 +96,8 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
   }
 
   deliver({ feed, steps }: ViewUpdate, change: ViewChange): void {
-    this.cursor = [this.cursor[0], feed, steps.at(-1)!.position]
+    const [caller, , , network] = this.cursor
+    this.cursor = [caller, feed, steps.at(-1)!.position, network]
     this.timeoutMs = null
     this.hasStarted = true
     this.#reader?.resolve({ done: false, value: change })

@@ -11,6 +11,7 @@ import { LimiterDriver } from '../drivers/limits/driver.js'
 import { Dispatcher } from '../drivers/runs/dispatcher.js'
 import { RunsDriver } from '../drivers/runs/driver.js'
 import type { ShardDriver } from '../owner/activation.js'
+import { BlockingHandlers } from '../owner/blocking-handlers.js'
 import { FencedError } from '../owner/fence.js'
 import { IncomingHandover, OutgoingHandovers } from '../owner/handover.js'
 import { hasExpiredCommits, needsExpiryBackfill } from '../owner/log-cleaner.js'
@@ -58,6 +59,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly slice: TimeSlice
   readonly shards = new Set<Shard>()
   readonly memory: MemoryManager
+  readonly blockingHandlers: BlockingHandlers
   readonly ownership: OwnershipChecker
   readonly worker: Worker
   readonly dispatcher: Dispatcher
@@ -92,6 +94,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.#onReleased = onReleased
     this.ownership = new OwnershipChecker(ports, router.directory.app)
     this.#outgoing = new OutgoingHandovers(ports.clock, (shard) => this.#hasSuccessor(shard))
+    this.blockingHandlers = new BlockingHandlers(ports, router.directory.app)
+    void this.blockingHandlers.refresh()
     this.slice = new TimeSlice(ports.clock)
     this.memory = new MemoryManager(ports, this.shards)
     for (const [type, definition] of definitions) {
@@ -111,7 +115,10 @@ export class ShardOwner implements LocalHost, ShardHost {
       this.#slots.set(type, slots)
     }
     this.#timerCancels = [
-      every(ports.clock, ports.limits.recentCallsMs, () => this.memory.sweep()),
+      every(ports.clock, ports.limits.recentCallsMs, () => {
+        this.memory.sweep()
+        void this.blockingHandlers.refresh()
+      }),
       every(ports.clock, ports.limits.timerIndexPeriodMs, () => this.#nextPeriod()),
       every(ports.clock, CHECK_RETRY_MS, () => void this.#checkShards()),
     ]

@@ -441,8 +441,13 @@ export class Activation implements ActiveEntity {
   }
 
   timeLimitOf(handler: string): TimeLimit | undefined {
-    const hasBlockedHost = this.#quarantine?.quarantined?.some((each) => each.handler === handler)
-    return hasBlockedHost ? this.shard.host.ports.userCode.viewTimeLimit : undefined
+    const { host, definition } = this.shard
+    // The code of built-in types is ours, and is not written to be interrupted.
+    if (definition.category !== 'entity') return undefined
+    // After a failover, the provisional quarantine is known before the watchdog has listed the handler.
+    const isQuarantined = this.#quarantine?.quarantined?.some((each) => each.handler === handler)
+    const hasBlockedHost = isQuarantined || host.blockingHandlers.has(definition.type, handler)
+    return hasBlockedHost ? host.ports.userCode.timeLimit : undefined
   }
 
   evaluateWatchedView(machine: EntityMachine, request: ViewInvocation, previous: unknown): Outcome {
@@ -786,14 +791,16 @@ export class Activation implements ActiveEntity {
       this.shard.commits.add([receiptRow(this.key, String(decodeArguments(call.args)[0]), null)])
       return encode({})
     }
-    const invocation = { handler: `the command ${call.name}`, input: call.args }
+    const handler = `the command ${call.name}`
+    const timeLimit = this.timeLimitOf(handler)
+    const invocation = { handler, input: call.args, timeLimit }
     const { tracer } = this.shard.host.ports
     const span = tracer && startCommandSpan(tracer, this.key, call)
     // The expiry is committed like any rejection, so that no other delivery of the call can still run.
     const refusal = isExpired ? new RejectedError(MESSAGE_EXPIRED) : this.#refusalOf(invocation)
     const run = () =>
       machine.withGate(gate, () =>
-        machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), refusal),
+        machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), { refusal, timeLimit }),
       )
     const { step, outcome, failure } = this.runUserCode(span ? () => span.run(run) : run, invocation)
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'

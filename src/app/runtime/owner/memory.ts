@@ -4,6 +4,7 @@ import type { MemoryOptions } from '../../model/app-types.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import type { AppPorts } from '../base/ports.js'
 import type { Activation, ParentShard } from './activation.js'
+import { FeedBudget } from './watch/feed-budget.js'
 
 /** Eviction sorts all entities. To make it rare, it runs after a short delay and evicts to below the limit. */
 const EVICTION_TARGET_RATIO = 0.95
@@ -40,8 +41,7 @@ export function withMemoryOptions(limits: AppLimits, options: MemoryOptions = {}
 export class MemoryManager {
   /** The number of entities in memory. It is exact after a sweep, and an estimate until the next one. */
   activations = 0
-  /** The size of the watched views that have arguments. Each sweep recomputes it. */
-  feedBytes = 0
+  readonly feeds: FeedBudget
   #bytes = 0
   #isEvicting = false
   #unpackedBytes = 0
@@ -52,6 +52,7 @@ export class MemoryManager {
   readonly #shards: ReadonlySet<ParentShard>
 
   constructor(ports: AppPorts, shards: ReadonlySet<ParentShard>) {
+    this.feeds = new FeedBudget(ports.limits)
     this.#ports = ports
     this.#shards = shards
   }
@@ -85,7 +86,7 @@ export class MemoryManager {
     this.#isOverBudget = false
     this.#unpackedBytes = 0
     this.activations = 0
-    this.feedBytes = 0
+    this.feeds.reset()
     this.#bytes = 0
     for (const shard of this.#shards) {
       shard.driver?.sweep?.(nowMs)

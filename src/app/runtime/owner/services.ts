@@ -23,8 +23,10 @@ import type { Failure } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
 import type { TimeSlice } from '../base/time-slice.js'
 import type { Router } from '../routing/router.js'
+import type { BlockingHandlers } from './blocking-handlers.js'
 import type { CommitBatcher } from './commit-batcher.js'
 import type { Fence } from './fence.js'
+import type { FeedBudget } from './watch/feed-budget.js'
 
 /** What all shards of a host share. */
 export interface HostServices {
@@ -47,9 +49,9 @@ export interface HostServices {
   }
   /** Tells synchronous work when to yield, so that the host keeps answering pings. */
   readonly slice: TimeSlice
+  readonly blockingHandlers: BlockingHandlers
   readonly memory: {
-    /** The size of the arguments of all watched views. */
-    feedBytes: number
+    readonly feeds: FeedBudget
     /** Accounts for more entities or state bytes in memory. Above the limits, idle entities are evicted. */
     grow(activations: number, bytes: number): void
   }

@@ -57,7 +57,7 @@ const isCall = objectOf({
 
 /** Only entities have a slash in their name, and they have no sockets. */
 const isCallerName: Validator = (value) => isId(value) && !(value as string).includes('/')
-const isCursorList = listOf(tupleOf(orNull(isCallerName), orNull(isText), isCount))
+const isCursorList = listOf(tupleOf(orNull(isCallerName), orNull(isText), isCount, orNull(isText)))
 
 const isLease = objectOf({
   id: isCount,

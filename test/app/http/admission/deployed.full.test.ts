@@ -216,25 +216,26 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
 
   if (name === 'agent')
     it('does not take a name from the URL', async () => {
-      expect((await fetch(`${url}/conversation/ann@acme/chat?user=ann@acme`)).status).toBe(403)
+      expect((await fetch(`${url}/conversation/ann%40acme/chat?user=ann@acme`)).status).toBe(403)
     })
 })
 
 const FRAGILE = `
 import { defineApp, entity, expose } from 'holdfast/app'
 const anything = { '~standard': { validate: (value) => ({ value }) } }
+function upTo(_, last) { let sum = 0; for (let n = 1; n <= last; n++) sum += n; return sum }
+function fill(_, count) { const rows = []; while (rows.length < Math.min(count, 700)) rows.push(Buffer.alloc(2 ** 20, 1)); while (rows.length < count); }
+// A view blocks only one host, so each crash needs its own.
+const views = { upTo, loop1: upTo, loop2: upTo, loop3: upTo, fill1: fill, fill2: fill, fill3: fill }
 export const Sums = entity('sums', { shards: 1, initialState: () => ({}), events: {} }, {
-  schemas: { upTo: [anything], fill: [anything] },
+  schemas: Object.fromEntries(Object.keys(views).map((name) => [name, [anything]])),
   commands: {},
-  views: {
-    upTo(_, last) { let sum = 0; for (let n = 1; n <= last; n++) sum += n; return sum },
-    fill(_, count) { const rows = []; while (rows.length < Math.min(count, 700)) rows.push(Buffer.alloc(2 ** 20, 1)); while (rows.length < count); },
-  },
+  views,
 })
 export default defineApp({
   minHosts: 1,
   maxHosts: 1,
-  expose: [expose(Sums, { views: ['upTo', 'fill'] })],
+  expose: [expose(Sums, { views: Object.keys(views) })],
   fetch: ({ url }, { address }) =>
     url.endsWith('/throw') ? new Promise(() => setTimeout(() => JSON.parse('{'))) : Response.json(address),
 })`
@@ -264,8 +265,8 @@ describe.runIf(hasAddresses)('a new release with code that an input can crash', 
   })
 
   it.each([
-    ['loop', (n: number) => `/sums/loop${n}/upTo?args=[1e12]`],
-    ['use up the memory', (n: number) => `/sums/fill${n}/fill?args=[1e12]`],
+    ['loop', (n: number) => `/sums/loop/loop${n}?args=[1e12]`],
+    ['use up the memory', (n: number) => `/sums/fill/fill${n}?args=[1e12]`],
     ['throw from a timer', () => '/throw'],
   ])('is not rolled back by three requests that %s', async (_, pathOf) => {
     for (const n of upTo(3)) {
@@ -278,8 +279,8 @@ describe.runIf(hasAddresses)('a new release with code that an input can crash', 
   it('loses only one host to the inputs of one view, and goes on serving that view', async () => {
     const codes = []
     for (const n of upTo(4)) {
-      codes.push((await visit().ask('GET', `/sums/a/upTo?args=[${n}e12]`)).code)
-      await untilServed('a')
+      codes.push((await visit().ask('GET', `/sums/a${n}/upTo?args=[${n}e12]`)).code)
+      await untilServed(`a${n}`)
     }
     expect(codes).toEqual(['CLOSED', 'COMMAND_FAILED', 'COMMAND_FAILED', 'COMMAND_FAILED'])
   })

@@ -27,7 +27,11 @@ const Sheet = entity(
   {
     schemas: { write: [z.unknown()], row: [z.unknown()] },
     commands: { write(_ctx, _row: unknown) {} },
-    views: { row: (_state, _row: unknown) => 0, mine: { perCaller: ({ caller }) => caller } },
+    views: {
+      row: (_state, _row: unknown) => 0,
+      mine: { perCaller: ({ caller }) => caller },
+      large: () => 'x'.repeat(50_000),
+    },
   },
 )
 const report = workflow('report', { shards: 1 }, async () => 'a secret')
@@ -37,7 +41,7 @@ const COMMANDS: TransportName[] = ['a POST', "a socket's call"]
 const VIEWS = ALL.filter((name) => !COMMANDS.includes(name))
 const WATCHES: TransportName[] = ['an event stream', "a socket's watch"]
 const CONNECTIONS = ALL.filter((name) => name !== 'a GET' && name !== 'a POST')
-const PARTS = { commands: ['write'], views: ['row', 'mine'] } as const
+const PARTS = { commands: ['write'], views: ['row', 'mine', 'large'] } as const
 const [OFFICE, HOME] = ['192.0.2.1', '192.0.2.2']
 const OK = { code: 'OK' }
 
@@ -159,6 +163,25 @@ it.each(COMMANDS)("a large body in %s counts toward its client's memory", async 
   const { visitor } = await startGateway({ clientLimits: { perCaller: { memoryMb: 1 } } })
   const { code } = await attempt(transport, visitor('eve'), 'x'.repeat(1_200_000))
   expect(code).toBe('OVERLOADED')
+})
+
+it.each(['values', 'patches'])("the value of a stream of %s counts toward its client's memory", async (mode) => {
+  const { visitor } = await startGateway({ clientLimits: { perCaller: { memoryMb: 1 } } })
+  const { message } = await firstRefusal(() => visitor('eve').stream(`/sheet/a/large?mode=${mode}`))
+  expect(message).toContain('perCaller.memoryMb')
+})
+
+it.each([
+  ['ann%40acme', 'ann@acme'],
+  ['room%3A1', 'room%3a1'],
+  ['~ann', '%7Eann'],
+  ["o'hara", 'o%27hara'],
+  ['%C3%A9', '%c3%A9'],
+])('middleware on the id %s cannot be passed as %s', async (id, other) => {
+  const { visitor } = await startGateway()
+  expect(await visitor(null).ask('GET', `/sheet/${id}/mine`)).toMatchObject(OK)
+  const refusal = await visitor(null).ask('GET', `/sheet/${other}/mine`)
+  expect(refusal).toMatchObject({ status: 400, message: expect.stringContaining(id) })
 })
 
 it.each(WATCHES)('a view per caller in %s is a feed for each guest of an address', async (transport) => {

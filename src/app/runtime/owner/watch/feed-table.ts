@@ -1,12 +1,15 @@
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
-import { LONG_POLL_MS } from '../../base/messages.js'
+import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
 import type { ShardServices } from '../services.js'
+import { type Payer, payersOf } from './feed-budget.js'
 import { ViewFeed } from './view-feed.js'
 
 interface Entry {
   readonly feed: ViewFeed
-  /** Whether a caller without a name has chosen the feed's arguments. */
+  /** Whether a visitor without a name has chosen the feed's arguments. */
   readonly isAnonymous: boolean
+  /** Empty for a shared view without arguments, because no client can multiply those. */
+  readonly payers: readonly Payer[]
   /** The monotonic time of the first sweep after the feed's last use. Infinity if it was used since the last sweep. */
   usedMs: number
 }
@@ -32,8 +35,9 @@ export class FeedTable {
   }
 
   /** Finds or creates a feed, and marks it as used. Returns null if there is no room. `viewKey` is from `viewKeyOf`. */
-  use(viewKey: string, requested: ViewInvocation): ViewFeed | null {
-    const invocation = normalizeInvocation(this.#views.get(requested.view), requested)
+  use(viewKey: string, { view, args }: Omit<ViewInvocation, 'caller'>, cursor: ViewCursor): ViewFeed | null {
+    const [caller, , , network] = cursor
+    const invocation = normalizeInvocation(this.#views.get(view), { view, caller, args })
     // The name of a caller has no slash, and is not empty.
     const key = `${invocation.caller ?? ''}/${viewKey}`
     const existing = this.#entries.get(key)
@@ -41,13 +45,15 @@ export class FeedTable {
       existing.usedMs = Number.POSITIVE_INFINITY
       return existing.feed
     }
-    const isAnonymous = requested.caller === null && hasArguments(requested)
-    if (!this.#hasRoom(invocation, isAnonymous)) return null
+    const isAnonymous = network !== null && caller === null && hasArguments(invocation)
+    const payers = hasArguments(invocation) || invocation.caller !== null ? payersOf(cursor) : []
+    if (!this.#hasRoom(payers, isAnonymous)) return null
     const { memory, ports } = this.#shard.host
-    const feed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits)
-    this.#entries.set(key, { feed, isAnonymous, usedMs: Number.POSITIVE_INFINITY })
+    const onResized = (growth: number) => this.#onResized(key, feed, growth)
+    const feed: ViewFeed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits, onResized)
+    this.#entries.set(key, { feed, isAnonymous, payers, usedMs: Number.POSITIVE_INFINITY })
     this.#anonymous += Number(isAnonymous)
-    if (hasArguments(invocation)) memory.feedBytes += feed.bytes
+    memory.feeds.charge(payers, feed.bytes)
     return feed
   }
 
@@ -61,25 +67,39 @@ export class FeedTable {
     const { memory, ports } = this.#shard.host
     for (const [key, entry] of this.#entries) {
       entry.usedMs = Math.min(entry.usedMs, nowMs)
-      if (nowMs - entry.usedMs >= LONG_POLL_MS) {
-        this.#entries.delete(key)
-        this.#anonymous -= Number(entry.isAnonymous)
+      // A quarantine or time limit can end without a change of the state, so a failed view must run again.
+      if (nowMs - entry.usedMs >= LONG_POLL_MS || entry.feed.hasFailed) {
+        this.#drop(key, entry)
         continue
       }
       const { feed } = entry
-      if (hasArguments(feed.invocation)) memory.feedBytes += feed.bytes
+      memory.feeds.charge(entry.payers, feed.bytes)
       retained.bytes += feed.historyBytes
       if (feed.historyBytes > 0 && ports.limits.exceeds('hostBytesMax', retained.bytes)) feed.trim(0)
     }
   }
 
-  #hasRoom(invocation: ViewInvocation, isAnonymous: boolean): boolean {
+  /** The watchers of a dropped feed create it again, if one of them has room. */
+  #onResized(key: string, feed: ViewFeed, growth: number): void {
+    const entry = this.#entries.get(key)
+    if (entry?.feed !== feed) return
+    const budget = this.#shard.host.memory.feeds
+    const mustDrop = growth > 0 && budget.isOverdrawn(entry.payers)
+    budget.charge(entry.payers, mustDrop ? growth - feed.bytes : growth)
+    if (mustDrop) this.#drop(key, entry)
+  }
+
+  #drop(key: string, { isAnonymous }: Entry): void {
+    this.#entries.delete(key)
+    this.#anonymous -= Number(isAnonymous)
+  }
+
+  #hasRoom(payers: readonly Payer[], isAnonymous: boolean): boolean {
     const { memory, ports } = this.#shard.host
     if (ports.limits.exceeds('entityFeedsMax', this.#entries.size + 1)) return false
     // Anonymous clients get half of the feeds, so that they cannot lock out named callers, through however many servers.
     if (isAnonymous && ports.limits.exceeds('entityFeedsMax', 2 * (this.#anonymous + 1))) return false
-    // With arguments, one client can make the host keep many values. That must not lock out the other views.
-    return !hasArguments(invocation) || !ports.limits.exceeds('hostBytesMax', memory.feedBytes)
+    return memory.feeds.hasRoom(payers)
   }
 }
 

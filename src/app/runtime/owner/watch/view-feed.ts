@@ -9,6 +9,8 @@ import { type ViewStep, viewStepBytes } from '../../base/messages.js'
 
 /** An edit adds at most this many bytes per character to the encoded value. `0.1` takes nine, and so does `€€€`. */
 const GROWTH_PER_CHARACTER_MAX = 3
+/** A value is measured again once it may have grown by this much, so that the host's budget sees it. */
+const UNMEASURED_MAX = { bytes: 64 * 1024, ratio: 16 }
 
 /** A result that watchers may not see yet. It stands for all positions from `since`, whose own results were skipped. */
 interface PendingResult {
@@ -29,6 +31,8 @@ export class ViewFeed {
   /** The position of the last result that was recorded, or -1. */
   recordedPosition = -1
   readonly #limits: AppLimits
+  /** Called after `bytes` has changed. */
+  readonly #onResized: ((growth: number) => void) | undefined
   readonly #pending: PendingResult[] = []
   /** The newest published result. */
   #outcome: Outcome = {}
@@ -40,11 +44,17 @@ export class ViewFeed {
   #basePosition = -1
   #stepBytes = 0
 
-  constructor(name: string, invocation: ViewInvocation, limits: AppLimits) {
+  constructor(name: string, invocation: ViewInvocation, limits: AppLimits, onResized?: (growth: number) => void) {
     this.name = name
     // The arguments are a view into a frame, which would otherwise stay in memory.
     this.invocation = { ...invocation, args: new Uint8Array(invocation.args) }
     this.#limits = limits
+    this.#onResized = onResized
+  }
+
+  /** Whether the newest result is an error other than a rejection. */
+  get hasFailed(): boolean {
+    return this.#pending.length === 0 && 'failed' in this.#outcome
   }
 
   /** The position of the newest published change, or -1. */
@@ -105,7 +115,9 @@ export class ViewFeed {
       this.#outcome = { failed: error.code, message: error.message }
       this.#encoded = encode(this.#outcome).slice()
     }
+    const growth = this.#encoded.length - this.#size.measured
     this.#size = { measured: this.#encoded.length, added: 0 }
+    if (growth !== 0) this.#onResized?.(growth)
     return this.#encoded
   }
 
@@ -133,7 +145,9 @@ export class ViewFeed {
     const { rowBytesMax } = this.#limits
     const bytes = GROWTH_PER_CHARACTER_MAX * edit.length
     this.#size.added += bytes
-    if (this.#size.measured + this.#size.added > rowBytesMax) this.encoded()
+    const { measured, added } = this.#size
+    const isOutdated = added > UNMEASURED_MAX.bytes + UNMEASURED_MAX.ratio * measured
+    if (isOutdated || measured + added > rowBytesMax) this.encoded()
     return 'reply' in this.#outcome && bytes <= rowBytesMax
   }
 

@@ -73,10 +73,16 @@ export class ViewWatchers {
 
   #maybeRespond(poll: Poll): boolean {
     const { request, viewKey, rules, respond } = poll
-    const { view, args, cursors } = request
-    const feeds = cursors.map(([caller]) => this.feeds.use(viewKey, { view, caller, args }))
-    const readiness = feeds.map((feed, at) => feed === null || rules.prepare(feed, cursors[at]!))
-    if (readiness.includes(false)) return false
+    const { cursors } = request
+    const feeds: (ViewFeed | null)[] = []
+    let isReady = true
+    // Each new feed gets its value, and so its size, before the next one is admitted.
+    for (const cursor of cursors) {
+      const feed = this.feeds.use(viewKey, request, cursor)
+      feeds.push(feed)
+      if (feed !== null && !rules.prepare(feed, cursor)) isReady = false
+    }
+    if (!isReady) return false
     const updates = this.#updatesFor(poll, feeds)
     if (updates.length === 0) return false
     const reply = { type: 'views', updates } as const
@@ -112,7 +118,7 @@ export class ViewWatchers {
   }
 
   #refusal(): ViewStep {
-    const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers`
+    const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers, or their values are too large`
     return failureStep({
       code: 'OVERLOADED',
       message: `${problem}; let most watchers share a view that is not perCaller`,

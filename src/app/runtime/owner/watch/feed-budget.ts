@@ -1,0 +1,57 @@
+import type { AppLimits } from '../../../model/entity/limits.js'
+import type { ViewCursor } from '../../base/messages.js'
+
+/** A feed that exists is dropped only well beyond a limit, because it would otherwise be created again at once. */
+const OVERDRAFT_FACTOR = 1.25
+const HOST: Payer = { name: 'host', share: 1 }
+
+/** Somebody whose feeds may take a part of `hostBytesMax`. */
+export interface Payer {
+  readonly name: string
+  readonly share: number
+}
+
+/** Returns who pays for a feed that this watcher creates. The shares leave room for other visitors, and for the app. */
+export function payersOf([caller, , , network]: ViewCursor): Payer[] {
+  if (network === null) return [HOST]
+  const client = caller === null ? `anonymous ${network}` : `caller ${caller}`
+  const payers = [HOST, { name: 'visitors', share: 3 / 4 }, { name: client, share: 1 / 8 }]
+  return network === '' ? payers : [...payers, { name: `network ${network}`, share: 1 / 3 }]
+}
+
+/**
+ * Bounds the values that clients can make a host keep: those of views with arguments or per caller. A client's server
+ * cannot do that, because it learns of a value's size too late.
+ */
+export class FeedBudget {
+  readonly #limits: AppLimits
+  readonly #bytes = new Map<string, number>()
+
+  constructor(limits: AppLimits) {
+    this.#limits = limits
+  }
+
+  /** Each sweep counts all feeds again, so those of a lost shard need no refund. */
+  reset(): void {
+    this.#bytes.clear()
+  }
+
+  /** A negative number gives memory back. */
+  charge(payers: readonly Payer[], bytes: number): void {
+    for (const { name } of payers) this.#bytes.set(name, (this.#bytes.get(name) ?? 0) + bytes)
+  }
+
+  hasRoom(payers: readonly Payer[]): boolean {
+    return !this.#exceeds(payers, 1)
+  }
+
+  isOverdrawn(payers: readonly Payer[]): boolean {
+    return this.#exceeds(payers, OVERDRAFT_FACTOR)
+  }
+
+  #exceeds(payers: readonly Payer[], factor: number): boolean {
+    return payers.some(({ name, share }) =>
+      this.#limits.exceeds('hostBytesMax', (this.#bytes.get(name) ?? 0) / (share * factor)),
+    )
+  }
+}
