@@ -66,7 +66,11 @@ export class HttpGateway {
     // A connection passes the next three steps in reverse order.
     this.#connections = new GatewayConnections({ ...deps, ...this.#service.shared })
     this.#connections.restoreAddresses(this.#server)
-    this.#tlsAcceptor = withTls(this.#server, deps.guard?.tls)
+    const tls = deps.guard?.tls
+    this.#tlsAcceptor = withTls(
+      this.#server,
+      tls && { ...tls, clientOf: (socket) => this.#connections.networkBehind(socket) },
+    )
     this.#connections.admitTo(this.#server)
   }
 

@@ -5,7 +5,7 @@ import type { AuditLog } from '../access/audit.js'
 import { CERTIFICATE_KINDS, type Certificates, type LoadedCertificates } from './certificates.js'
 
 const HANDSHAKE_MS_MAX = 10_000
-/** Above this many pending handshakes, the oldest is closed. A legitimate handshake takes only milliseconds. */
+/** Above this many pending handshakes, the client that has the most loses its oldest. */
 const HANDSHAKES_MAX = 512
 const SWEEP_MS = 1_000
 /** The first byte of every TLS connection. */
@@ -20,11 +20,14 @@ export interface ListenerTls {
    */
   readonly isForNodes?: boolean
   readonly audit: Pick<AuditLog, 'logRejection'>
+  /** Names the client behind a connection. By default, that is the address of its other end. */
+  readonly clientOf?: (socket: Socket) => string
 }
 
 interface Handshake {
   readonly socket: Socket
   readonly from: string
+  readonly client: string | undefined
   readonly sinceMs: number
 }
 
@@ -45,9 +48,9 @@ export class TlsAcceptor {
 
   handleConnection(socket: Socket): void {
     const name = connectionKey(socket)
-    const handshake = { socket, from: addressOf(socket), sinceMs: performance.now() }
-    if (this.#handshakes.size >= HANDSHAKES_MAX)
-      this.#reject(this.#handshakes.keys().next().value!, 'too many handshakes are open')
+    const client = this.#tls.clientOf?.(socket) ?? socket.remoteAddress
+    const handshake = { socket, client, from: addressOf(socket), sinceMs: performance.now() }
+    if (this.#handshakes.size >= HANDSHAKES_MAX) this.#reject(this.#handshakeToEvict(), 'too many handshakes are open')
     this.#handshakes.set(name, handshake)
     socket.on('error', () => socket.destroy())
     socket.once('close', () => {
@@ -60,6 +63,17 @@ export class TlsAcceptor {
     clearInterval(this.#timer)
     for (const { socket } of this.#handshakes.values()) destroySoon(socket)
     this.#handshakes.clear()
+  }
+
+  /** A distant client needs several round trips, in which a flood from one address would make its handshake the oldest. */
+  #handshakeToEvict(): string {
+    const clients = new Map<string | undefined, { readonly oldest: string; count: number }>()
+    for (const [name, { client }] of this.#handshakes) {
+      const pending = clients.get(client) ?? { oldest: name, count: 0 }
+      pending.count++
+      clients.set(client, pending)
+    }
+    return [...clients.values()].reduce((most, each) => (each.count > most.count ? each : most)).oldest
   }
 
   /** Peeks at the first byte to tell TLS from plaintext, and hands the connection on accordingly. */

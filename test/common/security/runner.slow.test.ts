@@ -1,6 +1,9 @@
+import { once } from 'node:events'
 import { cpSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
+import { get } from 'node:https'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { issueCertificates } from '../../../cli/admin/cert-folder.js'
 import { startRunnerService } from '../../../src/platform/runner/node/service.js'
@@ -10,7 +13,7 @@ import { TlsFixture } from './fixture.js'
 const SOURCE = `
 import { defineApp, fn } from 'holdfast/app'
 export const who = fn('who', async ({ db }) => (await db.auth.whoAmI()).user)
-export default defineApp({ idleTimeout: '2s', fetch: () => new Response('page') })`
+export default defineApp({ idleTimeout: '2s', fetch: ({ url }, { address }) => new Response(url.endsWith('/address') ? address : 'page') })`
 
 const tablesSource = ({ indexes = '', migrate = 'users.migrate(db)' }) => `
 import { connect } from 'holdfast'
@@ -158,6 +161,13 @@ describe('with TLS and only their own permissions', () => {
 
   it('a client without a user gets the pages of the app', async () => {
     expect(await fixture.https('client', started.runner.urls.get('app')!)).toMatchObject({ body: 'page' })
+  })
+
+  // Only Linux has more than one address on loopback by default.
+  it.runIf(process.platform === 'linux')("the app sees a visitor's address through the runner", async () => {
+    const options = { localAddress: '127.0.1.1', rejectUnauthorized: false, agent: false }
+    const [response] = await once(get(`${started.runner.urls.get('app')}/address`, options), 'response')
+    expect(await text(response)).toBe('127.0.1.1')
   })
 
   it('a caller can read neither logs nor metrics', async () => {

@@ -70,6 +70,11 @@ export class GatewayConnections {
     })
   }
 
+  /** Names the client of a connection that has been admitted, even before its address is restored. */
+  networkBehind(socket: Socket): string {
+    return networkOf(this.#clients.get(addressOf(socket)) ?? socket.remoteAddress ?? '')
+  }
+
   close(): void {
     for (const socket of this.#silent) socket.destroy()
   }
