@@ -2,7 +2,7 @@ import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type App, createApp } from '../../../src/app/index.js'
+import { type App, createApp, entity } from '../../../src/app/index.js'
 import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import { connect, HoldfastError } from '../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
@@ -78,6 +78,14 @@ describe('a host process', () => {
       expect(await errorOf(app.entity('spinner', id).hang!(700_000 + at))).toMatch(/^COMMAND_FAILED: .*was stopped/)
     await expect.poll(() => app.entity('spinner', 'a').hang!(1)).toBe('timed-out')
     expect(second.signalCode).toBeNull()
+  })
+
+  it('evaluates a view for the caller that the CLI names', async () => {
+    const model = { shards: 1, initialState: () => ({}), events: {} }
+    await openHere('viewer', [
+      entity('mirror', model, { commands: {}, views: { me: { perCaller: ({ caller }) => caller } } }),
+    ])
+    expect((await holdfast('entity query mirror/a me --as ann --app viewer')).json).toEqual(['ann'])
   })
 
   it('is killed by a workflow definition that never returns, which its replacement does not run again', async () => {

@@ -36,3 +36,22 @@ it.each<[string, (app: App) => Promise<unknown>, string]>([
     expect(await app.schedule(yearly).status()).toMatchObject({ running: [], failed: 0 })
   }),
 )
+
+it.each<[string, (app: App) => Promise<unknown>]>([
+  ['a child', (app) => app.invoke(parent, undefined, { owner: 'ann' })],
+  [
+    'a run that reuses an id',
+    async (app) => {
+      await app.invoke(greet, 'Hello', { id: 'a', owner: 'ann' })
+      await app.invoke(greet, 'Hi', { id: 'a', reuseId: 'ifEnded' })
+    },
+  ],
+])('%s inherits the owner', (_, run) =>
+  withHost([greet, parent], async ({ app }) => {
+    await run(app)
+    const owners: unknown[] = []
+    for await (const { id } of app.listRuns({ workflow: greet }))
+      owners.push(await app.entity('greet', id).query('owner'))
+    expect(owners).toEqual(['ann'])
+  }),
+)
