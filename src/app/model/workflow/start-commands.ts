@@ -33,8 +33,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const { signal, reuseId, ...scheduling } = runOptionsOf(options)
       expectSameOwner(ctx, scheduling.owner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
+      // Without an owner, the new run would be open to every client that knows its id.
+      const { owner = ctx.state.run?.owner } = scheduling
       if (!isRepeated) maybeReplace(ctx, reuseId)
-      if (signal === undefined || ctx.state.run === undefined) startRoot(ctx, given, scheduling, graph)
+      if (signal === undefined || ctx.state.run === undefined) startRoot(ctx, given, { ...scheduling, owner }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined
     },
