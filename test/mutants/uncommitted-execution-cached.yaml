@@ -2,7 +2,7 @@ breaks: the cache holds only executions whose turns are all committed
 standsFor: a function that continues from a turn that its run has refused
 killedBy:
   test: test/app/runtime/workflows/recovery
-  title: returns from a pause after its successor has gone on takes no further turn there
+  title: is not resumed from a turn that was never committed
 edits:
   - file: src/app/runtime/worker/functions/function-job.ts
     text: |-
