@@ -36,7 +36,8 @@ export async function checkReplay<Input, Result, Signals>(
       'the result of run.journal() or the output of holdfast workflow journal',
     )
   expectSameFunction(definition, recorded)
-  const fault = await replayJournal({ handler: definition.handler, logger: silentLogger }, recorded, async () => {})
+  const code = { handler: definition.handler, schemas: definition.runSchemas, logger: silentLogger }
+  const fault = await replayJournal(code, recorded, async () => {})
   if (fault === null) return
   const advice = "guard the change with ctx.patched, or raise the function's version"
   throw faultError('DivergenceError', `${recorded.workflow}/${recorded.id}: ${differenceIn(fault)}; ${advice}`)

@@ -48,9 +48,10 @@ export interface SimulateOptions {
    */
   readonly keepEvents?: number
   /**
-   * Receives the log of all simulated nodes. Each host collects its own in `logs`.
+   * Receives the log of all simulated nodes, and the warnings about workflow runs, such as a step that was refused in a
+   * `finally` block. Each host collects its whole log in `logs`.
    *
-   * @defaultValue no logging
+   * @defaultValue only those warnings are logged, with `console.warn`
    */
   readonly logger?: LeveledLogger | undefined
 }
@@ -249,7 +250,11 @@ class SimulatedClusterImpl implements SimulatedCluster {
     this.clock = virtualClockOf(process.clock, (error) => this.#thrown.push(error))
     this.nodes = this.#cluster.nodes.map(({ id }) => id)
     this.#injector = new FaultInjector(this.#cluster, plan, new SeededRandom(seed).fork('harm'))
-    this.#hosts = new SimHosts(this.#cluster, (writes, result) => this.#acknowledged.onAcknowledged(writes, result))
+    this.#hosts = new SimHosts(
+      this.#cluster,
+      (writes, result) => this.#acknowledged.onAcknowledged(writes, result),
+      fromLeveledLogger(options.logger ?? console),
+    )
     this.#hostFaultDurationMs = options.faults === 'random' ? plan.healedMs : 0
   }
 

@@ -122,7 +122,7 @@ class ReplayCheck {
       return { ...outcome, value: await load(outcome.value) }
     }
     const fault = await replayJournal(
-      { handler: task.handler, logger: silentLogger, loadOutcome },
+      { handler: task.handler, schemas: task.runSchemas, logger: silentLogger, loadOutcome },
       journal,
       this.#pause,
     )

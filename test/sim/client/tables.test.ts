@@ -53,6 +53,17 @@ function beforeWriteOf(text: string, action: () => Promise<unknown>): void {
 
 describe('a table', () => {
   it(
+    'returns a Buffer as a Buffer, also after an update of another field',
+    simulated(async ({ db }) => {
+      const files = table<{ id: number; name: string; body: Buffer }>()('files', { key: ['id'] })
+      await files.migrate(db)
+      await files.in(db).insert({ id: 1, name: 'a', body: Buffer.from('hi') })
+      await files.in(db).update([1], (row) => ({ ...row, name: 'b' }))
+      expect((await files.in(db).get([1]))?.body.toString('base64')).toBe('aGk=')
+    }),
+  )
+
+  it(
     'keeps its indexes in step with its rows, across ranges',
     simulated(async ({ db }) => {
       await db.cluster.split(['$table', 'users', 'row'])

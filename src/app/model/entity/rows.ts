@@ -24,6 +24,7 @@
  * | `[S, ['waiters'], id, ...position, permit]` | `Waiter`: a request in the overflow of a limiter's queue |
  * | `[S, ['journal'], id, startedAt, round, 'entries', index]` | `JournalEntry[]`: turns of a workflow function |
  * | `[S, ['journal'], id, startedAt, round, 'values', step]` | a result that did not fit into the run's state |
+ * | `[S, ['journal'], id, startedAt, round, 'failures', step]` | the same for an error |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on; 0 while callers are present |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |

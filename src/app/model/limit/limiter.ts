@@ -126,7 +126,7 @@ function start(ctx: LimiterContext, name: string): void {
   if (ctx.state.holders.get(name)?.hasStarted === false) ctx.emit('started', { at: ctx.nowMs, name })
 }
 
-function release(ctx: LimiterContext, name: string, { mayHaveStarted, position }: Release): void {
+export function release(ctx: LimiterContext, name: string, { mayHaveStarted, position }: Release): void {
   const { holders, queue } = ctx.state
   if (mayHaveStarted) start(ctx, name)
   if (holders.has(name)) return ctx.emit('released', name)

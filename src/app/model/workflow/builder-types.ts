@@ -129,7 +129,10 @@ export interface StepBuilder<Signals = AnySignals> {
     items: NoInfer<readonly Input[] | Ref<readonly Input[]>>,
     options: MapOptions & { readonly collect: false },
   ): MapRef<Input, void>
-  /** Adds a step whose value is sent with `run.signal(name, data)`. A signal that arrives early is kept. */
+  /**
+   * Adds a step whose value is sent with `run.signal(name, data)`. A signal that arrives early is kept. With a timeout,
+   * a signal without data has the value `true`, and so has one with `null`, unless the signal has a schema.
+   */
   readonly waitForSignal: string extends keyof Signals
     ? <T>(name: string, options?: WaitForSignalOptions) => Ref<T>
     : <Name extends keyof Signals>(name: Name, options?: WaitForSignalOptions) => Ref<Signals[Name]>

@@ -138,9 +138,11 @@ function isForAnotherChild({ parent }: RunState, tag: ChildTag | undefined): boo
 }
 
 export const commands = {
-  signal(ctx: RunContext, name: string, value: unknown, atMs?: number): void {
+  signal(ctx: RunContext, name: string, data: { value: unknown; isEmpty: boolean }, atMs?: number): void {
     expectArgument('at', atMs, 'a whole number or undefined')
     const { run, node, baseEvent } = findNode(ctx, name, ['signal'])
+    // Through `w.optional`, a task would not be able to tell an empty signal from the timeout.
+    const value = data.isEmpty && node.spec.ms !== undefined ? true : data.value
     if (node.bytes > 0 && node.status !== 'skipped' && isEqualValue(node.value, value)) return
     expectActive(ctx, run, `signal ${name} = ${formatArgument(value)} is too late`)
     if (node.bytes > 0)

@@ -1,11 +1,13 @@
 /** Decides what a stopped run knows about the effects of its steps, and which compensations they need. */
+
 import { isEqualValue } from '../entity/equality.js'
 import { isEdge } from './graph.js'
+import { byCompensationOrder } from './node-groups.js'
 import { actionAt, actionsOf, isFunctionNode, nodeAt, type RunState, stopOf, undoneBy } from './run.js'
 import { completedItems } from './steps/children.js'
 import { stepErrorOf } from './steps/errors.js'
 import type { ActionNode } from './steps/node.js'
-import { childrenOf, hasCompensation, hasFailed, isSettled } from './steps/status.js'
+import { childrenOf, hasCompensation, hasFailed, isSettled, touch } from './steps/status.js'
 import type { StepOutcome } from './types.js'
 
 /** Describes the effect of a step that has started and ended. */
@@ -27,7 +29,7 @@ export function outcomeOf(node: ActionNode): StepOutcome<unknown> {
 /** Returns the compensations in the order in which they run: those of the last step first. */
 export function compensationsOf(run: RunState): ActionNode[] {
   const compensations = actionsOf(run).filter(({ spec }) => spec.compensates !== undefined)
-  return compensations.reverse().sort((a, b) => b.spec.compensates! - a.spec.compensates!)
+  return compensations.sort(byCompensationOrder)
 }
 
 /** A task is told the outcome and decides for itself. Other compensations cannot, so the run decides for them. */
@@ -55,10 +57,12 @@ export function noteLateResult(run: RunState, step: number, item?: number): bool
   actionAt(run, step).isUncertain = true
   if (run.status === 'terminated') return false
   const overtaken = actionsOf(run).filter((node) => node.spec.compensates === step && isDecided(node))
-  for (const node of overtaken) node.missedLateResult = true
-  for (const node of overtaken)
+  for (const node of overtaken) {
+    node.missedLateResult = true
+    touch(node)
     if (node.kind === 'children' && node.spec.type === 'map' && item !== undefined)
       node.lateItems = [...new Set(node.lateItems).add(item)]
+  }
   return overtaken.length > 0
 }
 

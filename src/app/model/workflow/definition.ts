@@ -1,5 +1,6 @@
 import { expectArgument, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { durationMs } from '../../../common/base/duration.js'
+import { type Schema, ValidationError } from '../../../common/base/schema.js'
 import {
   builtInEntity,
   definitionOf,
@@ -24,7 +25,7 @@ import { queueSignal, queueUpdate } from './functions/signals.js'
 import { checkGraph, type Graph, invalid, type RunSettings } from './graph.js'
 import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retryForParent } from './incoming.js'
 import { LargeStarts } from './large-start.js'
-import { COLLECTED_BYTES_MAX, encodeRunValue } from './large-values.js'
+import { COLLECTED_BYTES_MAX, encodeRunValue, isLargeValue } from './large-values.js'
 import { listingOf } from './listing.js'
 import { ownerOf } from './owner.js'
 import { permitGranted } from './permits.js'
@@ -234,10 +235,10 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
   const largeStarts = new LargeStarts((input, child) =>
     child ? buildChild(input, child.pins ?? {}) : buildRoot(input, undefined),
   )
-  const parseSignal = (ctx: RunContext, signal: string, data: unknown) => {
-    const schema = (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
-    return schema === undefined ? data : copyIntoRun('the data', validate(`the signal ${signal}`, schema, data))
-  }
+  const signalSchemaOf = (ctx: RunContext, signal: string) =>
+    (codeOf(ctx.state.run?.version) ?? newest).runSchemas.signals.get(signal)
+  const parseSignal = (ctx: RunContext, signal: string, data: unknown) =>
+    parseData(`the signal ${signal}`, signalSchemaOf(ctx, signal), data)
   const schemasOf = (ctx: RunContext) => codeOf(ctx.state.run?.version)?.runSchemas
   function sendSignal(
     ctx: RunContext,
@@ -248,11 +249,14 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     question?: string,
   ) {
     const value = parseSignal(ctx, signal, data)
+    expectNoReference(value)
     if (question !== undefined && requireRun(ctx).function === undefined)
       throw rejection('NOT_WAITING', `${ctx.id} is a run of a graph, which asks no questions; omit the option question`)
-    if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, value, atMs)
+    // Clients that speak JSON send null for nothing, so it is data only if a schema says so.
+    const isEmpty = value === undefined || (value === null && signalSchemaOf(ctx, signal) === undefined)
+    if (ctx.state.run?.function === undefined) return commands.signal(ctx, signal, { value, isEmpty }, atMs)
     expectDeclared(name, schemasOf(ctx), 'signals', signal)
-    queueSignal(ctx, { name: signal, data, value, atMs, idempotencyKey, question })
+    queueSignal(ctx, { name: signal, data, value, isEmpty, atMs, idempotencyKey, question })
   }
   const all: Record<string, (ctx: RunContext, ...args: never[]) => unknown> = {
     ...commands,
@@ -273,8 +277,8 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     update(ctx, update: string, data: unknown, idempotencyKey: string) {
       expectDeclared(name, schemasOf(ctx), 'updates', update)
       const schema = (schemasOf(ctx) ?? newest.runSchemas).updates.get(update)?.input
-      const value =
-        schema === undefined ? data : copyIntoRun('the data', validate(`the update ${update}`, schema, data))
+      const value = parseData(`the update ${update}`, schema, data)
+      expectNoReference(value)
       return queueUpdate(ctx, { name: update, data, value, idempotencyKey })
     },
     override: (ctx, step: string, data: unknown) => commands.override(ctx, step, parseSignal(ctx, step, data)),
@@ -283,6 +287,16 @@ function commandsOf(name: string, newest: WorkflowCode, hosted: HostedCode) {
     return [command, (ctx: RunContext, ...args: never[]) => withEffects(ctx, () => handler(ctx, ...args))]
   })
   return { handlers: Object.fromEntries(withTimer) as Record<string, Handler>, largeStarts }
+}
+
+function parseData(what: string, schema: Schema | undefined, data: unknown): unknown {
+  return schema === undefined ? data : copyIntoRun('the data', validate(what, schema, data))
+}
+
+/** The run would try to load what such data refers to, and be stuck for good. */
+function expectNoReference(data: unknown): void {
+  if (isLargeValue(data))
+    throw new ValidationError('the data', [{ path: ['$largeValue'], message: 'is reserved; rename this field' }])
 }
 
 /** Calls the function that a workflow has as its `limit` option. */

@@ -54,7 +54,7 @@ export function shrinkFailure(failure: TaskFailure, steps: number): TaskFailure 
   const { fields = {}, omittedFields = [], cause, errors, value: _value, omittedErrors: _count, ...rest } = whole
   const dropped = [...omittedFields, ...Object.keys({ ...fields, ...(cause && { cause }), ...(errors && { errors }) })]
   const message = failure.message.slice(0, SHRUNK_TOTAL_MAX.messageLength / steps).toWellFormed()
-  const outline = { ...rest, message, omittedFields: dropped }
+  const outline = { ...rest, message, omittedFields: dropped, isTruncated: true as const }
   const { classes: _classes, markers: _markers, omittedFields: _names, ...minimal } = outline
   return [whole, outline].find((each) => encode(each).length <= SHRUNK_TOTAL_MAX.bytes / steps) ?? minimal
 }

@@ -2,6 +2,7 @@
  * Starts a new run under the id of one that has ended. The entity and its log stay, so a repeated call is still
  * recognized. The new run has a later `startedAt`, and so its own journal, children and idempotency keys.
  */
+
 import { HandlerContext } from '../entity/context.js'
 import { isEqualValue } from '../entity/equality.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
@@ -9,6 +10,7 @@ import type { Commit } from '../entity/rows.js'
 import type { ParentLink } from './child-protocol.js'
 import { type RunContext, rejection, requireRun } from './commands.js'
 import { isUndone, stepsNotUndone } from './compensation.js'
+import { indexOf } from './node-index.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from './run.js'
 import type { IdReuse } from './types.js'
 
@@ -33,6 +35,11 @@ export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): bool
   // The replies to the run's last messages would reach the steps of its successor.
   if (!isFinished(run.status) || outboxBytes > 0)
     throw rejection('INVALID_STATE', `${ctx.id} is ending, but still has work to do; start it again once it has ended`)
+  // Such a child may use the run's large values, which are deleted with it.
+  if (indexOf(run).total('independentChildren') > 0) {
+    const advice = 'wait for it or cancel it, or start such runs with ctx.send instead of ctx.child'
+    throw rejection('INVALID_STATE', `${ctx.id} has ended, but a child of it is still open; ${advice}`)
+  }
   ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput === true })
   return true
 }

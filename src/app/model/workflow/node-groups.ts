@@ -36,6 +36,10 @@ export const WAIT_GROUPS = {
 export const ACTION_GROUPS = {
   waitingForPermit: (node) => node.status === 'waiting',
   withFailure: (node) => node.failure !== undefined,
+  withFailureToSpill: (node) => typeof node.wholeFailure === 'object',
+  openCompensations: (node) =>
+    node.spec.compensates !== undefined && (!isSettled(node) || node.missedLateResult === true),
+  compensationsUnderWay: (node) => node.spec.compensates !== undefined && !isUntouched(node) && !isSettled(node),
   mayNeedRepair: (node) =>
     node.status === 'stuck' ||
     node.hasNoWorker ||
@@ -81,6 +85,11 @@ export const TOTALS = {
   spillableBytes: (node) => (node.delivery === 'ready' && !hasCompensation(node) ? node.bytes : 0),
   spilledReadyBytes: (node) => (node.delivery === 'ready' ? (node.spilledBytes ?? 0) : 0),
 } satisfies Record<string, (node: NodeState) => number | boolean>
+
+/** The order in which compensations run: those of the last step first. */
+export function byCompensationOrder(a: NodeState, b: NodeState): number {
+  return Number(b.spec.compensates) - Number(a.spec.compensates) || b.number - a.number
+}
 
 /** Whether a stopping run waits for this node before it compensates. */
 export function isForwardStep({ spec }: NodeState): boolean {

@@ -7,7 +7,7 @@
 
 import { processWide } from '../../../common/base/process-wide.js'
 import { isEdge } from './graph.js'
-import { ACTION_GROUPS, TOTALS, WAIT_GROUPS, WORKER_GROUPS } from './node-groups.js'
+import { ACTION_GROUPS, byCompensationOrder, TOTALS, WAIT_GROUPS, WORKER_GROUPS } from './node-groups.js'
 import type { RunState } from './run.js'
 import { SortedSet } from './sorted-set.js'
 import type { ActionNode, NodeState, WaitNode, WorkerNode } from './steps/node.js'
@@ -53,6 +53,8 @@ export function indexOf({ nodes }: RunState): NodeIndex {
 }
 
 export class NodeIndex {
+  /** The numbers of the nodes with limits that have changed. The run's `PermitIndex` removes them. */
+  readonly changedWithLimits = new Set<number>()
   readonly #nodes: RunState['nodes']
   /** The entries by the names of their nodes. */
   readonly #entries = new Map<string, Entry>()
@@ -95,14 +97,14 @@ export class NodeIndex {
     this.#entries.delete(node.name)
     this.#stale.delete(node)
     this.#agenda.delete(node)
-    this.#changes?.add(node.number)
+    this.#noteChange(node)
     delete this.#nodes[node.number]
   }
 
   onChange(node: NodeState): void {
     this.#stale.add(node)
     this.#agenda.add(node)
-    this.#changes?.add(node.number)
+    this.#noteChange(node)
   }
 
   /** Yields the nodes that have changed, or whose inputs have, in the order of their numbers. The caller may change them. */
@@ -114,7 +116,7 @@ export class NodeIndex {
     }
   }
 
-  /** Returns the nodes of a group in the order of their numbers, as a copy that later changes do not affect. */
+  /** Returns the nodes of a group in order, as a copy that later changes do not affect. */
   members<Name extends keyof Members>(name: Name): Members[Name][] {
     return [...this.#itemsOf(name)]
   }
@@ -163,6 +165,11 @@ export class NodeIndex {
     return changes
   }
 
+  #noteChange({ number, spec }: NodeState): void {
+    this.#changes?.add(number)
+    if (spec.limits !== undefined) this.changedWithLimits.add(number)
+  }
+
   #nextOnAgenda(): NodeState | undefined {
     // Only an edge can put a further node on the agenda.
     if (this.#dependents.length > 0) this.#refresh()
@@ -191,7 +198,8 @@ export class NodeIndex {
     const { node, groups, amounts } = entry
     const change = sign === 1 ? 'add' : 'delete'
     for (const name of groups) {
-      const group = this.#groups.get(name) ?? new SortedSet(byNumber)
+      const group =
+        this.#groups.get(name) ?? new SortedSet(name === 'openCompensations' ? byCompensationOrder : byNumber)
       group[change](node)
       this.#groups.set(name, group)
     }

@@ -6,10 +6,13 @@ export function ownerOf({ run }: RunContext['state']): string | null | undefined
   return run === undefined ? undefined : (run.owner ?? null)
 }
 
-/** A repeated start must not make a caller believe that somebody else's run is its own. */
-export function expectSameOwner({ id, state }: RunContext, owner: string | null | undefined): void {
+/**
+ * Returns the owner of the run that a start makes. An id keeps its owner when it is reused, because HTTP services read
+ * that only once for a request. Nor may a repeated start make a caller believe that somebody else's run is its own.
+ */
+export function ownerForStart({ id, state }: RunContext, owner: string | null | undefined): string | null | undefined {
   if (typeof owner === 'string') expectCaller(owner)
   const stored = ownerOf(state)
-  if (owner === undefined || stored === undefined || owner === stored) return
+  if (owner === undefined || stored === undefined || owner === stored) return owner ?? stored
   throw rejection('ALREADY_STARTED', `run ${id} was already started by somebody else; use another id`)
 }

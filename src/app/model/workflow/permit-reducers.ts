@@ -1,6 +1,9 @@
 /** The events that track the permits of a run. See permits.ts. */
+
+import { assert } from '../../../common/base/assert.js'
 import type { Grant, Position } from '../limit/protocol.js'
 import { advance } from './advance.js'
+import { permitIndexOf } from './permit-index.js'
 import { setMayHaveStarted } from './permit-state.js'
 import { actionAt, type Permit, type RunEntityState, startedRun } from './run.js'
 import { beginAttempt } from './steps/action.js'
@@ -21,8 +24,7 @@ export const permitReducers = {
     const run = startedRun(state)
     const serial = (run.permitSerial ?? 0) + 1
     run.permitSerial = serial
-    run.permits ??= []
-    run.permits.push({
+    permitIndexOf(run).add({
       serial,
       limit,
       ...(node !== undefined && { node, jobNumber: actionAt(run, node).jobNumber + 1 }),
@@ -45,9 +47,8 @@ export const permitReducers = {
   permitUsed(state: RunEntityState, e: PermitEvent): void {
     permitOf(state, e).hasStarted = true
   },
-  permitReleased(state: RunEntityState, { serial }: PermitEvent): void {
-    const run = startedRun(state)
-    run.permits = (run.permits ?? []).filter((permit) => permit.serial !== serial)
+  permitReleased(state: RunEntityState, e: PermitEvent): void {
+    permitIndexOf(startedRun(state)).remove(permitOf(state, e))
   },
 }
 
@@ -56,7 +57,11 @@ export function isPermitBookkeeping(type: string): type is `permit${'Queued' | '
   return type in permitReducers && type !== 'permitRequested' && type !== 'admitted'
 }
 
+/** Returns the permit that an event is about to change. */
 function permitOf(state: RunEntityState, { serial }: PermitEvent): Permit {
-  const run = startedRun(state)
-  return run.permits!.find((permit) => permit.serial === serial)!
+  const index = permitIndexOf(startedRun(state))
+  const permit = index.get(serial)
+  assert(permit !== undefined, 'the run has the permit')
+  index.markChanged(permit.node)
+  return permit
 }

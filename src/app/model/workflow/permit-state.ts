@@ -1,8 +1,10 @@
 /** Derives from a run's state which permits it needs. A `node` of undefined stands for the run as a whole. */
+
 import { encode } from '../entity/values.js'
 import { type LimitSpec, limiterIdOf } from '../limit/protocol.js'
 import type { NodeSpec } from './graph.js'
 import { indexOf } from './node-index.js'
+import { permitIndexOf } from './permit-index.js'
 import { isFinished, nodeAt, type Permit, type RunState } from './run.js'
 import { isActionNode } from './steps/status.js'
 
@@ -29,22 +31,19 @@ export function limitsOf(run: RunState, node: number | undefined): NeededLimit[]
   return inAcquisitionOrder(node === undefined ? run.limits : nodeAt(run, node).spec.limits, run.fairnessKey)
 }
 
-/** Returns the first limit that a waiter with these permits has not been granted. */
-export function nextLimitOf(
-  run: RunState,
-  node: number | undefined,
-  permits: readonly Permit[] = [],
-): NeededLimit | undefined {
+/** Returns the first limit that a waiter has not been granted. */
+export function nextLimitOf(run: RunState, node: number | undefined): NeededLimit | undefined {
+  const permits = neededPermitsOf(run, node)
   return limitsOf(run, node).find(({ id }) => !permits.some(({ limit, grant }) => limit === id && grant !== undefined))
+}
+
+export function isWaiter(run: RunState, node: number | undefined): boolean {
+  return node === undefined ? run.isWaiting === true && !isFinished(run.status) : run.nodes[node]?.status === 'waiting'
 }
 
 /** Returns the id of the limit that a step or the run is waiting for, if it is waiting. */
 export function awaitedLimitOf(run: RunState, node: number | undefined): string | undefined {
-  const isWaiting =
-    node === undefined ? run.isWaiting && !isFinished(run.status) : nodeAt(run, node).status === 'waiting'
-  if (!isWaiting) return undefined
-  const permits = run.permits?.filter((permit) => permit.node === node && isNeeded(run, permit))
-  return nextLimitOf(run, node, permits)?.id
+  return isWaiter(run, node) ? nextLimitOf(run, node)?.id : undefined
 }
 
 /** Returns the numbers of the waiting nodes, or undefined alone if the run as a whole is waiting. */
@@ -57,10 +56,7 @@ export function waitersOf(run: RunState): (number | undefined)[] {
 
 /** Returns the ids of all limits that a run or its steps are waiting for. */
 export function awaitedLimitsOf(run: RunState): string[] {
-  const waiters = waitersOf(run)
-  if (waiters.length === 0) return []
-  const permits = permitsByNode(run)
-  return [...new Set(waiters.flatMap((node) => nextLimitOf(run, node, permits.get(node))?.id ?? []))]
+  return [...new Set(waitersOf(run).flatMap((node) => nextLimitOf(run, node)?.id ?? []))]
 }
 
 /** The start time distinguishes the run from deleted runs with the same id. */
@@ -84,19 +80,14 @@ export function isNeeded(run: RunState, { node: number, jobNumber, grant, hasSta
   return node.status === 'running' && jobNumber === node.jobNumber && !node.hasNoWorker
 }
 
-/** Groups the permits that are still needed by their node. */
-export function permitsByNode(run: RunState): ReadonlyMap<number | undefined, readonly Permit[]> {
-  const groups = new Map<number | undefined, Permit[]>()
-  for (const permit of run.permits ?? [])
-    if (isNeeded(run, permit)) groups.set(permit.node, [...(groups.get(permit.node) ?? []), permit])
-  return groups
+export function neededPermitsOf(run: RunState, node: number | undefined): Permit[] {
+  const permits = run.permits === undefined ? [] : permitIndexOf(run).of(node)
+  return permits.filter((permit) => isNeeded(run, permit))
 }
 
 /** Records whether the current attempt of a node may have started, and so counts toward the rates of its limits. */
 export function setMayHaveStarted(run: RunState, node: number | undefined, mayHaveStarted: boolean): void {
-  for (const permit of run.permits ?? []) {
-    if (permit.node === node && isNeeded(run, permit)) permit.mayHaveStarted = mayHaveStarted
-  }
+  for (const permit of neededPermitsOf(run, node)) permit.mayHaveStarted = mayHaveStarted
 }
 
 /** Returns how much the permits of a step may add to the run's state, which counts toward its size limit. */

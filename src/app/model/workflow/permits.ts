@@ -4,21 +4,25 @@
  * Reducers only say who is waiting and who is working. `syncPermits` derives the messages from that after every handler,
  * so the commit that ends an attempt in any way also releases its permits.
  */
+
 import { HandlerContext } from '../entity/context.js'
 import type { Outcome } from '../entity/outcome.js'
 import type { PendingMessage } from '../entity/rows.js'
 import { PRIORITY_DEFAULT } from '../limit/priority.js'
 import { type AcquireReply, type Grant, LIMITER, type PermitRequest, type Release } from '../limit/protocol.js'
 import { type RunContext, requireRun } from './commands.js'
+import { indexOf } from './node-index.js'
 import { definiteFailure } from './outgoing.js'
+import { permitIndexOf } from './permit-index.js'
 import {
   awaitedLimitOf,
   heldLimitsOf,
   isNeeded,
+  isWaiter,
   limitsOf,
   type NeededLimit,
+  neededPermitsOf,
   nextLimitOf,
-  permitsByNode,
   selfDeadlock,
   tagOf,
   waitersOf,
@@ -32,9 +36,16 @@ const MESSAGES_PER_COMMIT_MAX = 100
 
 /** Releases the permits that are no longer needed, and requests those that are missing. */
 export function syncPermits(ctx: RunContext, run: RunState): void {
-  const obsolete = (run.permits ?? []).filter((permit) => !isNeeded(run, permit))
-  for (const permit of obsolete.slice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
-  requestPermits(ctx, run)
+  if (!usesLimits(run)) return
+  const index = permitIndexOf(run)
+  const changed = index.changedHolders()
+  const obsolete = changed.flatMap((node) => index.of(node)).filter((permit) => !isNeeded(run, permit))
+  // Each waiter asks for one limit at a time.
+  const idle = changed.filter((node) => isWaiter(run, node) && hasAllGrants(run, node))
+  for (const permit of obsolete.splice(0, MESSAGES_PER_COMMIT_MAX)) release(ctx, run, permit)
+  for (const node of idle.splice(0, MESSAGES_PER_COMMIT_MAX)) request(ctx, run, node, nextLimitOf(run, node)!)
+  index.clearChanges()
+  for (const node of [...obsolete.map((permit) => permit.node), ...idle]) index.markChanged(node)
 }
 
 /** Records that the work has begun. `node` is undefined for the run as a whole. */
@@ -48,9 +59,7 @@ export function recordStart(ctx: RunContext, run: RunState, node: number | undef
 
 /** Returns the permits whose limiters have a rate, and have not been told that the work has begun. */
 export function unreportedStarts(run: RunState, node: number | undefined): Permit[] {
-  return (run.permits ?? []).filter(
-    (permit) => permit.node === node && permit.grant?.hasRate && !permit.hasStarted && isNeeded(run, permit),
-  )
+  return neededPermitsOf(run, node).filter(({ grant, hasStarted }) => grant?.hasRate && !hasStarted)
 }
 
 /** The command with which a limiter grants a permit. Returns whether the run still wants it. */
@@ -84,11 +93,10 @@ export function onLimiterResponse(ctx: RunContext, { to, name, args }: PendingMe
 
 /** Starts one waiter that has all its permits, or fails one that cannot get them. Returns whether there was one. */
 export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
-  const waiters = waitersOf(run)
-  if (waiters.length === 0) return false
-  const permits = permitsByNode(run)
+  if (!usesLimits(run)) return false
   const held = heldLimitsOf(run)
-  for (const node of waiters) {
+  for (const node of permitIndexOf(run).changedHolders()) {
+    if (!isWaiter(run, node)) continue
     const event = { at: ctx.nowMs, ...(node !== undefined && { node }) }
     const mayBeBlocked = node !== undefined && held.length > 0
     const blocked = mayBeBlocked ? limitsOf(run, node).find(({ id }) => held.includes(id)) : undefined
@@ -97,7 +105,7 @@ export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
       ctx.emit('failed', { at: ctx.nowMs, node: node!, ...failure, dueAt: null })
       return true
     }
-    if (!hasAllGrants(permits.get(node)) || nextLimitOf(run, node, permits.get(node)) !== undefined) continue
+    if (!hasAllGrants(run, node) || nextLimitOf(run, node) !== undefined) continue
     ctx.emit('admitted', event)
     if (node === undefined) recordStart(ctx, run, undefined)
     return true
@@ -105,18 +113,13 @@ export function maybeResolveWaiter(ctx: RunContext, run: RunState): boolean {
   return false
 }
 
-/** Each waiter asks for one limit at a time. */
-function requestPermits(ctx: RunContext, run: RunState): void {
-  const waiters = waitersOf(run)
-  if (waiters.length === 0) return
-  const permits = permitsByNode(run)
-  const idle = waiters.filter((node) => hasAllGrants(permits.get(node)))
-  for (const node of idle.slice(0, MESSAGES_PER_COMMIT_MAX))
-    request(ctx, run, node, nextLimitOf(run, node, permits.get(node))!)
+/** Most runs do not, and so need no index of permits. */
+function usesLimits(run: RunState): boolean {
+  return run.permits !== undefined || run.limits !== undefined || indexOf(run).changedWithLimits.size > 0
 }
 
-function hasAllGrants(permits: readonly Permit[] = []): boolean {
-  return permits.every(({ grant }) => grant !== undefined)
+function hasAllGrants(run: RunState, node: number | undefined): boolean {
+  return neededPermitsOf(run, node).every(({ grant }) => grant !== undefined)
 }
 
 function request(ctx: RunContext, run: RunState, node: number | undefined, { id, spec }: NeededLimit): void {
@@ -155,7 +158,9 @@ function failWaiter(ctx: RunContext, node: number | undefined, failure: WaitFail
 
 function findPermit(ctx: RunContext, tag: string): Permit | undefined {
   const { run } = ctx.state as RunEntityState
-  return run?.permits?.find((permit) => tagOf(run, permit) === tag)
+  if (run === undefined) return undefined
+  const permit = permitIndexOf(run).get(Number(tag.split('.').at(-1)))
+  return permit !== undefined && tagOf(run, permit) === tag ? permit : undefined
 }
 
 function send(ctx: RunContext, limiter: string, name: string, args: readonly unknown[]): void {

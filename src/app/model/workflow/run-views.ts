@@ -226,7 +226,7 @@ export function* historyOf(state: RunEntityState, revision: number, commit: Comm
     // These events only keep track of messages.
     if (type === 'stuckReported' || type === 'childrenRetried' || isPermitBookkeeping(type)) continue
     // These only keep track of a function's job, and of where its values are stored.
-    if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled') continue
+    if (type === 'jobReported' || type === 'jobEnded' || type === 'spilled' || type === 'failureSpilled') continue
     if (isOutputEvent(type) || type === 'intentChanged') continue
     const run = startedRun(state)
     const changed = nodesOf(run).filter((each) => {

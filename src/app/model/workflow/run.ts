@@ -74,6 +74,8 @@ export interface Address {
 /** A signal or an update in the inbox. */
 export interface QueuedSignal extends SizedValue, Address {
   readonly at: number
+  /** The signal has no data. Its `value` may still be null. */
+  readonly isEmpty?: true
   /** The id of an update. */
   readonly update?: string
 }
@@ -104,12 +106,13 @@ export interface FunctionState {
   phase: { readonly name: 'active' | 'closed' } | { readonly name: 'cleanup'; readonly deadline: number }
   /** Set once the function has returned or thrown. */
   ending?: Ending
+  returnedAt?: number
   /** Why the run will stop once the function has unwound. It takes precedence over `ending`. */
   unwinding?: Stop
   /** How many steps of this round were refused, because they were asked for after a cancellation. */
   refusals: number
   /** The inbox, oldest first. */
-  readonly signals: QueuedSignal[]
+  signals: QueuedSignal[]
   signalKeys?: SignalKey[]
   /** The updates that have no answer yet, and the last ones that have. */
   openUpdates: SignalKey[]
@@ -289,10 +292,11 @@ export function setRunStatus(run: RunState, status: RunStatus, at: number): void
 
 /** Prepares a run that may have completed for more work. */
 export function reopen(run: RunState, at: number): void {
-  if (run.status !== 'completed') return
-  if (run.limits !== undefined) run.isWaiting = true
-  // The time during which the run was completed does not count toward its timeout.
-  if (run.deadline !== undefined) run.deadline += at - run.updatedAt
+  const isCompleted = run.status === 'completed'
+  if (isCompleted && run.limits !== undefined) run.isWaiting = true
+  // The time during which the run had its result does not count toward its timeout.
+  const resultAt = run.function?.returnedAt ?? (isCompleted ? run.updatedAt : at)
+  if (run.deadline !== undefined) run.deadline += at - resultAt
 }
 
 export function isFinished(status: string): boolean {

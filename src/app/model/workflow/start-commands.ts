@@ -6,7 +6,7 @@ import { hasReceived } from './functions/signals.js'
 import type { Graph } from './graph.js'
 import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
 import type { LargeStarts } from './large-start.js'
-import { expectSameOwner } from './owner.js'
+import { ownerForStart } from './owner.js'
 import type { RunEntityState } from './run.js'
 import { runOptionsOf } from './start-options.js'
 import type { RunOptions, SchedulingOptions, StartSignal } from './types.js'
@@ -31,10 +31,8 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
     /** If the SDK reuses ids, it gets the run's start time, by which it can tell the run from its successors. */
     start(ctx: RunContext, given: unknown, options?: string | RunOptions, graph?: Graph): number | undefined {
       const { signal, reuseId, ...scheduling } = runOptionsOf(options)
-      expectSameOwner(ctx, scheduling.owner)
+      const owner = ownerForStart(ctx, scheduling.owner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
-      // Without an owner, the new run would be open to every client that knows its id.
-      const { owner = ctx.state.run?.owner } = scheduling
       if (!isRepeated) maybeReplace(ctx, reuseId)
       if (signal === undefined || ctx.state.run === undefined) startRoot(ctx, given, { ...scheduling, owner }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
@@ -51,9 +49,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
     ): void {
       const { pins = {}, reuseId, ...inherited } = options
       const link = parentLink(ctx, depth, tag)
+      const owner = ownerForStart(ctx, inherited.owner)
       if (ctx.state.run !== undefined) maybeReplace(ctx, policyForChild(ctx.state.run, link, reuseId))
       const { input, built } = largeStarts.resolve(ctx, given, 'child')
-      start(ctx, input, key, () => ({ ...inherited, ...(built ?? buildChild(input, pins)) }), link)
+      start(ctx, input, key, () => ({ ...inherited, owner, ...(built ?? buildChild(input, pins)) }), link)
     },
 
     /** The caller passes the run's input, so that the host can load a large one beforehand, as for any start. */

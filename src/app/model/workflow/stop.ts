@@ -36,11 +36,11 @@ export function advanceStop(run: RunState, reason: Stop, at: number): void {
   const undoing = index.members('mayNeedRepair').filter((node) => isForwardStep(node) && isStuckUndoing(node))
   const hasStopped = index.total('unsettled') === undoing.length
   if (!hasStopped && index.total('begunCompensations') === 0) return setRunStatus(run, openStatusOf(run), at)
-  const compensations = compensationsOf(run)
+  const compensations = index.members('openCompensations')
   for (const node of compensations) {
     const isReady = hasStopped && isSettled(undoneBy(run, node))
     // A compensation that was held back must not start beside one that has overtaken it.
-    if (isUntouched(node) && (!isReady || compensations.some(isUnderWay))) continue
+    if (isUntouched(node) && (!isReady || index.size('compensationsUnderWay') > 0)) continue
     if (node.status === 'pending') startCompensation(run, node, at)
     if (node.kind === 'children') advanceChildren(run, node, at)
     if (node.missedLateResult && isSettled(node)) reopenCompensation(run, node, at)
@@ -51,14 +51,10 @@ export function advanceStop(run: RunState, reason: Stop, at: number): void {
   if (!compensations.every(isSettled)) return advanceStop(run, reason, at)
   // A child that has done all its work and undone none must say so, or its parent would not compensate it.
   const hasDoneAll =
-    compensations.length === 0 && forwardSteps(run).every((node) => hasValue(node) || node.status === 'skipped')
+    compensationsOf(run).length === 0 && forwardSteps(run).every((node) => hasValue(node) || node.status === 'skipped')
   if (run.parent === undefined || !hasDoneAll) return setRunStatus(run, reason.status, at)
   delete run.stop
   setRunStatus(run, 'completed', at)
-}
-
-function isUnderWay(compensation: ActionNode): boolean {
-  return !isUntouched(compensation) && !isSettled(compensation)
 }
 
 function startCompensation(run: RunState, node: ActionNode, at: number): void {

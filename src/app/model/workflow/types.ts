@@ -345,6 +345,8 @@ export interface TaskFailure {
   readonly classes?: readonly string[]
   /** The keys of the error's `Symbol.for` properties that are true, by which some libraries recognize their errors. */
   readonly markers?: readonly string[]
+  /** Parts are missing, because many steps of the run have failed at once. `run.history()` has the whole error. */
+  readonly isTruncated?: true
   /** The value itself, if it is plain data instead of an error. */
   readonly value?: unknown
 }
@@ -605,6 +607,8 @@ export interface JournalTurn {
   readonly cancels?: readonly string[]
   /** The waits that have ended without an outcome: conditions that hold, and waits and handlers that were cancelled. */
   readonly closes?: readonly string[]
+  /** The updates whose handlers have thrown, by the names of the steps that received them. */
+  readonly rejects?: readonly string[]
   /** Set if the function has ended in this turn. */
   readonly ending?: 'returned' | 'failed' | 'continued'
 }

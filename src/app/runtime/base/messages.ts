@@ -172,7 +172,7 @@ export type WaitRequest = EntityAddress &
     | { readonly op: 'result'; readonly offset: number; readonly startedAt?: number | undefined }
     | { readonly op: 'answer'; readonly update: string }
     /** Waits for a version other than `after`. The reply is a `PublishedReply`. */
-    | { readonly op: 'published'; readonly name: string; readonly after: number | null }
+    | { readonly op: 'published'; readonly name: string; readonly after: number | null; readonly startedAt?: number }
   )
 
 export type RunRequest =

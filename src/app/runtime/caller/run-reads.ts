@@ -70,11 +70,11 @@ export async function* followPublished(
   while (reply !== null && !isStopped()) {
     yield reply
     if (reply.isFinal || isStopped()) return
-    const after: number = reply.version
+    const { version: after, startedAt }: PublishedReply = reply
     reply = await awaitPoll<PublishedReply>(
       context,
       signal,
-      context.requests.query({ op: 'published', ...run, name, after }, null),
+      context.requests.query({ op: 'published', ...run, name, after, startedAt }, null),
     )
   }
 }

@@ -31,7 +31,7 @@ export class JournalCheck {
     if (rounds.at(-1)?.startedAt !== startedAt || rounds.at(-1)!.round !== round)
       rounds.push({ startedAt, round, rows: new Map(), values: new Set(), spilled: [] })
     const stored = rounds.at(-1)!
-    if (kind === 'values') stored.values.add(index)
+    if (kind === 'values' || kind === 'failures') stored.values.add(index)
     if (kind !== 'entries') return
     const entries = value as JournalEntry[]
     stored.rows.set(index, entries.length)

@@ -10,6 +10,7 @@ import { PartitionDriver } from '../drivers/consumers/driver.js'
 import { LimiterDriver } from '../drivers/limits/driver.js'
 import { Dispatcher } from '../drivers/runs/dispatcher.js'
 import { RunsDriver } from '../drivers/runs/driver.js'
+import { SchedulerDriver } from '../drivers/schedules/driver.js'
 import type { ShardDriver } from '../owner/activation.js'
 import { BlockingHandlers } from '../owner/blocking-handlers.js'
 import { FencedError } from '../owner/fence.js'
@@ -150,7 +151,8 @@ export class ShardOwner implements LocalHost, ShardHost {
 
   createDriver(shard: Shard): ShardDriver | null {
     const { category } = shard.definition
-    if (category === 'entity' || category === 'scheduler') return null
+    if (category === 'entity') return null
+    if (category === 'scheduler') return new SchedulerDriver(shard)
     if (category === 'limiter') return new LimiterDriver(shard)
     return category === 'workflow' ? new RunsDriver(shard, this.dispatcher) : new PartitionDriver(shard)
   }

@@ -941,9 +941,11 @@ export class Activation implements ActiveEntity {
   }
 
   #logWarnings({ commit }: Step): void {
+    const { category, type } = this.shard.definition
+    const fields = category === 'workflow' ? { workflow: type, runId: this.key.id } : {}
     for (const [event, data] of commit.events ?? []) {
       const warning = this.shard.definition.warningOf?.(event, data, this.key.id)
-      if (warning !== undefined) this.shard.host.ports.logger.log('warn', warning)
+      if (warning !== undefined) this.shard.host.ports.logger.log('warn', warning, fields)
     }
   }
 

@@ -89,7 +89,7 @@ const hasFieldsOfRequest = byOp(
     report: { args: isValue },
     result: { offset: isCount, startedAt: anyOf(exactly(undefined), isCount) },
     answer: { update: isId },
-    published: { name: isId, after: orNull(isCount) },
+    published: { name: isId, after: orNull(isCount), startedAt: anyOf(exactly(undefined), isCount) },
     output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },
     resume: {},
     delete: { revision: isCount },

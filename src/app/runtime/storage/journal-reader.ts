@@ -1,4 +1,5 @@
 /** Reads the journals of workflow functions. Their rows never change, so this does not require owning the shard. */
+
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { entityName, type RowKey } from '../../model/entity/rows.js'
@@ -10,6 +11,7 @@ import {
   type StoredOutcome,
   type StoredTurn,
 } from '../../model/workflow/functions/journal.js'
+import type { StepError } from '../../model/workflow/types.js'
 
 /** The number of spilled values that are read concurrently. */
 const VALUE_READS_MAX = 32
@@ -64,10 +66,15 @@ export async function withSpilledValues(
   return result
 }
 
-/** Reads the value of an outcome that is spilled. */
+/** Reads the value or the error of an outcome that is spilled. */
 export async function withValue(db: Holdfast, journal: JournalId, outcome: StoredOutcome): Promise<StoredOutcome> {
   const { isSpilled, ...rest } = (await readFirstDelivery(db, journal, { outcome })).outcome!
   if (!isSpilled) return rest
+  if (rest.error !== undefined) {
+    const error = await db.get<StepError>(journalKeys.failure(journal, outcome.node))
+    if (error === undefined) throw missingRow(journal, `the error of ${outcome.step}`)
+    return { ...rest, error: { ...error, mayHaveBeenApplied: rest.error.mayHaveBeenApplied } }
+  }
   const row = await db.get<[unknown]>(journalKeys.value(journal, outcome.node))
   if (row === undefined) throw missingRow(journal, `the result of ${outcome.step}`)
   return { ...rest, value: row[0] }

@@ -10,7 +10,7 @@ import { HoldfastClient } from '../../../client/holdfast.js'
 import type { Holdfast } from '../../../client/types.js'
 import { expectOptions } from '../../../common/base/arguments.js'
 import type { Duration } from '../../../common/base/duration.js'
-import type { LogLevel } from '../../../common/base/ports.js'
+import type { Logger, LogLevel } from '../../../common/base/ports.js'
 import type { SimCluster } from '../cluster.js'
 import type { OnAcknowledged } from '../workload/observed-core.js'
 import type { SimEndpoint } from '../world/network.js'
@@ -25,6 +25,7 @@ interface SimHostDeps {
   readonly cluster: SimCluster
   readonly network: SimHostNetwork
   readonly onAcknowledged: OnAcknowledged | undefined
+  readonly runWarnings: Logger
   partition(host: SimHost, from: PartitionedFrom): () => void
 }
 
@@ -186,7 +187,7 @@ export class SimHost implements SimulatedHost {
         runEntity: (_, action) => inCleanContext(() => inVirtualTime(action)),
         runHandler: ({ asyncContext }, action) => inCleanContext(() => inVirtualTime(action), asyncContext),
       },
-      logger: { log: (level, message) => this.#log(level, message) },
+      logger: { log: (level, message, fields) => this.#log(level, message, fields) },
       limits: { ...appLimits, ...this.options.limits },
     }
   }
@@ -204,7 +205,8 @@ export class SimHost implements SimulatedHost {
     this.#trace(state)
   }
 
-  #log(level: LogLevel, message: string): void {
+  #log(level: LogLevel, message: string, fields: Record<string, unknown> = {}): void {
+    if (level === 'warn' && 'runId' in fields) this.#deps.runWarnings.log(level, message)
     this.logs.push(`${level}: ${message}`)
     this.#trace(`${level}: ${message}`)
   }

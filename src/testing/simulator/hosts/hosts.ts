@@ -2,6 +2,7 @@ import { definitionsIn, type EntityDefinition, listedDefinitions } from '../../.
 import { check } from '../../../app/runtime/diagnostics/check.js'
 import type { Holdfast } from '../../../client/types.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
+import { type Logger, silentLogger } from '../../../common/base/ports.js'
 import type { SimCluster } from '../cluster.js'
 import type { OnAcknowledged } from '../workload/observed-core.js'
 import type { SimEndpoint } from '../world/network.js'
@@ -34,11 +35,14 @@ export class SimHosts {
   readonly cluster: SimCluster
   readonly network: SimHostNetwork
   readonly onAcknowledged: OnAcknowledged | undefined
+  /** Receives the warnings about workflow runs. */
+  readonly runWarnings: Logger
   readonly all: SimHost[] = []
   readonly #roles = new Map<SimEndpoint, Role>()
   readonly #partitions = new Set<Partition>()
 
-  constructor(cluster: SimCluster, onAcknowledged?: OnAcknowledged) {
+  constructor(cluster: SimCluster, onAcknowledged?: OnAcknowledged, runWarnings = silentLogger) {
+    this.runWarnings = runWarnings
     this.cluster = cluster
     this.network = new SimHostNetwork(cluster)
     this.onAcknowledged = onAcknowledged

@@ -150,12 +150,13 @@ describe('data that looks like a reference', () => {
       expect(await app.invoke(echo, reference)).toEqual(reference)
     }))
 
-  it("does not reveal another run's value as a signal", () =>
+  it("does not reveal another run's value as an override", () =>
     scenario({ modules: [waiting, make, produce] }, async ({ app }) => {
       const secret = await app.start(make, LARGE)
       await secret.result()
       const run = await app.start(waiting)
-      await run.signal('data', (await secret.graph()).result)
+      await run.signal('data', 1, { at: app.nowMs() + 2_000 })
+      await run.override('data', (await secret.graph()).result)
       expect(await errorOf(run.result())).toMatch(/^NOT_FOUND: .* a large value of another run/)
     }))
 })

@@ -1,11 +1,12 @@
 import { describe, expect, it, vi } from 'vitest'
-import { graph, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
+import { graph, limit, NonRetryableError, task, type WorkflowContext, workflow } from '../../../../src/app/index.js'
 import { NodeIndex } from '../../../../src/app/model/workflow/node-index.js'
 import { sweep } from '../../../support/sweep.js'
-import { take } from '../entities/fixtures.js'
+import { errorOf, take } from '../entities/fixtures.js'
 import { PRODUCTION, Wallet, withHost } from './fixtures.js'
 
 const double = task('double', (_, n: number) => 2 * n)
+const limited = task('limited', { limit: limit('api', { concurrency: 10 }) }, (_, n: number) => n)
 const count = task('count', (_, ...values: unknown[]) => values.length)
 const text = task('text', (_, letter: string) => letter.repeat(2_000))
 const upTo = (length: number) => Array.from({ length }, (_, n) => n)
@@ -35,6 +36,7 @@ describe('eight times as many parallel steps take about eight times the work:', 
   sweep(it).each<[string, object]>([
     ['tasks', fanOut((ctx, n) => ctx.run(double, n))],
     ['inline steps', fanOut((ctx, n) => ctx.step('inline', () => n))],
+    ['tasks with a limit', fanOut((ctx, n) => ctx.run(limited, n))],
     ['timers', fanOut((ctx, n) => ctx.sleep('nap', n))],
     ['commands', fanOut((ctx) => ctx.call(Wallet, 'a').add(1))],
     [
@@ -43,7 +45,7 @@ describe('eight times as many parallel steps take about eight times the work:', 
     ],
   ])('%s', (_, wide) =>
     withHost(
-      [wide, double, count, Wallet],
+      [wide, double, limited, count, Wallet],
       async ({ app }) => {
         const counter = countReads()
         await app.invoke('wide', 100)
@@ -54,6 +56,25 @@ describe('eight times as many parallel steps take about eight times the work:', 
       },
       PRODUCTION,
     ),
+  )
+})
+
+it('eight times as many compensations take about eight times the work', () => {
+  const saga = workflow('saga', { shards: 1 }, async (ctx, width: number) => {
+    await Promise.all(upTo(width).map((n) => ctx.run(double, n).compensate((undo) => undo.run(count))))
+    throw new NonRetryableError('no')
+  })
+  return withHost(
+    [saga, double, count],
+    async ({ app }) => {
+      const counter = countReads()
+      await errorOf(app.invoke(saga, 20))
+      const narrow = counter.reads
+      expect(await errorOf(app.invoke(saga, 160))).toMatch(/^FAILED/)
+      vi.restoreAllMocks()
+      expect((counter.reads - narrow) / narrow).toBeLessThan(11)
+    },
+    PRODUCTION,
   )
 })
 

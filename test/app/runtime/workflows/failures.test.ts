@@ -277,7 +277,7 @@ describe('compensations', () => {
   })
 
   it('run when the code of the function is gone', () => {
-    const order = workflow('order', async (ctx) => {
+    const order = workflow('order', { cleanupTimeout: '20s' }, async (ctx) => {
       await ctx
         .call(Wallet, 'ann')
         .add(5)
@@ -289,7 +289,7 @@ describe('compensations', () => {
       await graphWhen(cluster, run, hasStep('never'))
       await hosts[0]!.restart({ modules: [graph('order', () => {}), Wallet] })
       await run.cancel()
-      expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED.*finally blocks.*no host has/)
+      expect(await errorOf(run.result({ timeout: '1m' }))).toMatch(/^CANCELLED.*finally blocks.*cleanupTimeout/)
       expect(await app.entity(Wallet, 'ann').query('cents')).toBe(0)
     })
   })

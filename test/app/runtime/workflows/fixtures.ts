@@ -2,6 +2,8 @@ import { entity, RejectedError, type Run, type RunGraph } from '../../../../src/
 import { TASK_BRAND } from '../../../../src/app/model/entity/definition.js'
 import type { RowKey } from '../../../../src/app/model/entity/rows.js'
 import { onlyTasks, type TaskDefinition } from '../../../../src/app/model/workflow/task.js'
+import { toLeveledLogger } from '../../../../src/common/base/logger.js'
+import { silentLogger } from '../../../../src/common/base/ports.js'
 import { type SimulatedAppOptions, type SimulatedHost, simulate } from '../../../../src/testing/index.js'
 import { type Fixture, take } from '../entities/fixtures.js'
 
@@ -37,7 +39,7 @@ export async function withHost(
   body: (scenario: Scenario) => Promise<void>,
   options: Options = {},
 ): Promise<void> {
-  const cluster = simulate({ seed: 1, nodes: 1 })
+  const cluster = simulate({ seed: 1, nodes: 1, logger: toLeveledLogger(silentLogger) })
   const addHost = (definitions: readonly object[]) => cluster.host({ name: 'test', modules: definitions, ...options })
   const run = async () => {
     const hosts = [await addHost(modules)]

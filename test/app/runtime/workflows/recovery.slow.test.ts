@@ -32,7 +32,7 @@ function withRoles(
     const started: string[] = []
     const calls: Record<string, number> = {}
     const define = (worker: string) =>
-      workflow('job', { shards: 1, concurrency }, (ctx) => {
+      workflow('job', { cleanupTimeout: '40s', shards: 1, concurrency }, (ctx) => {
         calls[worker] = (calls[worker] ?? 0) + 1
         return handler(ctx, (step, ms) =>
           ctx.step(step, async () => {

@@ -37,7 +37,7 @@ async function interruptAt(
   const outcomes: StepOutcome[] = []
   const note = task('note', (_, outcome: StepOutcome) => void outcomes.push(outcome))
   let onBodyEnd = () => {}
-  const job = workflow('job', { shards: 1 }, (ctx) =>
+  const job = workflow('job', { shards: 1, cleanupTimeout: '20s' }, (ctx) =>
     ctx
       .transaction('pay', { timeout: '10m', maxAttempts: 1, ...options }, (tx) =>
         transfer(tx).finally(() => onBodyEnd()),

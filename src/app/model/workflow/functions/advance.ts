@@ -10,12 +10,12 @@
 import { isFunctionStep, takesSignals } from '../node-groups.js'
 import { indexOf } from '../node-index.js'
 import { setMayHaveStarted } from '../permit-state.js'
-import { type FunctionRun, functionNodeOf, type Stop, setRunStatus } from '../run.js'
+import { type Ending, type FunctionRun, functionNodeOf, type Stop, setRunStatus } from '../run.js'
 import { problemOf } from '../step-problems.js'
 import { startAction, stopNode } from '../steps/action.js'
 import { advanceChildren } from '../steps/children.js'
 import { NO_VALUE, type NodeState } from '../steps/node.js'
-import { isSettled, setStatus, touch } from '../steps/status.js'
+import { hasFailed, isSettled, setStatus, touch } from '../steps/status.js'
 import { advanceWait } from '../steps/wait.js'
 import { stop } from '../stop.js'
 import { openStatusOf } from '../stuck.js'
@@ -83,7 +83,7 @@ function advanceSteps(run: FunctionRun, at: number): void {
   const { unwinding, ending } = run.function
   for (const node of indexOf(run).agenda()) {
     if (!isFunctionStep(node)) continue
-    if (ending !== undefined && node.spec.type === 'handler') abandon(run, node, at)
+    if (ending !== undefined && stopsListening(node, ending)) abandon(run, node, at)
     if (unwinding !== undefined && !node.spec.isNonCancellable) cancelStep(run, node, cancelReasonOf(unwinding))
     if (node.cancelReason !== undefined) stopNode(run, node, at)
     if (node.status === 'pending' && node.kind === 'wait') advanceWait(node, at)
@@ -95,6 +95,12 @@ function advanceSteps(run: FunctionRun, at: number): void {
   startQueued(run, 'queuedTransactions', at)
   if (isBroken(run)) holdBackLimitedSteps(run, at)
   else startQueued(run, 'queuedWithLimits', at)
+}
+
+/** The input of the next round is decided, so whatever this one made of a further signal would be lost. */
+function stopsListening({ spec, cancelReason }: NodeState, ending: Ending): boolean {
+  if (spec.type !== 'signal') return spec.type === 'handler'
+  return ending.type === 'continued' && !spec.isNonCancellable && cancelReason === undefined
 }
 
 function startQueued(run: FunctionRun, queue: `queued${'Inline' | 'Transactions' | 'WithLimits'}`, at: number): void {
@@ -119,7 +125,9 @@ function holdBackLimitedSteps(run: FunctionRun, at: number): void {
 
 function maybeEndCleanup(run: FunctionRun, at: number): void {
   const { ending, unwinding, refusals } = run.function
-  if (isBroken(run)) return giveUpCleanup(run, `the function cannot run: ${problemOf(functionNodeOf(run))}`, at)
+  const own = functionNodeOf(run)
+  // A function that only lacks a host, as during a deploy, gets until the deadline.
+  if (hasFailed(own)) return giveUpCleanup(run, `the function cannot run: ${problemOf(own)}`, at)
   if (unwinding !== undefined && refusals > REFUSALS_MAX)
     return giveUpCleanup(run, `the function asked for over ${REFUSALS_MAX} steps after its cancellation`, at)
   if (ending === undefined || indexOf(run).total('comingOutcomes') > 0) return

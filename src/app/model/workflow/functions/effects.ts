@@ -1,25 +1,31 @@
 /** The rows and events that follow from the state of a function's run, in the same commit that changes the state. */
+
 import { HandlerContext } from '../../entity/context.js'
 import { encode } from '../../entity/values.js'
 import type { RunContext } from '../commands.js'
 import { indexOf } from '../node-index.js'
-import { writeResultRow } from '../results.js'
+import { journalOf, writeResultRow } from '../results.js'
 import { type FunctionRun, functionNodeOf, isFinished, nodeAt, type RunState } from '../run.js'
+import { stepErrorOf } from '../steps/errors.js'
 import { hasCompensation } from '../steps/status.js'
 import { isTask } from '../task.js'
 import { hasRemainingSteps } from './advance.js'
 import { syncIntents } from './intents.js'
+import { journalKeys } from './journal.js'
 
 /**
  * The state holds this many bytes of results that are waiting to be delivered. The others get rows of their own, so
  * whether parallel results fit does not depend on how soon a worker takes them.
  */
 const READY_BYTES_MAX = 64 * 1024
+/** This keeps a commit small. Later ones move the rest. */
+const SPILLED_FAILURES_MAX = 100
 
 export function applyFunctionEffects(ctx: RunContext, run: FunctionRun, wasFinished: boolean): void {
   const state = run.function
   syncIntents(ctx, run)
   spillValues(ctx, run)
+  spillFailures(ctx, run)
   if (isRoundOver(run)) startNextRound(ctx, run)
   for (const error of [...state.newWarnings]) ctx.emit('warned', { at: ctx.nowMs, error })
   if (wasFinished || !isFinished(run.status) || state.signals.length === 0) return
@@ -39,6 +45,17 @@ function spillValues(ctx: RunContext, run: FunctionRun): void {
     writeResultRow(ctx, run, node, encode([node.value]))
     ctx.emit('spilled', { node: number })
     if (!isFull()) return
+  }
+}
+
+function spillFailures(ctx: RunContext, run: FunctionRun): void {
+  for (const node of indexOf(run).members('withFailureToSpill').slice(0, SPILLED_FAILURES_MAX)) {
+    HandlerContext.senderOf(ctx).write({
+      key: journalKeys.failure(journalOf(ctx, run), node.number),
+      value: encode(stepErrorOf(node)),
+      dedupKey: `failure ${run.startedAt} ${node.number} ${ctx.id}`,
+    })
+    ctx.emit('failureSpilled', { node: node.number })
   }
 }
 

@@ -5,14 +5,17 @@
  * A signal leaves the inbox only with that turn, so a wait that is cancelled before then takes nothing.
  */
 
-import type { NodeSpec } from '../graph.js'
+import { NODES_MAX, type NodeSpec } from '../graph.js'
 import { takesSignals } from '../node-groups.js'
 import { indexOf } from '../node-index.js'
-import type { Address, FunctionRun, QueuedSignal } from '../run.js'
+import { type Address, type FunctionRun, nodeAt, type QueuedSignal } from '../run.js'
 import type { NodeState, WaitNode } from '../steps/node.js'
 import { setStatus } from '../steps/status.js'
 import { expireWait } from '../steps/wait.js'
 import { collectOutcome } from './state.js'
+
+/** With more open steps, outcomes go before signals. The handlers of a long backlog would otherwise exceed the limit. */
+const CROWDED_STEPS = 0.9 * NODES_MAX
 
 interface Match {
   readonly node: WaitNode
@@ -25,7 +28,7 @@ export function advanceInbox(run: FunctionRun, at: number): void {
     .members('expired')
     .sort((a, b) => Number(a.expiredAt) - Number(b.expiredAt))
   for (const node of expired) {
-    if (next !== undefined && next.signal.at <= Number(node.expiredAt)) break
+    if (next !== undefined && next.signal.at <= Number(node.expiredAt) && !maySkipAhead(run, node)) break
     expireWait(node, at)
     collectOutcome(run, node, at)
     if (next?.node === node) next = nextMatch(run)
@@ -58,6 +61,36 @@ export function nextMatch(run: FunctionRun): Match | undefined {
     if (node !== undefined) return { node, signal }
   }
   return undefined
+}
+
+/**
+ * Returns the steps whose outcomes the function may receive now, in order. Work that ended after the next signal came
+ * is left out, because further signals may have come before its end too.
+ */
+export function deliverableSteps(run: FunctionRun): readonly number[] {
+  const { ready } = run.function
+  const match = nextMatch(run)
+  if (match?.node.delivery !== 'ready') return ready
+  const position = ready.indexOf(match.node.number)
+  if (isCrowded(run))
+    return [...ready.filter((number) => signalFor(run, nodeAt(run, number)) === undefined), match.node.number]
+  const lastEarlier = ready.slice(0, position).findLastIndex((number) => precedes(nodeAt(run, number), match.signal))
+  return [...ready.slice(0, lastEarlier + 1), match.node.number]
+}
+
+function isCrowded(run: FunctionRun): boolean {
+  const index = indexOf(run)
+  return index.total('nodes') - index.total('delivered') > CROWDED_STEPS
+}
+
+/** A sleep may end before an earlier signal is delivered. A timeout would claim that no signal has come. */
+function maySkipAhead(run: FunctionRun, { spec }: WaitNode): boolean {
+  return spec.type === 'timer' && isCrowded(run)
+}
+
+/** `advanceInbox` has already ordered the waits, and a restart the outcomes that it delivers again. */
+function precedes(node: NodeState, signal: QueuedSignal): boolean {
+  return node.kind === 'wait' || node.outcomeEntry !== undefined || node.updatedAt < signal.at
 }
 
 /** Returns the signal with which a step has ended, if it has. */

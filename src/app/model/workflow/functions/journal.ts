@@ -21,7 +21,7 @@ export interface JournalId {
 export interface StoredOutcome extends JournalOutcome {
   /** The number of the step. */
   readonly node: number
-  /** The value is missing, because it has a row of its own, or is in the turn at `entry`. */
+  /** The value is missing or the error truncated, because it has a row of its own, or is in the turn at `entry`. */
   readonly isSpilled?: true
   /** After a restart, the index of the withdrawn turn that has delivered the same outcome. */
   readonly entry?: number
@@ -58,6 +58,8 @@ export const journalKeys = {
   entries: (journal: JournalId, index: number): RowKey => [...journalKeys.round(journal), 'entries', index],
   /** The row of a spilled value, which is wrapped in an array. */
   value: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'values', node],
+  /** The row of a spilled `StepError`. A retry that fails again replaces it. */
+  failure: (journal: JournalId, node: number): RowKey => [...journalKeys.round(journal), 'failures', node],
   /** The row of the `Outcome` with which an update was answered. */
   answer: (journal: Omit<JournalId, 'round'>, update: string): RowKey => [
     ...journalKeys.round({ ...journal, round: ANSWERS_ROUND }),

@@ -11,6 +11,8 @@ export interface PublishedReply {
   readonly value: unknown
   readonly version: number
   readonly isFinal: boolean
+  /** Keeps a watch from going on with a later run of the same id, which may have another owner. */
+  readonly startedAt: number
 }
 
 /** Returns 'answered' if the answer is in its row, a rejection if there will be none, or null to keep waiting. */
@@ -39,7 +41,9 @@ export function publishedOutcome(
   const { value, version = 0 } = run.function.published.find((each) => each.name === name) ?? {}
   const isFinal = isFinished(run.status)
   const mustWait = after === null ? isBehind(run, sinceMs) : version === after
-  return mustWait && !isFinal ? null : { reply: { value, version, isFinal } satisfies PublishedReply }
+  return mustWait && !isFinal
+    ? null
+    : { reply: { value, version, isFinal, startedAt: run.startedAt } satisfies PublishedReply }
 }
 
 function isBehind(run: FunctionRun, sinceMs: number): boolean {

@@ -4,6 +4,7 @@ import { advance } from '../advance.js'
 import type { NodeSpec } from '../graph.js'
 import { indexOf } from '../node-index.js'
 import {
+  actionAt,
   asFunctionRun,
   asKind,
   type FunctionJobId,
@@ -54,6 +55,12 @@ export const functionReducers = {
     step.delivery = 'uncaught'
     setStatus(step, 'stuck', at)
   }),
+  failureSpilled: reducer((run, { node }: { node: number }) => {
+    const step = actionAt(run, node)
+    step.wholeFailure = 'spilled'
+    touch(step)
+  }),
+
   restarted: reducer(restarted),
   signalQueued: reducer((run, { key, ...signal }: QueuedSignal & { key?: SignalKey }) => {
     const state = run.function

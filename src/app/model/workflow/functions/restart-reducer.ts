@@ -4,7 +4,16 @@ import { dueTimeOf } from '../../../../common/base/deadline.js'
 import { advance } from '../advance.js'
 import { isAction } from '../graph.js'
 import { indexOf } from '../node-index.js'
-import { type FunctionRun, functionNodeOf, nodeAt, nodesOf, type RunState, reopen } from '../run.js'
+import {
+  type FunctionRun,
+  type FunctionState,
+  functionNodeOf,
+  hasResult,
+  nodeAt,
+  nodesOf,
+  type RunState,
+  reopen,
+} from '../run.js'
 import { NO_VALUE, type NodeState, newNode } from '../steps/node.js'
 import { isActionNode, setStatus, touch } from '../steps/status.js'
 import { functionSteps, removeStep } from './state.js'
@@ -46,6 +55,7 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   state.entries++
   // Every turn but the first has delivered an outcome.
   if (redeliveries.length === 0) state.startsOver = true
+  if (state.phase.name === 'closed' && hasResult(run)) dropUnreadUpdates(state)
   delete state.ending
   state.phase = { name: 'active' }
   // The function's next turn publishes again the values that still hold.
@@ -54,6 +64,7 @@ export function restarted(run: FunctionRun, { at, firstNumber, redeliveries, reo
   setStatus(own, 'pending', at, NO_VALUE)
   Object.assign(own, { failures: 0, losses: 0, execution: own.execution + 1 })
   reopen(run, at)
+  delete state.returnedAt
   advance(run, at)
 }
 
@@ -83,4 +94,11 @@ function resume(node: NodeState, at: number): void {
   if (isAction(spec) || node.outcomeEntry !== undefined) return
   setStatus(node, 'pending', at)
   if (spec.ms !== undefined) node.dueAt = Math.max(at, dueTimeOf(spec, startedAt))
+}
+
+/** Their senders were told that the function had ended without reading them. */
+function dropUnreadUpdates(state: FunctionState): void {
+  const unread = new Set(state.signals.map(({ update }) => update))
+  state.signals = state.signals.filter(({ isUpdate }) => !isUpdate)
+  state.openUpdates = state.openUpdates.filter(([id]) => !unread.has(id))
 }

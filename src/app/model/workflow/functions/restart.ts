@@ -121,7 +121,10 @@ function expectNoRepeatedEffect({ step, askedAfter, repeated }: RestartPlan, wit
 function expectNoForgottenSignal({ firstHandled }: RestartPlan): void {
   if (firstHandled === undefined) return
   const problem = `the restart would forget the signals and updates that handlers have received, from ${firstHandled} on`
-  throw rejection('INVALID_STATE', `${problem}; confirm with { force: true } or --force, and send them again`)
+  throw rejection(
+    'INVALID_STATE',
+    `${problem}; confirm with { force: true } or --force, and send them again with new idempotency keys`,
+  )
 }
 
 function isInlineAttemptAtWorker(run: FunctionRun, node: NodeState): boolean {

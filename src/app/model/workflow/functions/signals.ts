@@ -11,12 +11,15 @@ import { indexOf } from '../node-index.js'
 import type { RunState } from '../run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../run.js'
 import { sizeOf } from '../sizes.js'
+import type { WaitNode } from '../steps/node.js'
 import type { StartSignal } from '../types.js'
 import { addressKey, addressOfWait } from './inbox.js'
 
 const AT_ADVICE = 'a workflow function takes no scheduled signals; use ctx.sleep in it'
 const UNREAD_MAX = { signals: 1_000, bytes: 128 * 1024 }
 
+/** Signals that the function reads later, or never, must not keep out the one that it is waiting for. */
+const AWAITED_MAX = { signals: UNREAD_MAX.signals + 10, bytes: UNREAD_MAX.bytes + 16 * 1024 }
 /** One commit must be able to write the answers to all of them. */
 const OPEN_UPDATES_MAX = 250
 
@@ -25,13 +28,14 @@ interface Signal {
   /** The data as it was sent, and as its schema has parsed it. */
   readonly data: unknown
   readonly value: unknown
+  readonly isEmpty?: boolean
   readonly atMs?: number | undefined
   readonly idempotencyKey: string | undefined
   readonly question?: string | undefined
 }
 
 export function queueSignal(ctx: RunContext, signal: Signal): void {
-  const { name, data, value, atMs, idempotencyKey, question } = signal
+  const { name, data, value, isEmpty, atMs, idempotencyKey, question } = signal
   const run = asFunctionRun(requireRun(ctx))
   expectName('the name of the signal', name)
   if (question !== undefined) expectId('question', question)
@@ -40,7 +44,15 @@ export function queueSignal(ctx: RunContext, signal: Signal): void {
   if (key !== undefined && isRepeated(signal, key, run.function.signalKeys ?? [])) return
   expectReceiver(ctx, run, { name, question })
   const bytes = sizeInInbox(ctx, run, signal)
-  ctx.emit('signalQueued', { at: ctx.nowMs, name, value, bytes, ...(question && { question }), ...(key && { key }) })
+  ctx.emit('signalQueued', {
+    at: ctx.nowMs,
+    name,
+    value,
+    bytes,
+    ...(isEmpty && { isEmpty }),
+    ...(question && { question }),
+    ...(key && { key }),
+  })
 }
 
 /** Whether the run has accepted a signal with this name and idempotency key. */
@@ -67,7 +79,7 @@ export function queueUpdate(ctx: RunContext, update: Signal & { readonly idempot
       'TOO_MANY_SIGNALS',
       `${ctx.id} has ${OPEN_UPDATES_MAX} unanswered updates; wait until it has answered some`,
     )
-  const bytes = sizeInInbox(ctx, run, update)
+  const bytes = sizeInInbox(ctx, run, { ...update, isUpdate: true })
   ctx.emit('signalQueued', { at: ctx.nowMs, name, value, bytes, isUpdate: true, update: id, key })
   return id
 }
@@ -85,7 +97,7 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
   const { name, question, isUpdate } = address
   const key = addressKey(address)
   const index = indexOf(run)
-  const wait = index.find('listening', ({ spec, expiredAt }) => expiredAt === undefined && addressOfWait(spec) === key)
+  const wait = openWaitFor(run, address)
   // A function that is cleaning up may still wait for a signal.
   if (wait === undefined) expectActive(ctx, run, `${isUpdate ? 'update' : 'signal'} ${name} is too late`)
   if (question !== undefined) {
@@ -98,15 +110,19 @@ function expectReceiver(ctx: RunContext, run: FunctionRun, address: Address): vo
     throw rejection('NOT_WAITING', `${ctx.id} waits for ${name} as the answer to a question; pass the option question`)
 }
 
+function openWaitFor(run: FunctionRun, address: Address): WaitNode | undefined {
+  const key = addressKey(address)
+  return indexOf(run).find('listening', ({ spec, expiredAt }) => expiredAt === undefined && addressOfWait(spec) === key)
+}
+
 /** A full inbox rejects the signal. A message that waited for room would block a later `cancel` from the same sender. */
-function sizeInInbox(
-  ctx: RunContext,
-  { function: { signals } }: FunctionRun,
-  { name, value, question = '' }: Signal,
-): number {
+function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address): number {
+  const { signals } = run.function
+  const { name, value, question = '' } = signal
+  const max = openWaitFor(run, signal) === undefined ? UNREAD_MAX : AWAITED_MAX
   const bytes = sizeOf(`the signal ${name}`, [name + question, value])
   const unreadBytes = signals.reduce((sum, each) => sum + each.bytes, bytes)
-  if (signals.length < UNREAD_MAX.signals && unreadBytes <= UNREAD_MAX.bytes) return bytes
+  if (signals.length < max.signals && unreadBytes <= max.bytes) return bytes
   const problem = `${ctx.id} would have ${signals.length + 1} unread signals of ${unreadBytes} bytes`
   const expected = `expected at most ${UNREAD_MAX.signals} signals and ${UNREAD_MAX.bytes} bytes`
   throw rejection('TOO_MANY_SIGNALS', `${problem}; ${expected}: send less data, or wait until it has read some`)

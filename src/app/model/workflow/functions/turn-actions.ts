@@ -39,6 +39,8 @@ export interface TurnActions {
   cancels?: string[]
   closes?: ClosedWait[]
   answers?: UpdateAnswer[]
+  /** See `JournalTurn.rejects`. */
+  rejects?: string[]
   published?: PublishedValue[]
   warnings?: string[]
   ending?: Ending

@@ -131,6 +131,7 @@ function applyEnding(run: FunctionRun, { at, ending, isCleaningUp }: TurnEvent):
     state.ending = ending
     beginCleanup(run, at)
   }
+  if (ending?.type === 'returned') state.returnedAt = at
   if (ending?.type === 'failed') beginUnwinding(run, { status: 'failed', error: ending.error }, at)
   if (state.ending !== undefined && state.unwinding === undefined && !isCleaningUp) closeFunction(run, at)
 }

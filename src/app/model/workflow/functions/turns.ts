@@ -57,7 +57,7 @@ export function appendEntries(ctx: RunContext, run: FunctionRun, entries: readon
 /** Returns the part of a turn that a replay compares, or needs to answer `ctx.patched`. */
 export function journalTurnOf(
   at: number,
-  { steps, patches, cancels, closes, ending }: TurnActions,
+  { steps, patches, cancels, closes, rejects, ending }: TurnActions,
 ): Omit<JournalTurn, 'outcome'> {
   return {
     at,
@@ -71,6 +71,7 @@ export function journalTurnOf(
     ...(patches.length > 0 && { patches }),
     ...(cancels && { cancels }),
     ...(closes && { closes: closes.map(({ name }) => name) }),
+    ...(rejects && { rejects }),
     ...(ending && { ending: ending.type }),
   }
 }

@@ -96,7 +96,7 @@ type DataOrTimeout<T> = (T extends void ? true : T) | undefined
 /** Waits for a signal whose data has the type `T`. */
 interface WaitForAnySignal {
   <T>(name: string, options?: WaitOptions & { readonly timeout?: never }): Promise<T>
-  <T>(name: string, options: WaitOptions): Promise<DataOrTimeout<T>>
+  <T>(name: string, options: WaitOptions): Promise<DataOrTimeout<T extends null ? true : T>>
 }
 
 /** Waits for one of the signals that the function has declared. */
@@ -217,8 +217,8 @@ export interface WorkflowContext<
   sleep(name: string, duration: Duration | Date): Promise<void>
   /**
    * Returns the data of the oldest unread signal with this name, or undefined after `timeout`. With a timeout, a signal
-   * without data returns `true`. Only one wait per name and `question` can be open. One that loses `Promise.race` stays
-   * open and takes the next signal, so use `ctx.race`.
+   * without data returns `true`, and so does `null` unless the signal has a schema. Only one wait per name and
+   * `question` can be open. One that loses `Promise.race` stays open and takes the next signal, so use `ctx.race`.
    */
   readonly waitForSignal: string extends keyof Signals ? WaitForAnySignal : WaitForDeclaredSignal<Signals>
   /**
@@ -287,7 +287,12 @@ export interface WorkflowContext<
    * @typeParam Branches - The functions that race, which take no arguments.
    * @example
    * ```ts
-   * const offer = workflow('offer', (ctx) => ctx.race(() => ctx.waitForSignal('accept'), () => ctx.sleep('open', '1d')))
+   * const offer = workflow('offer', (ctx) =>
+   *   ctx.race(
+   *     () => ctx.waitForSignal('accept').then(() => 'accepted'),
+   *     () => ctx.sleep('open', '1d').then(() => 'expired'),
+   *   ),
+   * )
    * ```
    */
   race<Branches extends readonly (() => unknown)[]>(

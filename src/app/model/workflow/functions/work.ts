@@ -10,7 +10,7 @@ import { type FunctionRun, functionNodeOf, inputValues, isFinished, nodeAt, type
 import { stepErrorOf } from '../steps/errors.js'
 import type { NodeState, WorkerNode } from '../steps/node.js'
 import { isActionNode, isSettled } from '../steps/status.js'
-import { signalFor } from './inbox.js'
+import { deliverableSteps, signalFor } from './inbox.js'
 import type { StoredOutcome } from './journal.js'
 import type { FunctionReply, FunctionReport, FunctionStart, InlineAttempt, ReadyOutcome } from './protocol.js'
 
@@ -61,11 +61,14 @@ export function storedOutcomeOf(run: FunctionRun, ended: NodeState): StoredOutco
   if (outcomeEntry !== undefined) return { step, node, bytes: 0, isSpilled: true, entry: outcomeEntry }
   if (cancelReason !== undefined && status !== 'completed')
     return { step, node, bytes: 0, cancelled: { reason: cancelReason, mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
-  if (isActionNode(ended) && status !== 'completed')
-    return { step, node, bytes: 0, error: { ...stepErrorOf(ended), mayHaveBeenApplied: mayHaveBeenApplied(ended) } }
+  if (isActionNode(ended) && status !== 'completed') {
+    const error = { ...stepErrorOf(ended), mayHaveBeenApplied: mayHaveBeenApplied(ended) }
+    return { step, node, bytes: 0, error, ...(ended.wholeFailure === 'spilled' && { isSpilled: true }) }
+  }
   if (spilledBytes !== undefined) return { step, node, bytes: spilledBytes, isSpilled: true }
   const signal = signalFor(run, ended)
   const { value, bytes } = signal ?? ended
+  if (signal?.isEmpty && ended.spec.ms !== undefined) return { step, node, bytes }
   return { step, node, bytes, ...(value !== undefined && { value }), ...(signal?.update && { update: signal.update }) }
 }
 
@@ -74,12 +77,14 @@ function mayHaveBeenApplied(node: NodeState): boolean {
 }
 
 function readyOutcomes(run: FunctionRun): ReadyOutcome[] {
-  return run.function.ready.slice(0, TURNS_PER_REPORT_MAX).map((number) => {
-    const node = nodeAt(run, number)
-    const outcome = storedOutcomeOf(run, node)
-    const encoded = node.outcomeEntry === undefined ? cachedRowOf(node) : undefined
-    return encoded === undefined ? outcome : { ...outcome, encoded }
-  })
+  return deliverableSteps(run)
+    .slice(0, TURNS_PER_REPORT_MAX)
+    .map((number) => {
+      const node = nodeAt(run, number)
+      const outcome = storedOutcomeOf(run, node)
+      const encoded = node.outcomeEntry === undefined ? cachedRowOf(node) : undefined
+      return encoded === undefined ? outcome : { ...outcome, encoded }
+    })
 }
 
 function attemptOf(run: RunState, node: WorkerNode): InlineAttempt {

@@ -2,6 +2,7 @@
 
 import { encode } from '../../entity/values.js'
 import { shrinkFailure, toStepError } from '../failure.js'
+import { isFunctionStep } from '../node-groups.js'
 import { indexOf } from '../node-index.js'
 import { type RunState, undoneBy } from '../run.js'
 import type { StepError, TaskFailure } from '../types.js'
@@ -30,9 +31,12 @@ export function recordError(run: RunState, node: ActionNode, { error, failure, i
   node.error = error.slice(0, ERRORS_LENGTH_MAX / steps).toWellFormed()
   if (!isDefinite) node.isUncertain = true
   delete node.failure
+  delete node.wholeFailure
   if (failure !== undefined && hasRoomFor(run, failure)) node.failure = failure
   // The steps after a catch may branch on the name or the code.
   else if (failure !== undefined && isCaught(run, node)) node.failure = shrinkFailure(failure, steps)
+  const isForFunction = run.function !== undefined && isFunctionStep(node) && node.status !== 'retrying'
+  if (failure !== undefined && node.failure?.isTruncated && isForFunction) node.wholeFailure = failure
   touch(node)
 }
 
@@ -59,7 +63,8 @@ export function awaitDecision(
   node.awaitsDecision = true
 }
 
-export function stepErrorOf({ name, error, failure }: ActionNode): StepError {
+export function stepErrorOf({ name, error, failure, wholeFailure }: ActionNode): StepError {
+  if (typeof wholeFailure === 'object') return toStepError(name, wholeFailure)
   return toStepError(name, failure ?? { name: 'Error', message: error ?? '' })
 }
 

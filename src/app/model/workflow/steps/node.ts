@@ -69,6 +69,8 @@ interface BaseAction extends BaseNode {
   hasNoWorker: boolean
   error: string | null
   failure?: TaskFailure
+  /** What a function receives if `failure` is truncated. The effects of the commit move it to a row of the journal. */
+  wholeFailure?: TaskFailure | 'spilled'
   /** Some attempt has ended without a result, and may have had an effect nevertheless. */
   isUncertain?: true
   /** The work has succeeded, but its result could not be stored. A retry would repeat the effect. */

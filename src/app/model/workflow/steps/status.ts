@@ -38,6 +38,7 @@ export function setStatus(
   if (hasSucceeded || status === 'pending') {
     node.error = null
     delete node.failure
+    delete node.wholeFailure
   }
   if (!runsOnWorker(node)) return
   delete node.notice

@@ -2,7 +2,8 @@ import { messageOf } from '../../../model/entity/outcome.js'
 import { entityName } from '../../../model/entity/rows.js'
 import type { RunContext } from '../../../model/workflow/commands.js'
 import { withEffects } from '../../../model/workflow/effects.js'
-import { awaitedLimitsOf, heldLimitsOf } from '../../../model/workflow/permit-state.js'
+import { indexOf } from '../../../model/workflow/node-index.js'
+import { awaitedLimitsOf, heldLimitsOf, isWaiter } from '../../../model/workflow/permit-state.js'
 import { failWaiters } from '../../../model/workflow/permits.js'
 import type { RunEntityState, RunState } from '../../../model/workflow/run.js'
 import { coalesced, every } from '../../base/timing.js'
@@ -37,7 +38,7 @@ export class DeadlockDetector {
   }
 
   onChange({ key }: Activation, run: RunState): void {
-    if (nestedWaitsOf(run).length === 0) return void this.#watches.delete(key.id)
+    if (!hasNestedWait(run)) return void this.#watches.delete(key.id)
     if (this.#watches.has(key.id)) return
     const { clock } = this.#shard.host.ports
     this.#watches.set(key.id, { dueMs: clock.monotonicMs() + DELAY_MS.min, delayMs: DELAY_MS.min, sightings: 0 })
@@ -65,7 +66,7 @@ export class DeadlockDetector {
     const { key, machine } = await this.#shard.load(id)
     const run = (machine?.state as RunEntityState | undefined)?.run
     const name = entityName(key)
-    for (const limit of run === undefined ? [] : nestedWaitsOf(run)) {
+    for (const limit of run !== undefined && hasNestedWait(run) ? awaitedLimitsOf(run) : []) {
       const waits = await this.#search({ run: name, limit })
       if (waits === null) continue
       watch.sightings++
@@ -92,10 +93,10 @@ export class DeadlockDetector {
 }
 
 /** Every deadlock has such a wait, because the limits of one step or run are acquired in a fixed order. */
-function nestedWaitsOf(run: RunState): string[] {
-  if (!run.permits?.length) return []
-  const held = run.isWaiting ? (run.ancestorLimits ?? []) : heldLimitsOf(run)
-  return held.length === 0 ? [] : awaitedLimitsOf(run)
+function hasNestedWait(run: RunState): boolean {
+  if (!run.permits?.length) return false
+  if (isWaiter(run, undefined)) return run.ancestorLimits !== undefined
+  return heldLimitsOf(run).length > 0 && indexOf(run).size('waitingForPermit') > 0
 }
 
 function failureOf(waits: readonly Wait[]) {

@@ -66,7 +66,7 @@ export class RunWaiters {
   #maybeRespond({ key, machine }: Activation, { request, respond, commitMs }: Waiter): boolean {
     const state = machine?.state as RunEntityState
     const { run } = state
-    if (request.op === 'result' && this.#maybeSend(replacedOutcome(key.id, state, request.startedAt), respond))
+    if (request.op !== 'answer' && this.#maybeSend(replacedOutcome(key.id, state, request.startedAt), respond))
       return true
     if (request.op === 'result' || run === undefined)
       return this.#maybeSend(runOutcome(request.type, key.id, state), respond)

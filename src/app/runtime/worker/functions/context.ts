@@ -146,6 +146,7 @@ export function createContext(target: ContextTarget): WorkflowContext {
       step(`waitForSignal(${quoted(name)})`, () => {
         expectName('the name of the signal', name)
         expectOptions(options, { ...TIMEOUT_OPTION_TYPES, question: 'a string or undefined' })
+        target.expectDeclared('signals', name)
         const { question } = options
         // Without its question, the wait would take any answer.
         if ('question' in options) expectId('question', question)

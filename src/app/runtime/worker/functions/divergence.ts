@@ -52,10 +52,12 @@ export function parseDivergence(message: string): { where: string; recorded: str
   return where === undefined ? null : { where, recorded: recorded!, replayed: replayed! }
 }
 
-/** The turns must also cancel the same steps, and find the same conditions to hold. */
+/** The turns must also cancel the same steps, find the same conditions to hold, and reject the same updates. */
 function differenceInEndedSteps(recorded: JournalTurn, replayed: JournalTurn): string | null {
-  const endsOf = ({ cancels = [], closes = [] }: JournalTurn) =>
-    [...cancels, ...closes].sort().map((name) => `the end of ${name}`)
+  const endsOf = ({ cancels = [], closes = [], rejects = [] }: JournalTurn) => [
+    ...[...cancels, ...closes].sort().map((name) => `the end of ${name}`),
+    ...rejects.toSorted().map((name) => `the rejection of the update ${name}`),
+  ]
   const before = endsOf(recorded)
   const now = endsOf(replayed)
   if (before.join() === now.join()) return null

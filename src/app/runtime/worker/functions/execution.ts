@@ -56,7 +56,7 @@ const UNWINDING_MARK = '#unwinding'
 const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
-type TurnList = 'cancels' | 'closes' | 'answers' | 'published' | 'warnings'
+type TurnList = 'cancels' | 'closes' | 'answers' | 'rejects' | 'published' | 'warnings'
 type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>
 
 /** A function and the input of one round. */
@@ -168,6 +168,10 @@ export class Execution implements ContextTarget {
     return this.isUnwinding || this.#isLive
   }
 
+  get isListening(): boolean {
+    return this.#open.hasListeners
+  }
+
   isOpen(step: string): boolean {
     return this.#open.get(step) !== undefined
   }
@@ -260,6 +264,10 @@ export class Execution implements ContextTarget {
     this.#record('answers', answer)
   }
 
+  addRejection(step: string): void {
+    this.#record('rejects', step)
+  }
+
   onHandlerError(error: unknown): void {
     this.#onThrow(error)
   }
@@ -325,12 +333,12 @@ export class Execution implements ContextTarget {
     if (this.ending !== null && this.#hasCleanup) turn.isCleaningUp = true
     if (this.#recorded === null && !this.takesTurns) this.#checkLastTurn(turn)
     if (this.#recorded === null) this.#publish()
-    else this.publications.forgetReported()
+    else this.publications.replay()
     this.#turn = null
     this.#recorded = null
   }
 
-  /** A getter runs only in live turns, so a step that it asked for would be missing in a replay. */
+  /** A getter runs after every turn, so one that asked for a step would never let the function rest. */
   #publish(): void {
     const { steps } = this.#actions
     const stepCount = steps.length
@@ -346,7 +354,9 @@ export class Execution implements ContextTarget {
   }
 
   get #hasCleanup(): boolean {
-    return this.handlers.running > 0 || this.#open.hasCleanup || this.conditions.hasCleanup
+    return (
+      this.handlers.running > 0 || this.scopes.shieldedCalls > 0 || this.#open.hasCleanup || this.conditions.hasCleanup
+    )
   }
 
   get #actions(): TurnActions {

@@ -220,10 +220,11 @@ export class FunctionJob implements WorkerJob {
   }
 
   async #cycle(): Promise<void> {
+    const mayHaveSignals = this.#function.execution.isListening && (this.#isWoken || this.#work.ready.length > 0)
     this.#isWoken = false
     const entries = this.#sequence === 0 ? this.#start.entries : this.#function.entries
     const results = this.#steps.takeResults()
-    const turns = (await this.#failOnError(() => this.#takeTurns(results))) ?? []
+    const turns = (await this.#failOnError(() => this.#takeTurns(results, { mayHaveSignals }))) ?? []
     // A step that uses the function's `ctx` waits forever for the result.
     if (this.#fault?.type === 'misuse' && this.#steps.isRunning) {
       this.#hasAbandonedSteps = true
@@ -238,12 +239,16 @@ export class FunctionJob implements WorkerJob {
     await exchanged
   }
 
-  async #takeTurns(results: readonly InlineResult[]): Promise<TurnReport[]> {
+  async #takeTurns(
+    results: readonly InlineResult[],
+    { mayHaveSignals }: { mayHaveSignals: boolean },
+  ): Promise<TurnReport[]> {
     if (this.#isCancelled || this.#isStale || this.#fault !== null) return []
     // A turn may be as large as a result, and both must fit into one message.
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
     this.#function.execution.isUnwinding = this.#work.isUnwinding
-    const early = results.flatMap(({ success }) => success ?? [])
+    // Only the run knows whether further signals have come before these results.
+    const early = mayHaveSignals ? [] : results.flatMap(({ success }) => success ?? [])
     const deliveries = [...(this.#function.execution.hasStarted ? [] : [undefined]), ...this.#work.ready, ...early]
     return this.#function.takeTurns(deliveries, () => this.#host.client.nowMs())
   }

@@ -24,6 +24,7 @@ interface HandlersDeps extends StepTarget {
   isOpen(step: string): boolean
   onHandlerError(error: unknown): void
   addAnswer(answer: UpdateAnswer): void
+  addRejection(step: string): void
 }
 
 interface Registration {
@@ -72,7 +73,7 @@ export class Handlers {
 
   async #call(registration: Registration, { value, update }: Received): Promise<void> {
     const target = this.#target
-    const { handler, spec } = registration
+    const { handler, spec, step } = registration
     const guard = (action: () => void) => target.guard(labelOf(registration), action)
     guard(() => this.#wait(registration))
     this.running++
@@ -81,11 +82,9 @@ export class Handlers {
       const returned = handler(value)
       // A handler that does not await has finished before any code that it has woken continues.
       const reply = returned instanceof Promise ? await returned : returned
-      if (update !== undefined)
-        outcome = encodeAnswer({
-          reply: validate('the answer', this.#schemas?.updates.get(spec.target)?.output, reply),
-        })
+      if (update !== undefined) outcome = this.#encodeReply(spec.target, reply)
     } catch (error) {
+      if (update !== undefined) guard(() => target.addRejection(step))
       if (update !== undefined) outcome = this.#encodeError(spec.target, error)
       else if (!isCancellation(error)) target.onHandlerError(error)
     }
@@ -94,6 +93,14 @@ export class Handlers {
     guard(() => {
       if (update !== undefined && outcome !== undefined) target.addAnswer({ update, outcome })
     })
+  }
+
+  #encodeReply(name: string, reply: unknown): Uint8Array {
+    try {
+      return encodeAnswer({ reply: validate('the answer', this.#schemas?.updates.get(name)?.output, reply) })
+    } catch (error) {
+      return this.#encodeError(name, error)
+    }
   }
 
   #encodeError(name: string, error: unknown): Uint8Array {

@@ -26,8 +26,14 @@ export class OpenSteps {
   /** By address: the open wait or handler, and the last wait that has received a signal. */
   readonly #listeners = new Map<string, OpenStep>()
   readonly #served = new Map<string, OpenStep>()
+  /** The waits that nothing had awaited when they received their signals. */
+  readonly #unawaited: OpenStep[] = []
   /** The warnings for the steps that had no handler when they failed. The function may still await them. */
   readonly #failures: { readonly promise: StepPromise; readonly warning: string }[] = []
+
+  get hasListeners(): boolean {
+    return this.#listeners.size > 0
+  }
 
   get size(): number {
     return this.#byName.size
@@ -55,6 +61,7 @@ export class OpenSteps {
     for (const { steps } of step.scope.branches) steps.delete(step.name)
     if (!takesSignals(step) || step.isCancelled) return
     this.#listeners.delete(addressOfWait(step.spec))
+    if (hasSignal && !step.promise.isHandled) this.#unawaited.push(step)
     if (hasSignal) this.#served.set(addressOfWait(step.spec), step)
   }
 
@@ -68,9 +75,11 @@ export class OpenSteps {
     return unhandled.slice(0, WARNINGS_MAX).map(({ warning }) => warning)
   }
 
-  /** Describes the signals that went to waits which had lost `Promise.race`. */
+  /** Describes the signals that went to waits which had lost `Promise.race`, or which nothing has awaited. */
   ignoredSignals(): string[] {
-    return [...this.#served.values()].filter(({ promise }) => promise.isIgnored).map(ignoredSignal)
+    const losers = [...this.#served.values()].filter(({ promise }) => promise.isIgnored)
+    const unawaited = this.#unawaited.filter(({ promise }) => !promise.isHandled)
+    return [...losers.map(ignoredSignal), ...unawaited.map(unawaitedSignal)].slice(0, WARNINGS_MAX)
   }
 
   /**
@@ -112,4 +121,8 @@ export class OpenSteps {
 
 function ignoredSignal({ spec }: OpenStep): string {
   return `the signal ${spec.target} went to an earlier wait that had lost a race, so the function has not seen it; ${RACE_ADVICE}`
+}
+
+function unawaitedSignal({ spec }: OpenStep): string {
+  return `the signal ${spec.target} went to a wait that nothing has awaited; await it, or use ctx.onSignal`
 }

@@ -26,8 +26,16 @@ export class Publications {
   }
 
   /** Must be called for a replayed turn, in which another execution may have published anything. */
-  forgetReported(): void {
+  replay(): void {
     this.#reported.clear()
+    for (const getter of this.#getters.values()) {
+      try {
+        // A getter such as `() => bids.sort()` has changed a variable in the live turn, and must do so again.
+        getter()
+      } catch {
+        // A getter that a deploy has added need not work for earlier states.
+      }
+    }
   }
 
   /** @throws Whatever a getter throws, or HoldfastError if a value is invalid. */

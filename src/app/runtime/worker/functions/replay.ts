@@ -35,7 +35,7 @@ export async function replay(call: FunctionCall, turns: readonly JournalTurn[], 
 
 /** Returns the fault with which the code fails to replay a journal, or null if it can continue the run. */
 export async function replayJournal(
-  code: Pick<FunctionCall, 'handler' | 'logger' | 'loadOutcome'>,
+  code: Pick<FunctionCall, 'handler' | 'schemas' | 'logger' | 'loadOutcome'>,
   { workflow, id, input, turns }: Journal,
   pause: Pause,
 ): Promise<Fault | null> {
@@ -79,7 +79,7 @@ export async function repairOf(
   const turns = validTurns(entries)
   const [withdraws, delivery] = turns.find(([, turn]) => turn.outcome?.step === step) ?? []
   if (withdraws === undefined || delivery === undefined) return { step }
-  if (delivery.steps.length > 0 || delivery.cancels || delivery.closes) return null
+  if (delivery.steps.length > 0 || delivery.cancels || delivery.closes || delivery.rejects) return null
   const others = turns.filter(([index]) => index !== withdraws).map(([, turn]) => turn)
   const trial = await replay(call, others, pause)
   return trial.fault === null ? { step, withdraws } : null

@@ -29,6 +29,8 @@ export function lostBranchOf({ branches }: Scope): Branch | undefined {
 
 /** The scopes of one execution. */
 export class Scopes {
+  /** The number of calls of `nonCancellable` that have not ended. */
+  shieldedCalls = 0
   readonly #cancel: (steps: readonly string[]) => void
 
   constructor(cancel: (steps: readonly string[]) => void) {
@@ -41,7 +43,9 @@ export class Scopes {
   }
 
   nonCancellable(body: () => unknown): Promise<unknown> {
-    return this.#run(SHIELDED, body)
+    const outcome = this.#run(SHIELDED, body)
+    this.shieldedCalls++
+    return outcome.finally(() => this.shieldedCalls--)
   }
 
   /** The losers are cancelled before the caller continues, so that it can wait for their signals again. */
