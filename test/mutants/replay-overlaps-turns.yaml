@@ -10,3 +10,8 @@ edits:
     replacement: |-
       const replayed = execution.replayTurn(loaded === undefined ? turn : { ...turn, outcome: loaded })
       if (turn.steps.length > 0 || index === turns.length - 1) await replayed
+  - file: src/app/runtime/worker/functions/execution.ts
+    text: |-
+      this.#endTurn(turn)
+    replacement: |-
+      if (this.#turn === turn) this.#endTurn(turn)

@@ -2,7 +2,7 @@ breaks: a signal leaves the queue only in the turn that delivers it
 standsFor: an acknowledged signal that is neither received nor listed as unread
 killedBy:
   test: test/app/runtime/workflows/signals
-  title: stay unread if their wait has ended, but the function returns before it receives them
+  title: stay unread if an earlier outcome makes the function return while they wait for a worker
 edits:
   - file: src/app/model/workflow/functions/advance.ts
     text: |-

@@ -2,7 +2,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { entity, workflow } from '../../../../src/app/index.js'
 import { errorOf, upTo } from '../entities/fixtures.js'
-import { graphWhen, hasStep, withHost } from './fixtures.js'
+import { graphWhen, hasStep, ownerOf, withHost, workerOf } from './fixtures.js'
 
 /** Collects words until none has come for a second. */
 const collect = workflow(
@@ -65,6 +65,21 @@ describe('the signals of a function', () => {
       const run = await app.start(choice)
       await Promise.all([run.signal('left', 1), run.signal('right', 2)])
       expect([await run.result(), (await run.graph()).unreadSignals]).toEqual([1, [{ name: 'right', value: 2 }]])
+    })
+  })
+
+  it('stay unread if an earlier outcome makes the function return while they wait for a worker', () => {
+    const late = workflow('late', async (ctx) => Promise.race([ctx.sleep('limit', '1m'), ctx.waitForSignal('word')]))
+    return withHost([ownerOf(late)], async ({ app, cluster, addHost }) => {
+      const worker = await addHost([workerOf(late)])
+      const run = await app.start(late)
+      await graphWhen(cluster, run, ({ nodes }) => nodes.length === 3)
+      worker.crash()
+      await cluster.clock.sleep('61s')
+      await run.signal('word', 'hello')
+      await worker.restart()
+      expect(await run.result()).toBeUndefined()
+      expect((await run.graph()).unreadSignals).toEqual([{ name: 'word', value: 'hello' }])
     })
   })
 
