@@ -10,7 +10,7 @@ import { startHost } from '../lib/host-process.js'
 import { forEachConcurrently, type Load, type Measurement, measureLoad } from '../lib/load.js'
 import { MemorySampler } from '../lib/process-stats.js'
 import { medianBy, printTable, sendResults } from '../lib/report.js'
-import { compareFunctions, compareGraphs } from '../lib/workflows/comparison.js'
+import { compareBuilds, compareFunctions } from '../lib/workflows/comparison.js'
 
 const LATENCY_SAMPLES = 1_000
 const PHASES = 5
@@ -28,7 +28,7 @@ await runCommand(
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
       steps: { value: 10_000, min: 0, max: 10_000, about: 'steps of the long function; 0 skips this' },
       connections: { value: 20, min: 0, max: 128, about: "size of DBOS's connection pool; 0 skips DBOS" },
-      baseline: { value: '', about: 'an older build to compare graphs with: a commit or a built checkout' },
+      baseline: { value: '', about: 'an older build to compare with: a commit or a built checkout' },
       items: { value: 10_000, min: 0, max: 10_000, about: 'items of the map; 0 skips this' },
       waiting: { value: 1_000_000, min: 0, max: 5_000_000, about: 'runs that wait for a signal; 0 skips this' },
       queued: { value: 100_000, min: 0, max: 400_000, about: 'tasks queued by the large tenant; 0 skips this' },
@@ -47,7 +47,7 @@ await runCommand(
       // ProcessCluster would set this only for the current build.
       process.env.HOLDFAST_CACHE_SIZE ??= '128MiB'
       const older = await findBuild(baseline, scope)
-      await withSystems(scope, (systems) => compareGraphs(older, { rounds, seconds }, systems))
+      await withSystems(scope, (systems) => compareBuilds(older, { rounds, seconds }, systems))
     }
     if (only === 'functions' || only === 'baseline') return null
 

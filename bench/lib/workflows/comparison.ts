@@ -1,4 +1,4 @@
-/** Compares workflow functions with graphs and DBOS, and graphs with those of an older build. */
+/** Compares workflow functions with graphs and DBOS, and both with those of an older build. */
 import { join } from 'node:path'
 import { type Build, THIS_BUILD } from '../../../jepsen-like-tests/cluster/builds.js'
 import { ProcessCluster } from '../../../jepsen-like-tests/cluster/processes.js'
@@ -55,14 +55,17 @@ export async function compareFunctions(options: ComparisonOptions, scope: Scope)
 }
 
 /** Both builds get new clusters and the same load, because the one that has done more work has faster code. */
-export async function compareGraphs(
+export async function compareBuilds(
   baseline: Build,
   { rounds, seconds }: Omit<RoundOptions, 'concurrency'>,
   scope: Scope,
 ): Promise<void> {
-  const older = workloadOf(await startHoldfast(baseline, scope), 'graph', `graph, ${baseline.name}`)
-  const current = workloadOf(await startHoldfast(THIS_BUILD, scope), 'graph', `graph, ${THIS_BUILD.name}`)
-  const workloads = [{ ...current, reference: older }, older]
+  const older = await startHoldfast(baseline, scope)
+  const current = await startHoldfast(THIS_BUILD, scope)
+  const workloads = ['graph', 'inline'].flatMap((program) => {
+    const reference = workloadOf(older, program, `${program}, ${baseline.name}`)
+    return [{ ...workloadOf(current, program, `${program}, ${THIS_BUILD.name}`), reference }, reference]
+  })
   await warmUp(workloads, seconds)
   for (const concurrency of CALLERS)
     printResults(concurrency, await measureInRounds(workloads, { concurrency, rounds, seconds }), [])

@@ -1,4 +1,4 @@
-// The driver of Holdfast. It takes the SDK from the given build, which may be one without workflow functions.
+// The driver of Holdfast. It takes the SDK from the given build, which may be the previous release.
 import { Build } from '../../../jepsen-like-tests/cluster/builds.js'
 import { median } from '../report.js'
 import { serveDriver } from './driver.js'
@@ -10,39 +10,41 @@ const [root, endpoints] = process.argv.slice(2) as [string, string]
 const build = new Build('driver', root)
 const [{ connect }, sdk] = await Promise.all([build.sdk(), build.app()])
 
+// 0.3.0 has other names for these two.
+const defineGraph: typeof sdk.graph = sdk.graph ?? sdk.workflow
+const defineWorkflow: typeof sdk.workflow = Reflect.get(sdk, 'durable') ?? sdk.workflow
+
 const increment = sdk.task('increment', { concurrency: 1_000 }, (_, count: number) => count + 1)
-const graph = sdk.graph('graph', (w, steps: number) => {
+const graph = defineGraph('graph', (w, steps: number) => {
   let count = w.run(increment, 0)
   for (let done = 1; done < steps; done++) count = w.run(increment, count)
   return count
 })
-const functions = sdk.workflow === undefined ? undefined : defineFunctions()
-const modules = [increment, graph, ...Object.values(functions ?? {})]
+const functions = defineFunctions()
+const modules = [increment, graph, ...Object.values(functions)]
 const app = await sdk.createApp(await connect({ endpoints }), { name: 'compared', modules, timeout: 60_000 })
 
 serveDriver({
   graph: (steps) => app.invoke(graph, steps),
-  ...(functions && {
-    inline: (steps) => app.invoke(functions.inline, steps),
-    chosenIds: (steps) => app.invoke(functions.inline, steps, { id: crypto.randomUUID() }),
-    tasks: (steps) => app.invoke(functions.tasks, steps),
-    lastStepMs: (steps) => app.invoke(functions.lastStepMs, steps, { timeout: '10m' }),
-  }),
+  inline: (steps) => app.invoke(functions.inline, steps),
+  chosenIds: (steps) => app.invoke(functions.inline, steps, { id: crypto.randomUUID() }),
+  tasks: (steps) => app.invoke(functions.tasks, steps),
+  lastStepMs: (steps) => app.invoke(functions.lastStepMs, steps, { timeout: '10m' }),
 })
 
 function defineFunctions() {
   return {
-    inline: sdk.workflow('inline', async (ctx, steps: number) => {
+    inline: defineWorkflow('inline', async (ctx, steps: number) => {
       let count = 0
       while (count < steps) count = await ctx.step('increment', () => count + 1)
       return count
     }),
-    tasks: sdk.workflow('tasks', async (ctx, steps: number) => {
+    tasks: defineWorkflow('tasks', async (ctx, steps: number) => {
       let count = 0
       while (count < steps) count = await ctx.run(increment, count)
       return count
     }),
-    lastStepMs: sdk.workflow('timed', async (ctx, steps: number) => {
+    lastStepMs: defineWorkflow('timed', async (ctx, steps: number) => {
       const times: number[] = []
       while (times.length < steps) times.push(await ctx.step('now', () => performance.now()))
       const last = times.slice(-TIMED_STEPS)
