@@ -1,0 +1,11 @@
+breaks: the oldest signal that has a wait is delivered first, whatever its name
+standsFor: a payment that overtakes the items of its cart
+killedBy:
+  simulation: functions
+  seed: 1
+edits:
+  - file: src/app/model/workflow/functions/inbox.ts
+    text: |-
+      for (const signal of signals) {
+    replacement: |-
+      for (const signal of signals.toSorted((a, b) => a.name.localeCompare(b.name))) {

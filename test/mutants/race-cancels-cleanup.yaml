@@ -1,0 +1,11 @@
+breaks: ctx.nonCancellable protects its steps from the races around it
+standsFor: the loser of a race that never releases what it holds
+killedBy:
+  simulation: functions
+  seed: 3
+edits:
+  - file: src/app/runtime/worker/functions/scopes.ts
+    text: |-
+      this.#run(SHIELDED, body)
+    replacement: |-
+      this.#run({ ...SHIELDED, branches: this.current.branches }, body)

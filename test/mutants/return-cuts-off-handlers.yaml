@@ -1,0 +1,11 @@
+breaks: a handler that is running when the function returns still finishes
+standsFor: an acknowledged signal whose work is silently left half done
+killedBy:
+  simulation: functions
+  seed: 5
+edits:
+  - file: src/app/runtime/worker/functions/execution.ts
+    text: |-
+      return this.handlers.running > 0 ||
+    replacement: |-
+      return

@@ -1,0 +1,11 @@
+breaks: a run that stops unwinds all its branches
+standsFor: a finally block that is skipped because another branch of Promise.all was rejected first
+killedBy:
+  simulation: functions
+  seed: 1
+edits:
+  - file: src/app/model/workflow/functions/advance.ts
+    text: |-
+      indexOf(run).total('comingOutcomes') > 0
+    replacement: |-
+      (unwinding === undefined && indexOf(run).total('comingOutcomes') > 0)
