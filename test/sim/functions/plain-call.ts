@@ -4,6 +4,7 @@ import { CancelledError } from '../../../src/app/index.js'
 import type { StoredOutcome } from '../../../src/app/model/workflow/functions/journal.js'
 import { rejectionOf } from '../../../src/app/model/workflow/functions/step-failed-error.js'
 import { isLargeValue } from '../../../src/app/model/workflow/large-values.js'
+import { hashOf } from '../../../src/app/runtime/worker/functions/value-hash.js'
 import { type Input, paddedReceiptOf, type Receipt, type Request } from './interpreter.js'
 import type { IndexedTurn } from './journals.js'
 
@@ -134,6 +135,7 @@ export class PlainCall {
 
   askForWork(scope: Scope, target: string, request: Request): Promise<Receipt> {
     const { name, promise } = this.ask<Receipt>(scope, 'work', target)
+    this.#compareArguments(name, request)
     this.expected.work.push({ name, request, scope, askedIn: this.turn.index, isRefused: this.#isCancelled(scope) })
     return promise
   }
@@ -224,6 +226,15 @@ export class PlainCall {
       this.report(`the journal ends the steps [${ended}], but a plain call ends [${this.#ended}]`)
     const type = ending && ('result' in ending ? 'returned' : 'next' in ending ? 'continued' : 'failed')
     if (type !== recorded) this.report(`the journal has the ending ${recorded}, but a plain call has ${type}`)
+  }
+
+  /** After a deploy that swaps two calls, only their arguments show which version of the code has taken the turn. */
+  #compareArguments(name: string, request: Request): void {
+    if (request.type !== 'task' && request.type !== 'command') return
+    const recorded = this.turn.steps.find((step) => step.name === name)
+    const args = request.type === 'task' ? [request] : ['all', request]
+    if (recorded !== undefined && recorded.hash !== hashOf(args))
+      this.report(`the journal has ${name} with other arguments than a plain call`)
   }
 
   #deliver(outcome: StoredOutcome): void {
