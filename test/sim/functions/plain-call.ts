@@ -87,6 +87,7 @@ export class PlainCall {
   readonly patches = new Map<string, boolean>()
   readonly conditions = new Set<Condition>()
   runningHandlers = 0
+  runningCleanups = 0
   turn!: IndexedTurn
   readonly #stop: RunFacts['stop']
   readonly #open = new Map<string, OpenStep>()
@@ -185,6 +186,7 @@ export class PlainCall {
       ...[...this.#open].filter(([, step]) => step.kind !== 'handler' && isCleanup(step)).map(([name]) => name),
       ...[...this.conditions].filter(isCleanup).map(({ step }) => step ?? 'a condition'),
       ...(this.runningHandlers > 0 ? ['a handler'] : []),
+      ...(this.runningCleanups > 0 ? ['a call of ctx.nonCancellable'] : []),
     ]
   }
 

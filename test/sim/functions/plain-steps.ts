@@ -80,8 +80,11 @@ export class PlainSteps implements Steps, Scope {
     return results[first]!
   }
 
-  async nonCancellable(block: Block): Promise<number> {
-    return await block(new PlainSteps(this.#call, { isShielded: true }))
+  /** Like `race`, this takes as many microtasks as its counterpart. */
+  nonCancellable(block: Block): Promise<number> {
+    const run = async () => await block(new PlainSteps(this.#call, { isShielded: true }))
+    this.#call.runningCleanups++
+    return run().finally(() => this.#call.runningCleanups--)
   }
 
   patched(name: string): boolean {
