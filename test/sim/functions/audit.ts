@@ -4,7 +4,7 @@ import type { App, HistoryEvent, Run, RunGraph } from '../../../src/app/index.js
 import type { World } from '../entities/world.js'
 import { type Attempt, type Bank, itemOf, takesItem, writesOutput } from './bank.js'
 import type { Code, Version } from './code.js'
-import { inboxProblems, turnsBefore } from './inbox-audit.js'
+import { givesUpCleanup, inboxProblems, turnsBefore } from './inbox-audit.js'
 import type { Input, Receipt } from './interpreter.js'
 import type { IndexedTurn, Journals } from './journals.js'
 import type { Operator, Requested } from './operator.js'
@@ -53,6 +53,7 @@ export class Audit {
     for (const { type } of history) world.count(type)
     const facts = { runId: run.id, stop: stopOf(history) }
     const rounds = await this.#callRounds(graph, facts)
+    const withdrawn = rounds.flatMap((round) => round.withdrawn)
     const calls = rounds.flatMap((round) => [...round.withdrawn, round])
     for (const { events, answers } of rounds) {
       for (const event of events) world.count(event)
@@ -65,7 +66,7 @@ export class Audit {
       ...rounds.flatMap((round, at) => [...this.#balanceProblems(graph, at, round)]),
       ...endingProblems(graph, rounds.at(-1)!, facts, requested),
       ...cleanupProblems(rounds, history),
-      ...(await inboxProblems(run, { graph, history, calls, sent: requested?.messages ?? [] })),
+      ...(await inboxProblems(run, { graph, history, calls, withdrawn, sent: requested?.messages ?? [] })),
       ...(await outputProblems(run, rounds)),
     ]
     world.report(problems.map((problem) => `in the ${graph.status} run ${run.workflow}/${run.id}, ${problem}`))
@@ -185,9 +186,9 @@ function* endingProblems(graph: RunGraph, last: Expected, facts: RunFacts, reque
 /** Cleanup may be cut off only by a termination, or with a warning that the function cannot run. */
 function* cleanupProblems(rounds: readonly Expected[], history: readonly HistoryEvent[]): Generator<string> {
   const excused = new Set<number>()
-  for (const { type, error, revision } of history) {
-    if (type !== 'terminated' && !(type === 'warned' && error?.includes('the function cannot run'))) continue
-    excused.add(history.filter((each) => each.type === 'continued' && each.revision < revision).length)
+  for (const event of history) {
+    if (event.type !== 'terminated' && !givesUpCleanup(event)) continue
+    excused.add(history.filter((each) => each.type === 'continued' && each.revision < event.revision).length)
   }
   for (const [round, { unfinished }] of rounds.entries())
     if (unfinished.length > 0 && !excused.has(round)) yield `round ${round} has silently cut off [${unfinished}]`

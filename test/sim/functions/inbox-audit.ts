@@ -10,6 +10,8 @@ interface Arrival {
   readonly value: number
   /** How many turns the run had taken. */
   readonly turns: number
+  /** From this turn on, it is no longer in the inbox. */
+  readonly droppedAt: number
 }
 
 interface Evidence {
@@ -18,13 +20,20 @@ interface Evidence {
   readonly sent: readonly Message[]
   /** The oracle's calls for all rounds, including those that a restart has withdrawn, oldest first. */
   readonly calls: readonly Expected[]
+  /** The call before each restart. */
+  readonly withdrawn: readonly Expected[]
 }
 
 export async function inboxProblems(run: Run, evidence: Evidence): Promise<string[]> {
   const { history, sent } = evidence
   const arrivals = history
     .filter(({ type }) => type === 'signalQueued')
-    .map((event) => ({ name: event.node!, value: event.value as number, turns: turnsBefore(history, event) }))
+    .map((event) => ({
+      name: event.node!,
+      value: event.value as number,
+      turns: turnsBefore(history, event),
+      droppedAt: droppedAt(event, evidence),
+    }))
   return [
     ...arrivalProblems(arrivals, sent),
     ...deliveryProblems(arrivals, evidence),
@@ -34,6 +43,24 @@ export async function inboxProblems(run: Run, evidence: Evidence): Promise<strin
 
 export function turnsBefore(history: readonly HistoryEvent[], event: HistoryEvent): number {
   return history.slice(0, history.indexOf(event)).filter(({ type }) => type === 'resumed').length
+}
+
+/** The end of a function rejects its unread updates, so a restart after that must not deliver them. */
+function droppedAt(arrival: HistoryEvent, { history, withdrawn }: Evidence): number {
+  if (arrival.node !== UPDATE) return Number.POSITIVE_INFINITY
+  const restarts = history.filter(({ type }) => type === 'restarted')
+  const dropping = restarts.find((restart, at) => {
+    const { ending, unfinished } = withdrawn[at]!
+    const before = history.slice(0, history.indexOf(restart))
+    const isGivenUp = givesUpCleanup(before.findLast((event) => event.type === 'resumed' || givesUpCleanup(event)))
+    const hasEnded = ending !== undefined && 'result' in ending && (unfinished.length === 0 || isGivenUp)
+    return hasEnded && before.includes(arrival)
+  })
+  return dropping === undefined ? Number.POSITIVE_INFINITY : turnsBefore(history, dropping)
+}
+
+export function givesUpCleanup(event: HistoryEvent | undefined): boolean {
+  return event?.type === 'warned' && event.error?.includes('the function cannot run') === true
 }
 
 /** The run decides the order of concurrent messages, but must agree with all that the senders know. */
@@ -57,12 +84,14 @@ function* deliveryProblems(arrivals: readonly Arrival[], { graph, history, calls
   let inbox = arrivals
   for (const wakeup of wakeups.values()) {
     const { ordinal, target, message } = wakeup
-    const due = inbox.find((arrival) => isDue(arrival, wakeup))
+    const due = inbox.find((arrival) => ordinal < arrival.droppedAt && isDue(arrival, wakeup))
     if (due?.value !== message || (due !== undefined && due.name !== target))
       yield `in turn ${ordinal}, ${target} got ${message ?? 'a timeout'}, but the next message was ${JSON.stringify(due)}`
     inbox = inbox.filter(({ value }) => value !== message)
   }
-  const unread = inbox.map(({ name, value }) => ({ name, value }))
+  const unread = inbox
+    .filter((each) => each.droppedAt === Number.POSITIVE_INFINITY)
+    .map(({ name, value }) => ({ name, value }))
   if (!isEqual(graph.unreadSignals ?? [], unread))
     yield `${JSON.stringify(unread)} were not received, but ${JSON.stringify(graph.unreadSignals)} are listed as unread`
   if (unread.length > 0 && !history.some(({ type }) => type === 'signalsDiscarded'))
