@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/runtime/worker/functions/execution.ts
     text: |-
-      return this.handlers.running > 0 ||
+      this.handlers.running > 0 ||
     replacement: |-
-      return
+      this.handlers.running < 0 ||
