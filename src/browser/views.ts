@@ -21,6 +21,8 @@ interface SharedWatch {
   readonly listeners: Set<Listener>
   /** Undefined before the watch has started, and after it has failed for good or its run has ended. */
   stop?: (() => void) | undefined
+  /** Its run has ended, and the server waits for the next one with the same id. */
+  awaitsSuccessor?: boolean
 }
 
 /** The views that a client watches. */
@@ -68,8 +70,8 @@ export class Views {
   restartRun({ type, id }: Pick<RequestFields, 'type' | 'id'>): void {
     for (const watch of this.#watches.values()) {
       if (watch.fields.type !== type || watch.fields.id !== id) continue
-      if (watch.stop === undefined) setState(watch, LOADING)
-      else watch.stop()
+      if (watch.stop === undefined || watch.awaitsSuccessor) setState(watch, LOADING)
+      watch.stop?.()
       this.#start(watch)
     }
   }
@@ -111,10 +113,13 @@ export class Views {
     }
     /** The value that the next edit applies to. The page never gets a part of it that could be changed. */
     let base: unknown
+    watch.awaitsSuccessor = false
     try {
       watch.stop = this.#requests.add({
         fields: () => (watch.state.value === undefined ? watch.fields : { ...watch.fields, hasValue: true }),
         onUpdate({ body, isReset }, isFirst) {
+          watch.awaitsSuccessor = watch.fields.op === 'watchRun' && (body as unknown[]).length === 0
+          if (watch.awaitsSuccessor) return
           const before = base
           base = (body as unknown[]).reduce(applyEdit, base)
           // A new host of the entity sends the whole value, even if the page has it.
@@ -127,8 +132,11 @@ export class Views {
           const value = this.#requests.connection.status === 'refused' ? undefined : watch.state.value
           publish({ value, error, isStale: true })
         },
-        onReply() {
+        onReply: () => {
           watch.stop = undefined
+          if (!watch.awaitsSuccessor) return
+          publish(LOADING)
+          this.#start(watch)
         },
         onError,
       })

@@ -3,6 +3,7 @@
  * `WatchdogData`). If user code blocks that thread for too long, it records the culprit in the store and kills the
  * process.
  */
+import { randomUUID } from 'node:crypto'
 import { writeSync } from 'node:fs'
 import { Session } from 'node:inspector'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -19,6 +20,8 @@ type Verdict = 'slow' | 'stuck' | 'returned'
 
 /** A quarantine expires, because the code may have been fixed, or the state may have changed. */
 const QUARANTINE_MS = 3_600_000
+/** An invocation during which the process grows by this much may run out of memory before its time limit. */
+const SUSPECT_GROWTH_BYTES = 64 * 1024 * 1024
 const POLL_MS = 50
 const PROBE_INTERVAL_MS = 250
 const PROBE_TIMEOUT_MS = 250
@@ -56,12 +59,13 @@ await Promise.all([watchEntities(), watchHandlers()])
 async function watchEntities(): Promise<never> {
   for (;;) {
     const invocation = Atomics.load(running, 0)
+    const rssBytes = invocation % 2 === 0 ? 0 : process.memoryUsage.rss()
     await sleep(POLL_MS)
     const isRunning = invocation % 2 !== 0 && Atomics.load(running, 0) === invocation
     reportBlocking('entity', isRunning && running[5] === 1)
     if (!isRunning || !(await keepsRunning(invocation, limitMs / 20))) continue
     if (await isDebugged()) await keepsRunning(invocation, Number.POSITIVE_INFINITY)
-    else await handleSlowInvocation(invocation)
+    else await handleSlowInvocation(invocation, rssBytes)
   }
 }
 
@@ -174,11 +178,12 @@ async function keepsRunning(invocation: number, ms: number): Promise<boolean> {
  * Callers fail over to the next host after one second, and would block that host too. So a provisional row is written
  * well before the limit. It is undone if the code returns in time, and expires if the process dies first.
  */
-async function handleSlowInvocation(invocation: number): Promise<void> {
+async function handleSlowInvocation(invocation: number, rssBytes: number): Promise<void> {
   const id = String.fromCharCode(...running.subarray(7, 7 + running[6]!))
   const entity: EntityKey = { shard: [app, entityTypes[running[1]!]!, running[2]!], id }
   const input = runningInput()
   const connected = connectToStore()
+  const listing = input && listWhileAllocating(connected, { invocation, rssBytes, entity, handler: input.handler })
   if (await keepsRunning(invocation, limitMs / 5)) {
     const provisionalWrite = connected.then((db) => writeVerdict(db, entity, input, 'slow'))
     const isStuck = (await keepsRunning(invocation, (limitMs * 3) / 4)) && !(await isDebugged())
@@ -192,7 +197,33 @@ async function handleSlowInvocation(invocation: number): Promise<void> {
       killProcess()
     }
   }
+  await listing
   await (await connected)?.close()
+}
+
+/** A process that runs out of memory cannot write a verdict. So the handler is listed first, and removed if it returns. */
+async function listWhileAllocating(
+  connected: Promise<Holdfast | null>,
+  suspect: { invocation: number; rssBytes: number; entity: EntityKey; handler: string },
+): Promise<void> {
+  const { invocation, rssBytes, entity, handler } = suspect
+  try {
+    const { recordSuspectedHandler } = await import('../runtime/owner/blocking-handlers.js')
+    const db = await connected
+    while (process.memoryUsage.rss() - rssBytes < SUSPECT_GROWTH_BYTES) {
+      if (!(await keepsRunning(invocation, POLL_MS))) return
+    }
+    if (db === null || Atomics.load(running, 0) !== invocation) return
+    const remove = await recordSuspectedHandler(db, entity.shard, {
+      handler,
+      ttlMs: QUARANTINE_MS,
+      token: randomUUID(),
+    })
+    await keepsRunning(invocation, Number.POSITIVE_INFINITY)
+    await remove()
+  } catch {
+    // The next host writes a missing entry, and one that is left over expires.
+  }
 }
 
 function runningInput(): Invocation | null {

@@ -41,7 +41,17 @@ const Spinner = entity(
   'spinner',
   { shards: 1, initialState: (id) => ({ waited: id === 'unloadable' && hasWatchdog() && block(600_000) }), events: {} },
   {
-    commands: { hang: (_, ms: number) => block(ms), pause: () => block(3_000), ping: () => 'pong' },
+    commands: {
+      hang: (_, ms: number) => block(ms),
+      pause: () => block(3_000),
+      ping: () => 'pong',
+      fill(_, ms: number) {
+        block(300)
+        const held = Buffer.alloc(128 * 2 ** 20, 1)
+        block(ms)
+        return held.length
+      },
+    },
   },
 )
 

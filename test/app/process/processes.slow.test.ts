@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type App, createApp, entity } from '../../../src/app/index.js'
+import { keys } from '../../../src/app/model/entity/rows.js'
 import { readAppRegistry } from '../../../src/app/runtime/routing/directory.js'
 import { connect, HoldfastError } from '../../../src/client/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
@@ -42,6 +43,12 @@ function holdfast(line: string) {
   return cli.run([...line.split(' '), '--timeout', '120000'])
 }
 
+async function countBlockingHandlers(app: string): Promise<number> {
+  let count = 0
+  for await (const _ of cluster.db.scan({ prefix: keys.blockingHandlers(app), keysOnly: true })) count++
+  return count
+}
+
 describe('a host process', () => {
   it('hands over its shards on SIGTERM without failing any call', async () => {
     const host = await startHost('term')
@@ -78,6 +85,26 @@ describe('a host process', () => {
       expect(await errorOf(app.entity('spinner', id).hang!(700_000 + at))).toMatch(/^COMMAND_FAILED: .*was stopped/)
     await expect.poll(() => app.entity('spinner', 'a').hang!(1)).toBe('timed-out')
     expect(second.signalCode).toBeNull()
+  })
+
+  it('is the only one killed by a command that takes memory, although that precedes the time limit', async () => {
+    const first = await startHost('memory', 20_000)
+    const app = await openHere('memory')
+    const call = errorOf(app.entity('spinner', 'a').fill!(600_000))
+    await expect.poll(() => countBlockingHandlers('memory')).toBe(1)
+    expect(first.log()).not.toContain('did not return')
+    first.kill('SIGKILL')
+    await startHost('memory', 2_000)
+    await call
+    expect(await errorOf(app.entity('spinner', 'b').fill!(700_000))).toMatch(/^COMMAND_FAILED: .*was stopped/)
+  })
+
+  it('does not keep a command listed that takes memory and returns', async () => {
+    await startHost('returns', 10_000)
+    const call = (await openHere('returns')).entity('spinner', 'a').fill!(4_000)
+    await expect.poll(() => countBlockingHandlers('returns')).toBe(1)
+    await call
+    await expect.poll(() => countBlockingHandlers('returns')).toBe(0)
   })
 
   it('evaluates a view for the caller that the CLI names', async () => {

@@ -51,6 +51,15 @@ it('shrinks the limit while calls keep reaching it', () => {
   expect(() => run(forever)).toThrow('after 20 ms')
 })
 
+it('stops running a burst of calls that hang, and recovers right after it', () => {
+  let nowMs = 0
+  const { run } = new Interrupter({ monotonicMs: () => nowMs }, 10)
+  for (let count = 0; count <= 50; count++) expect(() => run(forever)).toThrow('was stopped')
+  expect(() => run(forever)).toThrow('was not run')
+  nowMs += 20
+  expect(run(() => 'served')).toBe('served')
+})
+
 it('leaves the codec intact, wherever that is interrupted', () => {
   const { run } = new Interrupter(STOPPED_CLOCK, 1)
   // These keys have the same slot in the decoder's cache for short values, so it is rewritten all the time.

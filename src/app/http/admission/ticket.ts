@@ -1,4 +1,5 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
+import { interruptedMsOf } from '../../runtime/base/interruption.js'
 import type { Account, Feed, Holdings, Resource } from './account.js'
 import { networkOf } from './client-address.js'
 import type { LimitName } from './client-limits.js'
@@ -10,6 +11,8 @@ const EVICTABLE_AFTER_MS = 1_000
 const OVERDRAFT = { factor: 1.5, bytesMin: 64 * 1024 }
 /** Acknowledgements and live inputs are much cheaper than calls. */
 const MESSAGES_PER_CALL = 40
+/** At the default rates, a caller can thus waste 1% of a host's time, and an address 5%. */
+const CALLS_PER_INTERRUPTED_MS = 20
 
 type TicketAccount = Account<Ticket>
 
@@ -104,6 +107,12 @@ export class Ticket {
     const { calls, bytes } = measureInput(text)
     if (calls > 0) this.#pay(calls)
     return bytes
+  }
+
+  /** Charges the host's time if `error` says that a command or view was interrupted, even if the client has left. */
+  chargeFailure(error: unknown): void {
+    const calls = CALLS_PER_INTERRUPTED_MS * interruptedMsOf(error)
+    for (const account of [this.#clientAccount, this.#addressAccount]) account?.addDebt(calls, this.#ledger.nowMs())
   }
 
   /** Checks that there is memory for more work. */

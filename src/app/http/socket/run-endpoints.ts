@@ -2,6 +2,7 @@
 import { onAbort } from '../../../common/base/abort.js'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
+import { isEqualValue } from '../../model/entity/equality.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { sizeOf } from '../../model/entity/patch/diff.js'
 import { EditWriter, NO_EDIT, replacementText } from '../../model/entity/patch/edit-writer.js'
@@ -20,9 +21,11 @@ import {
 } from '../run-operations.js'
 import { argumentsOf, bodyOf, keyOf, type OwnEndpoint, targetOf } from './endpoint.js'
 import type { SocketRequest } from './request.js'
+import { sleep } from './view-retries.js'
 
 /** A wait for a result cannot be interrupted, so it is made in steps of this length. */
 const RESULT_WAIT_MS = 10_000
+const SUCCESSOR_POLL_MS = 2_000
 
 export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): OwnEndpoint[] {
   const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [], priority, reuseId } = exposure
@@ -31,6 +34,7 @@ export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): 
     isChange: true,
     serve: (request: SocketRequest) => serve(request, { workflow, priority, reuseId }),
   })
+  const watch = (request: SocketRequest) => serveWatch(request, { workflow, reuseId })
   const all = [
     { op: 'start', ...change(serveStart) },
     { op: 'cancel', ...change(serveCancel) },
@@ -45,7 +49,7 @@ export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): 
     ...startSignals.map((name) => ({ op: 'signalWithStart', name, ...change(serveStart) })),
     ...updates.map((name) => ({ op: 'update', name, ...change(serveUpdate) })),
     ...published.map((name) => ({ op: 'queryRun', name, permission: 'view', serve: serveQuery }) as const),
-    ...published.map((name) => ({ op: 'watchRun', name, permission: 'view', serve: serveWatch }) as const),
+    ...published.map((name) => ({ op: 'watchRun', name, permission: 'view', serve: watch }) as const),
   ]
 }
 
@@ -80,8 +84,11 @@ async function serveQuery(request: SocketRequest): Promise<unknown> {
   return request.app.getRun(type, id).query(name)
 }
 
-/** Sends edits like the watch of a view, and replies when the run has ended. */
-async function serveWatch(request: SocketRequest): Promise<void> {
+/**
+ * Sends edits like the watch of a view, and replies when the run has ended. Where ids are reused, it sends an empty list of
+ * edits instead, and replies once there is a successor. The client then asks again, and is authorized for that run.
+ */
+async function serveWatch(request: SocketRequest, { reuseId = 'never' }: ExposedWorkflow): Promise<void> {
   await request.authorizeStream(publishedActionOf(request))
   let sent: unknown
   for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
@@ -94,6 +101,19 @@ async function serveWatch(request: SocketRequest): Promise<void> {
     request.pushJson(`[${edit}]`, false)
     sent = value
   }
+  if (reuseId === 'never') return
+  request.pushJson('[]', false)
+  do await sleep(request, SUCCESSOR_POLL_MS)
+  while (!request.signal.aborted && !(await hasSuccessor(request, sent)))
+}
+
+/** A successor that has already ended with the same value makes no difference to the watch. */
+async function hasSuccessor(request: SocketRequest, lastValue: unknown): Promise<boolean> {
+  request.session.ticket.admitCall()
+  for await (const { isFinal, value } of followPublished(request, targetOf(request), request.signal)) {
+    if (!isFinal || !isEqualValue(value, lastValue)) return true
+  }
+  return false
 }
 
 function publishedActionOf(request: SocketRequest): Action {

@@ -32,7 +32,7 @@
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
- * | `[A, 'blockingHandlers', type, handler]` | true, for an hour after the handler has blocked a host |
+ * | `[A, 'blockingHandlers', type, handler, token?]` | true, for an hour after the handler has blocked a host |
  * | `[A, 'deletedConsumers', name]` | the `EntityTypeRow` of a deleted consumer, until its rows are purged |
  * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
  * | `[A, 'heartbeats', name]` | `HeartbeatRow` |

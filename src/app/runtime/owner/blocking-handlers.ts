@@ -1,5 +1,5 @@
 /**
- * The commands and views for which a watchdog has recently killed its host. A quarantine covers one input of one entity,
+ * The commands and views that have recently blocked a host until it ended. A quarantine covers one input of one entity,
  * but clients choose both. So these handlers run with a time limit on all entities of their type (decision 0132).
  */
 import type { Holdfast } from '../../../client/types.js'
@@ -12,6 +12,17 @@ export async function recordBlockingHandler(
   { handler, ttlMs }: { handler: string; ttlMs: number },
 ): Promise<void> {
   await db.put(keys.blockingHandlers(app, type, handler), true, { ttl: ttlMs, codec: 'msgpack' })
+}
+
+/** Lists a handler until the returned function is called. The unique `token` keeps other entries for it intact. */
+export async function recordSuspectedHandler(
+  db: Holdfast,
+  [app, type]: ShardKey,
+  { handler, ttlMs, token }: { handler: string; ttlMs: number; token: string },
+): Promise<() => Promise<unknown>> {
+  const key = keys.blockingHandlers(app, type, handler, token)
+  await db.put(key, true, { ttl: ttlMs, codec: 'msgpack' })
+  return () => db.delete(key)
 }
 
 /** A host's copy of the list. */

@@ -15,20 +15,29 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { PrometheusHostMetrics } from '../../../../src/app/process/monitoring/prometheus.js'
+import { Interrupter } from '../../../../src/app/process/time-limit.js'
 import { realClock } from '../../../../src/client/real-ports.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { openApp } from '../fixtures.js'
 import { type Answer, TRANSPORTS, type TransportName, Visitor } from './visitor.js'
 
+/** Hangs for the row `endless`, in a handler that has blocked a host before. */
+function visit(row: unknown): number {
+  if (row !== 'endless') return 0
+  return new Interrupter(realClock, 10).run(() => {
+    for (;;);
+  }) as never
+}
+
 const Sheet = entity(
   'sheet',
   { shards: 1, initialState: () => ({}), events: {} },
   {
     schemas: { write: [z.unknown()], row: [z.unknown()] },
-    commands: { write(_ctx, _row: unknown) {} },
+    commands: { write: (_ctx, row: unknown) => void visit(row) },
     views: {
-      row: (_state, _row: unknown) => 0,
+      row: (_state, row: unknown) => visit(row),
       mine: { perCaller: ({ caller }) => caller },
       large: () => 'x'.repeat(50_000),
     },
@@ -156,6 +165,18 @@ describe.each(LIMITS)('the limit $limit', ({ limit, value, transports, padding =
       return watch()
     }
     await expect.poll(watchLater).toMatchObject(OK)
+  })
+})
+
+describe.each(SCOPES)('an interruption in the scope $scope', ({ scope, option, attacker, honest }) => {
+  it.each(ALL)('is charged to the sender of %s, until it is paid off', async (transport) => {
+    const callsPerSecond = scope === 'anonymous' ? 30 : 15
+    const { visitor, time } = await startGateway({ clientLimits: { [option]: { callsPerSecond } } })
+    const hang = async (n: number) => (await attempt(transport, visitor(...(attacker(n) as Who)), 'endless')).code
+    expect([await hang(0), await hang(1)]).toEqual(['COMMAND_FAILED', 'OVERLOADED'])
+    expect(await attempt(transport, visitor(...(honest as Who)))).toMatchObject(OK)
+    time.nowMs += 5_000
+    expect(await hang(2)).toBe('COMMAND_FAILED')
   })
 })
 

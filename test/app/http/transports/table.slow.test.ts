@@ -191,6 +191,22 @@ it("watches over both transports count toward their caller's limit", async () =>
   expect(codes).toEqual(['OK', 'OK', 'OVERLOADED', 'OVERLOADED'])
 })
 
+it.each([
+  ['follows its id to the next run', true, 7],
+  ['is authorized anew for the next run', false, expect.stringContaining('PERMISSION_DENIED')],
+])("a second tab's watch %s", async (_, staysAllowed, next) => {
+  let isAllowed = true
+  const url = await startGateway({ expose: [expose(tab, { ...TAB_PARTS, authorize: () => isAllowed })] })
+  const run = await openTab()
+  await run.terminate()
+  const seen: unknown[] = []
+  socketDriver(url, run.id).watch!('total', (value) => seen.push(value)).catch((error) => seen.push(error.message))
+  await expect.poll(() => seen).toEqual([100])
+  isAllowed = staysAllowed
+  await socketDriver(app.url!, run.id).start(7)
+  await expect.poll(() => seen).toEqual([100, next])
+})
+
 describe('an HTTP client', () => {
   const KEY = { 'idempotency-key': 'once' }
   const request = (path: string, init: RequestInit) => fetch(`${app.url}/-/runs/tab/${path}`, init)
