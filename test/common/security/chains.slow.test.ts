@@ -71,7 +71,8 @@ test('a chain that peers would reject is not reloaded', async () => {
   const certificates = await Certificates.open(await writeChain(await fixture.folder(), {}), NODE, { log })
   const before = certificates.current
   await writeChain(certificates.folder, { intermediateMs: -5_000 })
-  await expect.poll(() => log).toHaveBeenCalled()
+  // Reading the certificates is what checks the files for changes.
+  await expect.poll(() => certificates.current !== before || log.mock.calls.length > 0).toBe(true)
   expect(log).toHaveBeenCalledWith('warn', expect.stringContaining('which expired on'))
   expect(certificates.current).toBe(before)
 })
