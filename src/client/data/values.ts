@@ -49,6 +49,8 @@ const MSGPACK: CodecCapabilities = { codec: 'msgpack', hasExtendedTypes: true, n
  */
 const JSON_ZERO = '\udead-0'
 const JSON_CAPABILITIES: CodecCapabilities = { codec: 'json', hasExtendedTypes: false, negativeZero: JSON_ZERO }
+const LARGE_MSGPACK: CodecCapabilities = { ...MSGPACK, partsMax: LARGE_PARTS_MAX }
+const LARGE_JSON: CodecCapabilities = { ...JSON_CAPABILITIES, partsMax: LARGE_PARTS_MAX }
 
 /**
  * Encodes a value.
@@ -73,9 +75,9 @@ export function encodeValue(value: unknown, codec: Codec): Uint8Array {
 
 /** Like `encodeValue`, for a value that may be far larger than a row. */
 export function encodeLargeValue(value: unknown, codec: Codec): Uint8Array {
-  if (codec === 'json') return encodeJson(value, { ...JSON_CAPABILITIES, partsMax: LARGE_PARTS_MAX })
+  if (codec === 'json') return encodeJson(value, LARGE_JSON)
   if (codec !== 'msgpack') return encodeValue(value, codec)
-  const bytes = plain(packr.pack(toEncodable(value, { ...MSGPACK, partsMax: LARGE_PARTS_MAX })))
+  const bytes = plain(packr.pack(toEncodable(value, LARGE_MSGPACK)))
   // The encoder would otherwise keep its grown buffer, and so would every small value that is later cut from it.
   if (bytes.length > KEPT_BUFFER_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(Buffer.poolSize))
   return bytes

@@ -197,12 +197,11 @@ function recordOutcome(ctx: RunContext, node: WorkerNode, report: JobReport): vo
     case 'completed': {
       const resultId = resultIdOf(report)
       const sizeError = sizeLimitError(requireRun(ctx), node, outcome.bytes)
-      if (sizeError === null)
-        return ctx.emit('completed', {
-          ...baseEvent,
-          ...placeResult(ctx, node, outcome),
-          ...(node.isUncertain && { resultId }),
-        })
+      if (sizeError === null) {
+        // In V8, an object that starts with a spread gets a hidden class of its own, which slows down all its readers.
+        const event = Object.assign(baseEvent, placeResult(ctx, node, outcome))
+        return ctx.emit('completed', node.isUncertain ? { ...event, resultId } : event)
+      }
       const error = `${sizeError.code}: ${sizeError.message}`
       return ctx.emit('failed', { ...baseEvent, error, dueAt: null, resultId, isResultLost: true })
     }

@@ -19,5 +19,7 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
 }
 
 function allTasksOf(run: RunState): Set<string> {
-  return new Set(nodesOf(run).flatMap(({ spec }) => (spec.type === 'task' ? [spec.target] : [])))
+  const tasks = new Set<string>()
+  for (const { spec } of nodesOf(run)) if (spec.type === 'task') tasks.add(spec.target)
+  return tasks
 }

@@ -6,6 +6,7 @@
  */
 
 import { processWide } from '../../../common/base/process-wide.js'
+import { createObjectTags } from '../entity/isolation/object-tags.js'
 import { isEdge } from './graph.js'
 import { ACTION_GROUPS, byCompensationOrder, TOTALS, WAIT_GROUPS, WORKER_GROUPS } from './node-groups.js'
 import type { RunState } from './run.js'
@@ -16,12 +17,12 @@ import { hasValue, isSettled, watchNode } from './steps/status.js'
 type Members = Record<keyof typeof WAIT_GROUPS, WaitNode> &
   Record<keyof typeof ACTION_GROUPS, ActionNode> &
   Record<keyof typeof WORKER_GROUPS, WorkerNode>
-type GroupTests = readonly (readonly [name: string, isMember: (node: never) => boolean])[]
+type GroupTests = readonly { readonly name: string; readonly isMember: (node: never) => boolean }[]
 
-const ACTION_TESTS = Object.entries(ACTION_GROUPS)
-const WORKER_TESTS = [...ACTION_TESTS, ...Object.entries(WORKER_GROUPS)]
+const ACTION_TESTS = testsOf(ACTION_GROUPS)
+const WORKER_TESTS = [...ACTION_TESTS, ...testsOf(WORKER_GROUPS)]
 const TESTS: Record<NodeState['kind'], GroupTests> = {
-  wait: Object.entries(WAIT_GROUPS),
+  wait: testsOf(WAIT_GROUPS),
   command: ACTION_TESTS,
   children: ACTION_TESTS,
   job: WORKER_TESTS,
@@ -41,13 +42,13 @@ interface Entry {
 }
 
 /** A workflow's reducers may come from another copy of this package than its host. */
-const indexes = processWide('nodeIndexes', new WeakMap<RunState['nodes'], NodeIndex>())
+const indexes = processWide('nodeIndexes', createObjectTags<NodeIndex>())
 
 export function indexOf({ nodes }: RunState): NodeIndex {
   let index = indexes.get(nodes)
   if (index === undefined) {
     index = new NodeIndex(nodes)
-    indexes.set(nodes, index)
+    indexes.add(nodes, index)
   }
   return index
 }
@@ -59,11 +60,11 @@ export class NodeIndex {
   /** The entries by the names of their nodes. */
   readonly #entries = new Map<string, Entry>()
   /** The nodes that have changed since their entries were made. */
-  readonly #stale = new Set<NodeState>()
+  readonly #stale = new SortedSet(byNumber)
   readonly #agenda = new SortedSet(byNumber)
   readonly #groups = new Map<string, SortedSet<NodeState>>()
   readonly #totals = MEASURES.map(() => 0)
-  readonly #timers = new SortedSet<Entry>((a, b) => Number(a.dueAt) - Number(b.dueAt) || byNumber(a.node, b.node))
+  readonly #timers = new SortedSet(byDueTime)
   readonly #openTasks = new Map<string, number>()
   /** By node number: the nodes that have it as an input, and how many of its own inputs have not ended. */
   readonly #dependents: NodeState[][] = []
@@ -182,8 +183,7 @@ export class NodeIndex {
   }
 
   #refresh(): void {
-    if (this.#stale.size === 0) return
-    for (const node of this.#stale) {
+    for (let node = this.#stale.pop(); node !== undefined; node = this.#stale.pop()) {
       const before = this.#entries.get(node.name)
       const after = entryOf(node)
       if (before !== undefined) this.#count(before, -1)
@@ -191,7 +191,6 @@ export class NodeIndex {
       this.#entries.set(node.name, after)
       if (after.isSettled !== (before?.isSettled ?? false)) this.#tellDependents(after)
     }
-    this.#stale.clear()
   }
 
   #count(entry: Entry, sign: 1 | -1): void {
@@ -226,11 +225,19 @@ export class NodeIndex {
   }
 }
 
+function testsOf(groups: Record<string, (node: never) => boolean>): GroupTests {
+  return Object.entries(groups).map(([name, isMember]) => ({ name, isMember }))
+}
+
 function entryOf(node: NodeState): Entry {
   const groups: string[] = []
-  for (const [name, isMember] of TESTS[node.kind]) if (isMember(node as never)) groups.push(name)
-  const amounts = MEASURES.map((measure) => Number(measure(node)))
+  for (const { name, isMember } of TESTS[node.kind]) if (isMember(node as never)) groups.push(name)
+  const amounts = MEASURES.map((measure) => +measure(node))
   return { node, groups, amounts, dueAt: node.dueAt, isSettled: isSettled(node) }
+}
+
+function byDueTime(a: Entry, b: Entry): number {
+  return Number(a.dueAt) - Number(b.dueAt) || byNumber(a.node, b.node)
 }
 
 function byNumber(a: NodeState, b: NodeState): number {

@@ -9,12 +9,20 @@ export class SortedSet<T> {
 
   add(item: T): void {
     const position = this.#positionOf(item)
-    if (this.items[position] !== item) this.items.splice(position, 0, item)
+    if (position === this.items.length) this.items.push(item)
+    else if (this.items[position] !== item) this.items.splice(position, 0, item)
   }
 
   delete(item: T): void {
     const position = this.#positionOf(item)
-    if (this.items[position] === item) this.items.splice(position, 1)
+    if (this.items[position] !== item) return
+    if (position === this.items.length - 1) this.items.pop()
+    else this.items.splice(position, 1)
+  }
+
+  /** Removes and returns the last item. */
+  pop(): T | undefined {
+    return this.items.pop()
   }
 
   #positionOf(item: T): number {

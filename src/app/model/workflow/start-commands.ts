@@ -24,17 +24,18 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
   function startRoot(ctx: RunContext, given: unknown, scheduling: SchedulingOptions, graph?: Graph): void {
     const { fairnessKey = '', priority, owner } = scheduling
     const { input, built } = largeStarts.resolve(ctx, given, 'root')
-    start(ctx, input, fairnessKey, () => ({ ...(built ?? buildRoot(input, graph)), priority, owner }))
+    start(ctx, input, fairnessKey, () => Object.assign({}, built ?? buildRoot(input, graph), { priority, owner }))
   }
 
   return {
     /** If the SDK reuses ids, it gets the run's start time, by which it can tell the run from its successors. */
     start(ctx: RunContext, given: unknown, options?: string | RunOptions, graph?: Graph): number | undefined {
-      const { signal, reuseId, ...scheduling } = runOptionsOf(options)
-      const owner = ownerForStart(ctx, scheduling.owner)
+      const { signal, reuseId, fairnessKey, priority, owner: requestedOwner } = runOptionsOf(options)
+      const owner = ownerForStart(ctx, requestedOwner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       if (!isRepeated) maybeReplace(ctx, reuseId)
-      if (signal === undefined || ctx.state.run === undefined) startRoot(ctx, given, { ...scheduling, owner }, graph)
+      if (signal === undefined || ctx.state.run === undefined)
+        startRoot(ctx, given, { fairnessKey, priority, owner }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined
     },

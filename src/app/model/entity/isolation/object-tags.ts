@@ -19,9 +19,10 @@ export function createObjectTags<T>() {
       return #tag in object ? object.#tag : ofFrozen.get(object)
     }
 
-    /** Tags an object that has no tag yet. */
+    /** Tags an object, or replaces its tag. */
     static add(object: object, tag: T): void {
-      if (Object.isExtensible(object)) new Tagged(object).#tag = tag
+      if (#tag in object) object.#tag = tag
+      else if (Object.isExtensible(object)) new Tagged(object).#tag = tag
       else ofFrozen.set(object, tag)
     }
   } as { get(object: object): T | undefined; add(object: object, tag: T): void }

@@ -1,12 +1,13 @@
 /** Sets and interprets the status of a step of any kind. */
 
 import { processWide } from '../../../../common/base/process-wide.js'
+import { createObjectTags } from '../../entity/isolation/object-tags.js'
 import type { ActionNode, Children, NodeState, SizedValue, WorkerNode } from './node.js'
 
-const listeners = processWide('nodeListeners', new WeakMap<NodeState, { onChange(node: NodeState): void }>())
+const listeners = processWide('nodeListeners', createObjectTags<{ onChange(node: NodeState): void }>())
 
 export function watchNode(node: NodeState, listener: { onChange(node: NodeState): void }): void {
-  listeners.set(node, listener)
+  listeners.add(node, listener)
 }
 
 /** Tells the run's `NodeIndex` that a node has changed. `setStatus` does that, and so does each event for its own node. */

@@ -177,8 +177,11 @@ function isLargeOutcome(argument: unknown): argument is { status: 'completed'; v
 }
 
 function encodeNested(what: string, value: unknown): Uint8Array {
+  const nested = [[[[[[value]]]]]]
+  // These need no validation, which would cost more than their encoding.
+  if (value === undefined || typeof value === 'number' || typeof value === 'boolean') return encode(nested)
   try {
-    return encodeRunValue(what, [[[[[[value]]]]]], Number.POSITIVE_INFINITY)
+    return encodeRunValue(what, nested, Number.POSITIVE_INFINITY)
   } catch (error) {
     // Unless the depth is the problem, this throws the same error with a path that leaves out the added levels.
     encodeRunValue(what, value, Number.POSITIVE_INFINITY)

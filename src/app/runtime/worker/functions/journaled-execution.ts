@@ -67,7 +67,7 @@ export class JournaledExecution {
   constructor(ports: AppPorts, call: FunctionCall, journal: JournalId, logFields: LogFields) {
     const description = `the function of ${logFields.run}`
     this.#ports = ports
-    this.#call = { ...call, loadOutcome: (outcome) => this.#loadOutcome(outcome) }
+    this.#call = Object.assign({}, call, { loadOutcome: this.#loadOutcome.bind(this) })
     this.#journal = journal
     this.#execution = this.#newExecution()
     this.#scope = {
