@@ -52,6 +52,20 @@ const GRAPH_ONLY_PROPERTIES = Object.fromEntries(
   ]),
 )
 
+const TARGET = Symbol.for('holdfast.contextTarget')
+/**
+ * All contexts share these. V8 allocates accessors in its old generation, so a getter that captured its execution
+ * would keep all of it alive until the next full garbage collection.
+ */
+const GETTERS = {
+  nowMs: getterOf((target) => target.nowMs),
+  log: getterOf((target) => target.log),
+  shouldContinueAsNew: getterOf(
+    (target) => target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false,
+  ),
+  allHandlersFinished: getterOf((target) => target.handlers.running === 0),
+}
+
 const TIMEOUT_OPTION_TYPES = { timeout: 'a duration or a Date or undefined' } as const
 
 interface WaitOptions {
@@ -83,18 +97,6 @@ export function createContext(target: ContextTarget): WorkflowContext {
   const step = (what: string, ask: () => unknown) => stepOf(target, target.guard(what, ask) as AskedStep | undefined)
   const context = {
     runId: target.runId,
-    get nowMs() {
-      return target.nowMs
-    },
-    get log() {
-      return target.log
-    },
-    get shouldContinueAsNew() {
-      return target.guard('shouldContinueAsNew', () => target.shouldContinueAsNew()) ?? false
-    },
-    get allHandlersFinished() {
-      return target.handlers.running === 0
-    },
     random: () => target.guard('random', () => target.random.number()) ?? refuseValue('random'),
     uuid: () => target.guard('uuid', () => target.random.uuid()) ?? refuseValue('uuid'),
     step: (name: string, ...rest: unknown[]) =>
@@ -165,8 +167,20 @@ export function createContext(target: ContextTarget): WorkflowContext {
         return target.continueAsNew(input)
       }),
   }
+  Object.defineProperty(context, TARGET, { value: target })
+  Object.defineProperties(context, GETTERS)
   Object.defineProperties(context, GRAPH_ONLY_PROPERTIES)
   return Object.defineProperties(context, STEP_ONLY_PROPERTIES) as unknown as WorkflowContext
+}
+
+function getterOf(read: (target: ContextTarget) => unknown): PropertyDescriptor {
+  return {
+    enumerable: true,
+    configurable: true,
+    get(this: { readonly [TARGET]: ContextTarget }) {
+      return read(this[TARGET])
+    },
+  }
 }
 
 function refuseGraphMethod(name: string): never {
