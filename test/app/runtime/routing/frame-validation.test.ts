@@ -45,10 +45,10 @@ it.each<[string, object, boolean]>([
 })
 
 it.each<[string, unknown[], boolean]>([
-  ['a viewer', [['ann', null, 0]], true],
-  ['the name of an entity as its viewer', [['room/a', null, 0]], false],
+  ['a viewer', [['ann', null, 0, null]], true],
+  ['the name of an entity as its viewer', [['room/a', null, 0, null]], false],
   ['no position', [[null]], false],
-  ['too many watchers', upTo(501).map(() => [null, 'feed', 1]), false],
+  ['too many watchers', upTo(501).map(() => [null, 'feed', 1, null]), false],
 ])('a host checks a poll for views with %s', (_, cursors, isValid) => {
   expect(
     isEnvelopeForHost([
