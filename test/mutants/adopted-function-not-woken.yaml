@@ -4,7 +4,7 @@ killedBy:
   test: test/app/runtime/workflows/recovery
   title: is replaced gets an outcome that the old owner could not tell its worker about
 edits:
-  - file: src/app/runtime/drivers/runs/driver.ts
+  - file: src/app/runtime/worker/worker.ts
     text: |-
-      if (queued.wakeups !== undefined) this.#wake(worker, queued)
+      this.#jobs.get(name)?.wake?.()
     replacement: ''

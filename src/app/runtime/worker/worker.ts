@@ -120,12 +120,11 @@ export class Worker implements FunctionHost {
       case 'slots':
         return this.#slots.get(request.task)!.request(owner, request.count, respond)
       case 'run':
-        if (this.#jobs.has(request.job.name) || this.#maybeAccept(owner, request.job)) {
-          return this.#follow(owner, request.job.name, respond)
-        }
+        if (this.#jobs.has(request.job.name)) return this.#reattach(owner, request.job.name, respond)
+        if (this.#maybeAccept(owner, request.job)) return this.#follow(owner, request.job.name, respond)
         return respond(overloaded(request.job.task))
       case 'follow':
-        return this.#follow(owner, request.name, respond)
+        return this.#reattach(owner, request.name, respond)
       case 'abort':
         this.#abort(this.#jobs.get(request.name), 'the result of this task is no longer needed')
         return respond(DONE)
@@ -267,6 +266,12 @@ export class Worker implements FunctionHost {
     while (count < this.#unstarted.length && !this.#slice.isUsedUp()) void this.#unstarted[count++]!.run()
     this.#unstarted = this.#unstarted.slice(count)
     if (this.#unstarted.length > 0) this.ports.clock.setTimer(1, () => this.#startSome())
+  }
+
+  /** While no owner followed the job, nobody could tell it about new work. */
+  #reattach(owner: object, name: string, respond: Respond): void {
+    this.#jobs.get(name)?.wake?.()
+    this.#follow(owner, name, respond)
   }
 
   #follow(owner: object, name: string, respond: Respond): void {

@@ -126,6 +126,32 @@ describe('a function whose worker', () => {
   })
 })
 
+describe('a function that throws while one of its inline steps runs', () => {
+  const throwsMeanwhile: Handler = (ctx, work) =>
+    Promise.all([work('long', 100_000), ctx.sleep('pause', 1).then(() => JSON.parse('a typo'))])
+
+  it('logs that at once', () =>
+    withRoles(throwsMeanwhile, async ({ app, cluster, addOwner, addWorker }) => {
+      await addOwner()
+      const worker = await addWorker('only')
+      await app.start('job')
+      await cluster.clock.sleep(1_000)
+      expect(worker.logs.join()).toContain('waits for its running steps to end: SyntaxError')
+    }))
+
+  it('is stuck once the step has ended, and does not repeat it', () =>
+    withRoles(
+      throwsMeanwhile,
+      async ({ app, cluster, addOwner, addWorker, started }) => {
+        await addOwner()
+        await addWorker('only')
+        await graphWhen(cluster, await app.start('job'), ({ status }) => status === 'stuck')
+        expect(started).toEqual(['long@only'])
+      },
+      { checkReplay: true },
+    ))
+})
+
 describe('a function whose owner', () => {
   sweep(it).each(['crash', 'pause', 'close'] as const)('suffers a %s keeps running on its worker', (fault) =>
     withRoles(threeSteps, async ({ app, cluster, addOwner, addWorker, started, calls }) => {
@@ -155,6 +181,23 @@ describe('a function whose owner', () => {
         await cluster.clock.sleep(20_000)
         expect(started).toEqual(['long@only', 'next@only'])
       },
+    ))
+
+  it('is replaced gets such an outcome even if its worker has too many jobs to list them all', () =>
+    withRoles(
+      (ctx, work) => Promise.all([work('long', 100_000), ctx.sleep('pause', 1_500).then(() => work('next', 1))]),
+      async ({ app, cluster, addOwner, addWorker, started }) => {
+        const owner = await addOwner()
+        await addWorker('only')
+        await Promise.all(upTo(4).map(() => app.start('job')))
+        await cluster.clock.sleep(1_000)
+        owner.crash()
+        await cluster.clock.sleep(1_000)
+        await addOwner()
+        await cluster.clock.sleep(60_000)
+        expect(started.filter((step) => step === 'next@only')).toHaveLength(4)
+      },
+      { limits: { messageBytesTarget: 100 } },
     ))
 
   it('cannot commit its start runs no step', () =>

@@ -333,7 +333,7 @@ export class RunsDriver implements ShardDriver, TaskSource {
     const queued = this.#functionTaskOf(activation.key.id)
     if (queued !== undefined && queued.wakeups !== wakeups) {
       queued.wakeups = wakeups
-      for (const worker of queued.workers) this.#wake(worker, queued)
+      for (const worker of queued.workers) worker.send({ op: 'wake', name: this.#nameOf(queued) }, () => {})
     }
     if (!commit.events?.some(([name]) => name === 'continued')) return
     const journal = { run: activation.key, startedAt: run.startedAt, round }
@@ -347,10 +347,6 @@ export class RunsDriver implements ShardDriver, TaskSource {
 
   #functionTaskOf(id: string): QueuedTask | undefined {
     return this.#tasksByRun.get(id)?.get(FUNCTION_NODE)
-  }
-
-  #wake(worker: WorkerLink, queued: QueuedTask): void {
-    worker.send({ op: 'wake', name: this.#nameOf(queued) }, () => {})
   }
 
   /** Asks the workers to stop a task, once the decision to stop it is durable. */
@@ -369,8 +365,6 @@ export class RunsDriver implements ShardDriver, TaskSource {
     queued.wasLost = false
     this.#dispatcher.queueOf(queued).assign(worker, queued, { op: 'follow', name })
     if (queued.isCancelled) this.#sendCancel(queued)
-    // The job may have missed a request of the previous owner.
-    if (queued.wakeups !== undefined) this.#wake(worker, queued)
     if (queued.hasNoWorker) this.#withRun(queued, (activation) => this.#recordReassignment(activation, queued))
   }
 

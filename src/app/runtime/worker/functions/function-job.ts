@@ -70,6 +70,7 @@ export class FunctionJob implements WorkerJob {
   /** The run has refused a turn that the execution has taken. */
   #isStale = false
   #hasAbandonedSteps = false
+  #hasLoggedFault = false
   #isWoken = false
   #onWake = () => {}
 
@@ -230,6 +231,7 @@ export class FunctionJob implements WorkerJob {
       this.#hasAbandonedSteps = true
       this.#steps.abort('the function has failed')
     }
+    this.#logPendingFault()
     const state = this.#stateAfter(turns)
     const fault =
       state === 'leaving' && this.#fault !== null && !this.#isCancelled ? await this.#faultReport() : undefined
@@ -258,6 +260,17 @@ export class FunctionJob implements WorkerJob {
     // The repair of a fault is worked out from the journal, so the turns before it are committed first.
     if (this.#fault !== null) return turns.length > 0 ? 'busy' : 'leaving'
     return this.#isLeaving ? 'leaving' : 'idle'
+  }
+
+  /** A fault is reported only once the running steps have ended, because another attempt would repeat them. */
+  #logPendingFault(): void {
+    if (this.#fault === null || !this.#steps.isRunning || this.#hasLoggedFault) return
+    // The failure of a step has been logged already.
+    if (this.#fault.uncaughtStep !== undefined) return
+    this.#hasLoggedFault = true
+    const { type, id } = this.job
+    const message = `the function of ${type}/${id} has failed, and waits for its running steps to end`
+    this.#function.logError(`${message}: ${messageOf(this.#fault.error)}`, {})
   }
 
   async #faultReport(): Promise<FaultReport> {
