@@ -52,6 +52,7 @@ const UNBRANDED_CLASSES = {
     'ReceiverFullError',
     'RunFormatError',
     'StepPromise',
+    'ThrottledError',
     'UnstorableResultError',
   ],
   "created and tested by the workflow's copy": ['Ref'],

@@ -6,6 +6,7 @@ import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
+import type { Visitor } from '../model/entity/visitor.js'
 import { runNotFound } from '../model/workflow/commands.js'
 import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
@@ -72,6 +73,10 @@ export class Access {
 
   get shared(): ServiceState {
     return this.#exchange.shared
+  }
+
+  get visitor(): Visitor {
+    return this.#exchange.ticket.visitor
   }
 
   /** When the caller's authentication expires, in cluster time. */

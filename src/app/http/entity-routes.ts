@@ -65,6 +65,6 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   const from = lastEventId(exchange.request)
   // Query first, so that an error gets its HTTP status.
   await handle.query(...view)
-  const options = { view, from, signal: exchange.signal, network: exchange.ticket.network, repeatsOnResume: true }
+  const options = { view, from, signal: exchange.signal, visitor: exchange.ticket.visitor, repeatsOnResume: true }
   await sendStream(exchange, { updates: handle.watch(options), mode, access, action })
 }

@@ -2,6 +2,7 @@ import { valueToJson } from '../../client/data/value-json.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
 import { messageOf, RejectedError } from '../model/entity/outcome.js'
+import { ThrottledError } from '../model/entity/visitor.js'
 
 /** An error with an explicit HTTP status, for cases in which the code does not determine it. */
 export class HttpError extends HoldfastError {
@@ -62,8 +63,12 @@ export function toErrorResponse(error: RejectedError | HoldfastError): ErrorResp
     const mayHaveBeenApplied = 'mayHaveBeenApplied' in error && error.mayHaveBeenApplied === true
     return { status: 409, body: { code, message, mayHaveBeenApplied, details } }
   }
-  const defaultStatus = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
-  const status = error instanceof HttpError ? error.status : defaultStatus
   const details = error instanceof ValidationError ? { issues: error.issues } : undefined
-  return { status, body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied, details } }
+  return { status: statusOf(error), body: { code, message, mayHaveBeenApplied: error.mayHaveBeenApplied, details } }
+}
+
+function statusOf(error: HoldfastError): number {
+  if (error instanceof HttpError) return error.status
+  const status = statuses[error.code] ?? (errorCatalogue[error.code].retry === 'never' ? 500 : 503)
+  return error instanceof ThrottledError ? 429 : status
 }

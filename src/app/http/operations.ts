@@ -1,10 +1,12 @@
 /** What clients can do with entities and the output of runs. HTTP routes and sockets share this. */
+
 import { invalidArgument } from '../../common/base/arguments.js'
 import type { App } from '../model/app-types.js'
 import type { EntityDefinition } from '../model/entity/definition.js'
 import { validateArguments } from '../model/entity/schema.js'
 import type { ViewDefinition } from '../model/entity/view.js'
 import type { OutputEvent, OutputOptions, Run } from '../model/workflow/run-types.js'
+import type { AnyHandleOptions } from '../runtime/caller/handle.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
@@ -44,8 +46,9 @@ export async function prepareView(
 }
 
 /** Returns a handle that acts in the name of the request's caller. */
-export function callerHandle({ app, access: { caller } }: OperationContext, type: string, id: string) {
-  const handle = app.entity(type, id)
+export function callerHandle({ app, access: { caller, visitor } }: OperationContext, type: string, id: string) {
+  const options: AnyHandleOptions = { visitor }
+  const handle = app.entity(type, id).withOptions(options)
   return caller === null ? handle : handle.as(caller)
 }
 

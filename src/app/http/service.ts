@@ -273,7 +273,6 @@ export class HttpService {
   }
 
   #sendError(exchange: Exchange, error: unknown): Promise<void> {
-    exchange.ticket.chargeFailure(error)
     const problem = toErrorResponse(toKnownError(error, this.shared.logError))
     // An EventSource never reconnects after a status other than 200, so server errors are sent to it as events.
     if (exchange.stream !== undefined && (exchange.status !== null || problem.status >= 500))

@@ -1,14 +1,13 @@
 import { type Context, createContext, runInContext } from 'node:vm'
 import { resetMsgpack } from '../../client/data/values.js'
 import type { Clock } from '../../common/base/ports.js'
-import { interruptionError } from '../runtime/base/interruption.js'
 
 /** This many calls in a row can be interrupted at the full limit. */
 const BURST_CALLS = 4
 /** Once interrupted calls take more than this part of the host's time, the limit shrinks, down to `LIMIT_MS_MIN`. */
 const WASTED_RATIO_MAX = 0.1
 const LIMIT_MS_MIN = 10
-/** Clients are charged only afterwards. So that a burst cannot stall the host, calls beyond this fail without running. */
+/** So that many clients together cannot stall the host, calls beyond this fail without running. */
 const REFUSAL = { wastedRatio: 0.5, burstMs: 1_000 }
 
 /** Interrupts the commands and views that have blocked a host before (decision 0132). */
@@ -42,7 +41,8 @@ export class Interrupter {
       resetMsgpack()
       this.#emptyMs = nowMs - Math.max(0, creditMs - timeout) / WASTED_RATIO_MAX
       this.#repaidMs = Math.max(this.#repaidMs, nowMs) + timeout / REFUSAL.wastedRatio
-      throw interruptionError(timeout)
+      const problem = `it has blocked a host in the last hour, and was stopped after ${timeout} ms`
+      throw new Error(`${problem}; bound its arguments in a schema`)
     } finally {
       this.#context.call = undefined
     }

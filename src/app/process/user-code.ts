@@ -45,6 +45,11 @@ export class ProcessUserCodeRunner implements UserCodeRunner {
     return this.#watchdog === null ? run() : this.#watchdog.trackHandler(run)
   }
 
+  cpuTimeMs(): number {
+    const { user, system } = process.cpuUsage()
+    return (user + system) / 1_000
+  }
+
   async close(): Promise<void> {
     await this.#watchdog?.close()
     this.#stopContaining?.()

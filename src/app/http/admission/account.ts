@@ -51,11 +51,6 @@ export class Account<Member> {
     this.#refilledMs = Math.max(this.#refilledMs, nowMs) + this.#priceMs(calls)
   }
 
-  /** Pays for work that is already done. Unlike a price, the debt may exceed a burst. */
-  addDebt(calls: number, nowMs: number): void {
-    this.#refilledMs = Math.max(this.#refilledMs, nowMs) + (1_000 * calls) / this.quota.callsPerSecond
-  }
-
   refund(calls: number): void {
     this.#refilledMs -= this.#priceMs(calls)
   }

@@ -1,5 +1,6 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Clock } from '../../../common/base/ports.js'
+import { limitMessage } from '../../model/entity/visitor.js'
 import type { HostMetrics } from '../../runtime/base/metrics.js'
 import { HttpError } from '../errors.js'
 import type { GatewayLimits } from '../limits.js'
@@ -9,12 +10,6 @@ import { type ClientLimits, type LimitName, MiB, type Quota, quotasOf, type Scop
 import { type Ledger, Ticket } from './ticket.js'
 
 const SWEEP_INTERVAL_MS = 5_000
-const SUBJECTS = {
-  caller: 'this caller has reached clientLimits.perCaller',
-  anonymous: 'the anonymous visitors of this address have reached their half of clientLimits.perAddress',
-  address: 'this address has reached clientLimits.perAddress',
-}
-
 interface AdmissionDeps {
   readonly clock: Clock
   readonly limits: GatewayLimits
@@ -72,7 +67,7 @@ export class Admission implements Ledger {
   refuse({ scope, quota }: Account<Ticket>, limit: LimitName): HoldfastError {
     this.#deps.metrics?.onClientLimit(scope, limit)
     if (scope === 'server') return new HoldfastError('OVERLOADED', 'too many requests are open; try again')
-    return new HttpError(429, 'OVERLOADED', `${SUBJECTS[scope]}.${limit}, which is ${quota[limit]}; try again later`)
+    return new HttpError(429, 'OVERLOADED', limitMessage(scope, limit, quota[limit]))
   }
 
   /** The clients whose address is unknown may be all there are, so only the server's limits apply to them together. */

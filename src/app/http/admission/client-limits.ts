@@ -1,4 +1,5 @@
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import type { ClientScope } from '../../model/entity/visitor.js'
 
 /** What one caller or address may use on one server. Beyond a limit, it gets 429 or `OVERLOADED`. */
 export interface ClientQuota {
@@ -23,6 +24,11 @@ export interface ClientQuota {
    */
   readonly callsPerSecond?: number | undefined
   /**
+   * The CPU time of commands and views on each host of entities, in milliseconds, with bursts of ten seconds' worth.
+   * @defaultValue 100 per caller, and 400 per address
+   */
+  readonly cpuMsPerSecond?: number | undefined
+  /**
    * The memory of open requests, the values of event streams, and unsent responses, in MiB.
    * @defaultValue an eighth of the server's budget per caller, and half of it per address
    */
@@ -45,12 +51,17 @@ export interface ClientLimits {
 
 export type LimitName = keyof ClientQuota
 export type Quota = Readonly<Record<LimitName, number>>
-/** Whose use is added up. `anonymous` stands for the anonymous visitors of one address. */
-export type Scope = 'caller' | 'anonymous' | 'address' | 'server'
+export type Scope = ClientScope | 'server'
 
 export const MiB = 1024 * 1024
-const PER_CALLER = { connections: 64, watches: 4_000, feedsPerEntity: 300, callsPerSecond: 200 }
-const PER_ADDRESS = { connections: 2_000, watches: 20_000, feedsPerEntity: 600, callsPerSecond: 1_000 }
+const PER_CALLER = { connections: 64, watches: 4_000, feedsPerEntity: 300, callsPerSecond: 200, cpuMsPerSecond: 100 }
+const PER_ADDRESS = {
+  connections: 2_000,
+  watches: 20_000,
+  feedsPerEntity: 600,
+  callsPerSecond: 1_000,
+  cpuMsPerSecond: 400,
+}
 /** A caller has room for one body of the largest size even in a small host. */
 const CALLER_MEMORY_MB_MIN = 16
 
@@ -91,6 +102,7 @@ function mapLimits<T>(map: (name: LimitName) => T): Record<LimitName, T> {
     watches: map('watches'),
     feedsPerEntity: map('feedsPerEntity'),
     callsPerSecond: map('callsPerSecond'),
+    cpuMsPerSecond: map('cpuMsPerSecond'),
     memoryMb: map('memoryMb'),
   }
 }

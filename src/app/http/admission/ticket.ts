@@ -1,5 +1,5 @@
 import type { HoldfastError } from '../../../common/base/errors.js'
-import { interruptedMsOf } from '../../runtime/base/interruption.js'
+import type { Visitor } from '../../model/entity/visitor.js'
 import type { Account, Feed, Holdings, Resource } from './account.js'
 import { networkOf } from './client-address.js'
 import type { LimitName } from './client-limits.js'
@@ -11,8 +11,6 @@ const EVICTABLE_AFTER_MS = 1_000
 const OVERDRAFT = { factor: 1.5, bytesMin: 64 * 1024 }
 /** Acknowledgements and live inputs are much cheaper than calls. */
 const MESSAGES_PER_CALL = 40
-/** At the default rates, a caller can thus waste 1% of a host's time, and an address 5%. */
-const CALLS_PER_INTERRUPTED_MS = 20
 
 type TicketAccount = Account<Ticket>
 
@@ -62,9 +60,12 @@ export class Ticket {
     return this.#accounts.some((account) => account.utilization('bytes') > OVERDRAFT.factor)
   }
 
-  /** The name under which hosts count the feeds of this address. Empty if it is unknown, or has no limits. */
-  get network(): string {
-    return this.address !== null && Number.isFinite(this.#addressAccount.quota.memoryMb) ? networkOf(this.address) : ''
+  /** What the hosts of entities need to apply this client's limits. Its caller must have been admitted. */
+  get visitor(): Visitor {
+    const { quota } = this.#addressAccount
+    const network = this.address !== null && Number.isFinite(quota.memoryMb) ? networkOf(this.address) : ''
+    const clientQuota = this.#clientAccount?.quota ?? quota
+    return [network, clientQuota.cpuMsPerSecond, quota.cpuMsPerSecond]
   }
 
   /** This socket's share of the messages that are read from its address. */
@@ -107,12 +108,6 @@ export class Ticket {
     const { calls, bytes } = measureInput(text)
     if (calls > 0) this.#pay(calls)
     return bytes
-  }
-
-  /** Charges the host's time if `error` says that a command or view was interrupted, even if the client has left. */
-  chargeFailure(error: unknown): void {
-    const calls = CALLS_PER_INTERRUPTED_MS * interruptedMsOf(error)
-    for (const account of [this.#clientAccount, this.#addressAccount]) account?.addDebt(calls, this.#ledger.nowMs())
   }
 
   /** Checks that there is memory for more work. */

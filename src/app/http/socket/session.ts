@@ -258,7 +258,6 @@ export class SocketSession implements SocketEvents, RequestHost {
       this.#sendReply(request, endpoint, reply)
       return undefined
     } catch (error) {
-      this.ticket.chargeFailure(error)
       const isAbandoned = signal.aborted && request.failure === undefined
       return isAbandoned ? undefined : this.#sendError(request, request.failure ?? error)
     }

@@ -3,7 +3,6 @@ import { backoffMs } from '../../../common/base/backoff.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isEqualValue } from '../../model/entity/equality.js'
 import { RejectedError } from '../../model/entity/outcome.js'
-import { interruptedMsOf } from '../../runtime/base/interruption.js'
 import type { SocketRequest } from './request.js'
 import { toWireError } from './wire-error.js'
 
@@ -42,8 +41,6 @@ async function failureOf(follow: () => Promise<void>): Promise<RejectedError | H
     await follow()
     return null
   } catch (error) {
-    // Retries would waste the host's time, or use up the rate of a page that does nothing.
-    if (interruptedMsOf(error) > 0) throw error
     if (error instanceof RejectedError) return error
     if (error instanceof HoldfastError && VIEW_FAILURES.includes(error.code)) return error
     throw error

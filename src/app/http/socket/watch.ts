@@ -14,7 +14,7 @@ export async function sendChanges(
   const { app, access, message, session, signal } = request
   // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
   const hasValue = message.hasValue === true && request.updates === 0
-  const options = { ...target, caller: access.caller, network: session.ticket.network, hasValue, signal }
+  const options = { ...target, caller: access.caller, visitor: session.ticket.visitor, hasValue, signal }
   const sender = new EditSender(request, target.isLive)
   try {
     for await (const change of viewPollerOf(app).watch(options)) {

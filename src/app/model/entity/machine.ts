@@ -39,6 +39,7 @@ import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 import { callView, type TimeLimit, type ViewCall } from './view.js'
+import type { Visitor } from './visitor.js'
 
 interface CallGuards {
   /** The call fails with this error instead of running. */
@@ -76,6 +77,7 @@ export interface Call {
   readonly traceparent?: string
   /** Whether the outcome is kept as a receipt, or the call only releases an earlier one. See receipts.ts. */
   readonly receipt?: 'keep' | 'release'
+  readonly visitor?: Visitor
 }
 
 /** The end of a log: the last snapshot, and the commits after it, oldest first. */

@@ -2,6 +2,7 @@ import { brandClass } from '../../../common/base/brand.js'
 import { type ErrorCode, HoldfastError } from '../../../common/base/errors.js'
 import { type ErrorTree, errorTreeOf, memberList, propertyOf } from './error-tree.js'
 import { maskSecrets } from './masking.js'
+import { ThrottledError } from './visitor.js'
 
 /**
  * Thrown by a command or view to reject a call for a business reason. The entity is left unchanged, and the caller
@@ -33,7 +34,7 @@ brandClass(RejectedError, 'RejectedError')
 export type Outcome =
   | { readonly reply?: unknown }
   | { readonly rejected: string; readonly details?: unknown }
-  | { readonly failed: ErrorCode; readonly message: string }
+  | { readonly failed: ErrorCode; readonly message: string; readonly isThrottled?: true }
 
 const MESSAGE_LENGTH_MAX = 1_000
 /** Room for the brackets around an error's members and cause, and for the number of omitted members. */
@@ -42,6 +43,7 @@ const PUNCTUATION_LENGTH = 20
 /** Returns the reply of a successful outcome. Otherwise throws a `RejectedError` or a `HoldfastError`. */
 export function unwrapOutcome(outcome: Outcome): unknown {
   if ('rejected' in outcome) throw new RejectedError(outcome.rejected, outcome.details)
+  if ('isThrottled' in outcome) throw new ThrottledError(outcome.message)
   if ('failed' in outcome) throw new HoldfastError(outcome.failed, outcome.message)
   return outcome.reply
 }

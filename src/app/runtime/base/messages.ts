@@ -7,6 +7,7 @@ import type { Call } from '../../model/entity/machine.js'
 import type { MessagePosition } from '../../model/entity/message.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import type { ViewInvocation } from '../../model/entity/view.js'
+import type { Visitor } from '../../model/entity/visitor.js'
 import type { KeyOrigin } from '../../model/workflow/child-protocol.js'
 import type { JobId } from '../../model/workflow/jobs.js'
 import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
@@ -70,6 +71,7 @@ export interface RebuildRequest extends EntityAddress {
 export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly op: 'query'
   readonly isStale: boolean
+  readonly visitor?: Visitor
 }
 
 /** A poll gets an empty reply after this long without updates, and a feed is dropped after this long without polls. */
@@ -123,8 +125,8 @@ export type ViewCursor = readonly [
   caller: string | null,
   feed: string | null,
   position: number,
-  /** Where a visitor connects from, or empty if that is unknown. Null for the app's own code. */
-  network: string | null,
+  /** Null for the app's own code. */
+  visitor: Visitor | null,
 ]
 
 /** A long poll for a process's watchers of one durable or live view. It returns once any of them has a newer value. */

@@ -77,6 +77,8 @@ export interface UserCodeRunner {
   runHandler<T>(scope: HandlerScope, action: () => T): T
   /** Missing without a watchdog, as in the simulator. */
   readonly timeLimit?: TimeLimit | undefined
+  /** The CPU time that the process has used so far. Missing in the simulator. */
+  cpuTimeMs?(): number
 }
 
 /** Ties a deployed host to its app's plan, so that it takes no work after it has been replaced (decision 0087). */

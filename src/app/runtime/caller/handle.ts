@@ -11,6 +11,7 @@ import type { HandleOptions } from '../../model/app-types.js'
 import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/definition.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values.js'
+import type { Visitor } from '../../model/entity/visitor.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -26,7 +27,11 @@ export interface HandleSettings {
   readonly timeoutMs: number
   readonly isStale: boolean
   readonly key: IdempotencyKey | null
+  readonly visitor?: Visitor | undefined
 }
+
+/** Only the HTTP service sets `visitor`. */
+export type AnyHandleOptions = HandleOptions & Pick<HandleSettings, 'visitor'>
 
 export interface IdempotencyKey {
   readonly text: string
@@ -67,11 +72,12 @@ export class EntityHandle {
     return new EntityHandle(this.#context, this.#target, { ...this.#settings, caller })
   }
 
-  withOptions(options: HandleOptions): EntityHandle {
+  withOptions(options: AnyHandleOptions): EntityHandle {
     expectOptions(options, {
       timeout: 'a duration or undefined',
       consistency: 'a string or undefined',
       idempotencyKey: 'a string or undefined',
+      visitor: 'an array or undefined',
     })
     const before = this.#settings
     const { timeout = before.timeoutMs, consistency, idempotencyKey } = options
@@ -85,6 +91,7 @@ export class EntityHandle {
       timeoutMs: callTimeoutMs(timeout),
       isStale,
       key,
+      visitor: options.visitor ?? before.visitor,
     })
   }
 
@@ -92,9 +99,9 @@ export class EntityHandle {
     try {
       expectId('the name of the view', view)
       const { type, id } = this.#target
-      const { caller, timeoutMs, isStale } = this.#settings
+      const { caller, timeoutMs, isStale, visitor } = this.#settings
       const request = { op: 'query', type, id, view, caller, args: this.#encode(values), isStale } as const
-      return this.#context.requests.query(request, timeoutMs).promise
+      return this.#context.requests.query(visitor ? { ...request, visitor } : request, timeoutMs).promise
     } catch (error) {
       return Promise.reject(error)
     }
@@ -116,7 +123,7 @@ export class EntityHandle {
     try {
       expectId('the name of the command', name)
       const context = this.#context
-      const { caller, timeoutMs, key } = this.#settings
+      const { caller, timeoutMs, key, visitor } = this.#settings
       const nowMs = context.nowMs()
       // The host would defer a call from the future, and so block all later calls from this app to the entity.
       if (key?.issuedAt !== undefined && key.issuedAt > nowMs + context.limits.callTimeAheadMsMax) {
@@ -128,7 +135,14 @@ export class EntityHandle {
       }
       // The id includes the caller, so that one caller cannot obtain another's outcome by reusing its key.
       const id = key === null ? context.newCallId() : callIdOf(key, `${caller ?? ''}/${name}`)
-      const call = { id, issuedAt: key?.issuedAt ?? nowMs, name, caller, args: this.#encode(values) }
+      const call = {
+        id,
+        issuedAt: key?.issuedAt ?? nowMs,
+        name,
+        caller,
+        args: this.#encode(values),
+        ...(visitor && { visitor }),
+      }
       // A call with a key must not be cancelled, because its retry has the same id.
       return context.requests.call(this.#target, call, timeoutMs, { cancelsIfUnknown: key === null })
     } catch (error) {

@@ -5,6 +5,7 @@ import { HashedTimerWheel, WheelTimer } from '../../../common/base/timer-wheel.j
 import type { Call } from '../../model/entity/machine.js'
 import { type Outcome, unwrapOutcome } from '../../model/entity/outcome.js'
 import { decode, encode } from '../../model/entity/values.js'
+import { ThrottledError } from '../../model/entity/visitor.js'
 import {
   callBytes,
   type EntityAddress,
@@ -64,7 +65,9 @@ export class PendingRequest extends WheelTimer {
     try {
       this.resolve(unwrapOutcome(decode<Outcome>(outcome)))
     } catch (error) {
-      if (this.#end()) this.#reject(error)
+      // Throttling is not committed, so it does not keep an earlier attempt from running.
+      if (error instanceof ThrottledError && this.mayHaveRun) this.fail(error)
+      else if (this.#end()) this.#reject(error)
     }
   }
 
@@ -200,7 +203,8 @@ export class RequestTracker {
 
   /** Replaces a call of unknown outcome. If its request is still in flight, the reply to that may settle the matter. */
   #cancel(queue: CallQueue, queued: QueuedCall): void {
-    const call = { ...queued.call, ...CANCELLATION }
+    // A cancellation must not be throttled.
+    const { visitor: _visitor, ...call } = { ...queued.call, ...CANCELLATION }
     const cancellation = new PendingRequest(callBytes(call), () => {
       this.#wheel.disarm(cancellation)
       queue.cancellations!.delete(cancellation)

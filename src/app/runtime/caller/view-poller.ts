@@ -2,6 +2,7 @@ import { onAbort } from '../../../common/base/abort.js'
 import type { Clock } from '../../../common/base/ports.js'
 import type { AppLimits } from '../../model/entity/limits.js'
 import { encodeChecked } from '../../model/entity/values.js'
+import type { Visitor } from '../../model/entity/visitor.js'
 import {
   type EntityAddress,
   type Success,
@@ -26,7 +27,7 @@ export interface ViewWatchOptions extends EntityAddress {
   readonly isLive: boolean
   readonly caller: string | null
   /** Set for a visitor of an HTTP service. See `ViewCursor`. */
-  readonly network?: string | undefined
+  readonly visitor?: Visitor | undefined
   /** The last revision that the watcher of a durable view has seen. */
   readonly from?: number | undefined
   /** How long the first value of a durable view may take. By default, the app's timeout. */
@@ -70,7 +71,7 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
     const args = encodeChecked('the arguments', values, deps.limits).slice()
     this.target = { op: 'watch', type, id, view, args, isLive }
     this.key = JSON.stringify([type, id, isLive, viewKeyOf(this.target)])
-    this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0, options.network ?? null]
+    this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0, options.visitor ?? null]
     // A live view has no value until somebody is present.
     this.timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
     this.hasEnded = signal?.aborted === true
@@ -96,8 +97,8 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
   }
 
   deliver({ feed, steps }: ViewUpdate, change: ViewChange): void {
-    const [caller, , , network] = this.cursor
-    this.cursor = [caller, feed, steps.at(-1)!.position, network]
+    const [caller, , , visitor] = this.cursor
+    this.cursor = [caller, feed, steps.at(-1)!.position, visitor]
     this.timeoutMs = null
     this.hasStarted = true
     this.#reader?.resolve({ done: false, value: change })

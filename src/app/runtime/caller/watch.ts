@@ -10,7 +10,7 @@ import type { EntityAddress, EventsRequest } from '../base/messages.js'
 import { awaitPoll, type PollContext } from './poll.js'
 import type { ViewPoller, ViewWatchOptions } from './view-poller.js'
 
-export interface AnyWatchOptions extends EntityWatchOptions, Pick<ViewWatchOptions, 'network'> {
+export interface AnyWatchOptions extends EntityWatchOptions, Pick<ViewWatchOptions, 'visitor'> {
   readonly view?: readonly [string, ...unknown[]]
   readonly mode?: 'values' | 'patches' | 'events'
   /**
@@ -69,10 +69,10 @@ async function* watchView(
   watcher: Watcher,
   options: AnyWatchOptions & Pick<ViewWatchOptions, 'view'>,
 ) {
-  const { view, mode, from, signal, network, repeatsOnResume } = options
+  const { view, mode, from, signal, visitor, repeatsOnResume } = options
   let received: Versioned | undefined
   let yielded: Versioned | undefined
-  for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, network, signal })) {
+  for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, visitor, signal })) {
     for (const { position: revision, value } of change.valuesAfter(received?.value)) {
       // A new feed repeats the last revision, because its host may run other code for the view.
       const isKnown: boolean =
@@ -97,7 +97,7 @@ function expectWatchOptions(options: AnyWatchOptions): void {
   expectOptions(options, {
     view: 'an array or undefined',
     mode: 'a string or undefined',
-    network: 'a string or undefined',
+    visitor: 'an array or undefined',
     repeatsOnResume: 'true or false or undefined',
     from: 'a whole number or undefined',
     signal: 'an AbortSignal or undefined',

@@ -13,6 +13,7 @@ import { RunsDriver } from '../drivers/runs/driver.js'
 import { SchedulerDriver } from '../drivers/schedules/driver.js'
 import type { ShardDriver } from '../owner/activation.js'
 import { BlockingHandlers } from '../owner/blocking-handlers.js'
+import { CpuQuotas } from '../owner/cpu-quotas.js'
 import { FencedError } from '../owner/fence.js'
 import { IncomingHandover, OutgoingHandovers } from '../owner/handover.js'
 import { hasExpiredCommits, needsExpiryBackfill } from '../owner/log-cleaner.js'
@@ -61,6 +62,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly shards = new Set<Shard>()
   readonly memory: MemoryManager
   readonly blockingHandlers: BlockingHandlers
+  readonly cpuQuotas: CpuQuotas
   readonly ownership: OwnershipChecker
   readonly worker: Worker
   readonly dispatcher: Dispatcher
@@ -95,6 +97,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.#onReleased = onReleased
     this.ownership = new OwnershipChecker(ports, router.directory.app)
     this.#outgoing = new OutgoingHandovers(ports.clock, (shard) => this.#hasSuccessor(shard))
+    this.cpuQuotas = new CpuQuotas(ports)
     this.blockingHandlers = new BlockingHandlers(ports, router.directory.app)
     void this.blockingHandlers.refresh()
     this.slice = new TimeSlice(ports.clock)
@@ -119,6 +122,7 @@ export class ShardOwner implements LocalHost, ShardHost {
       every(ports.clock, ports.limits.recentCallsMs, () => {
         this.memory.sweep()
         void this.blockingHandlers.refresh()
+        this.cpuQuotas.sweep()
       }),
       every(ports.clock, ports.limits.timerIndexPeriodMs, () => this.#nextPeriod()),
       every(ports.clock, CHECK_RETRY_MS, () => void this.#checkShards()),

@@ -56,6 +56,7 @@ import type { Invocation } from '../base/ports.js'
 import { withTraceparent } from '../base/tracing.js'
 import { Backpressure, isFull, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'
+import { cpuAccountsOf } from './cpu-quotas.js'
 import { DeadLetterRepairs } from './dead-letters.js'
 import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
@@ -791,6 +792,11 @@ export class Activation implements ActiveEntity {
       this.shard.commits.add([receiptRow(this.key, String(decodeArguments(call.args)[0]), null)])
       return encode({})
     }
+    const { cpuQuotas } = this.shard.host
+    const accounts = cpuAccountsOf(call.caller, call.visitor)
+    const throttled = cpuQuotas.maybeRefuse(accounts)
+    // This is not committed, so that a retry with the same idempotency key can succeed.
+    if (throttled !== null) return encode(throttled)
     const handler = `the command ${call.name}`
     const timeLimit = this.timeLimitOf(handler)
     const invocation = { handler, input: call.args, timeLimit }
@@ -802,7 +808,9 @@ export class Activation implements ActiveEntity {
       machine.withGate(gate, () =>
         machine.call(withTraceparent(call, span?.traceparent), nowMs, argsHashOf(call), { refusal, timeLimit }),
       )
-    const { step, outcome, failure } = this.runUserCode(span ? () => span.run(run) : run, invocation)
+    const { step, outcome, failure } = cpuQuotas.meter(accounts, () =>
+      this.runUserCode(span ? () => span.run(run) : run, invocation),
+    )
     const result = failure !== null ? 'failed' : 'rejected' in step.commit.outcome! ? 'rejected' : 'ok'
     this.shard.host.ports.metrics?.onCall(machine.definition.type, result)
     this.#recent!.add(call.id)
@@ -840,9 +848,11 @@ export class Activation implements ActiveEntity {
   #query(machine: EntityMachine, request: QueryRequest, respond: Respond): void {
     const { type, isStale } = request
     const { revision, limits } = machine
-    const { load, slice } = this.shard.host
+    const { load, slice, cpuQuotas } = this.shard.host
     if (limits.exceeds('hostBytesMax', load.viewBytes) || slice.isUsedUp()) return respond(overloaded(type))
-    const result = this.#runView(request, (call) => machine.view(call))
+    const accounts = cpuAccountsOf(request.caller, request.visitor)
+    const evaluate = () => this.#runView(request, (call) => machine.view(call))
+    const result = cpuQuotas.maybeRefuse(accounts) ?? cpuQuotas.meter(accounts, evaluate)
     const outcome = result instanceof Uint8Array ? result : encode(result)
     this.shard.trackViewBytes(outcome.length)
     const send = () => {

@@ -25,6 +25,7 @@ import type { TimeSlice } from '../base/time-slice.js'
 import type { Router } from '../routing/router.js'
 import type { BlockingHandlers } from './blocking-handlers.js'
 import type { CommitBatcher } from './commit-batcher.js'
+import type { CpuQuotas } from './cpu-quotas.js'
 import type { Fence } from './fence.js'
 import type { FeedBudget } from './watch/feed-budget.js'
 
@@ -50,6 +51,7 @@ export interface HostServices {
   /** Tells synchronous work when to yield, so that the host keeps answering pings. */
   readonly slice: TimeSlice
   readonly blockingHandlers: BlockingHandlers
+  readonly cpuQuotas: CpuQuotas
   readonly memory: {
     readonly feeds: FeedBudget
     /** Accounts for more entities or state bytes in memory. Above the limits, idle entities are evicted. */

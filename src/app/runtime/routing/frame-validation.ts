@@ -44,6 +44,10 @@ function byOp(
   return (value) => checks.get((value as { op: string } | null | undefined)?.op ?? '')?.(value) === true
 }
 
+const isRate: Validator = (value) => typeof value === 'number' && value > 0
+const isVisitor = tupleOf(isText, isRate, isRate)
+const isOptionalVisitor = anyOf(exactly(undefined), isVisitor)
+
 const isCall = objectOf({
   id: isText,
   issuedAt: isCount,
@@ -52,12 +56,13 @@ const isCall = objectOf({
   args: isArguments,
   traceparent: isTraceparent,
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
+  visitor: isOptionalVisitor,
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
 /** Only entities have a slash in their name, and they have no sockets. */
 const isCallerName: Validator = (value) => isId(value) && !(value as string).includes('/')
-const isCursorList = listOf(tupleOf(orNull(isCallerName), orNull(isText), isCount, orNull(isText)))
+const isCursorList = listOf(tupleOf(orNull(isCallerName), orNull(isText), isCount, orNull(isVisitor)))
 
 const isLease = objectOf({
   id: isCount,
@@ -70,7 +75,13 @@ const isLease = objectOf({
 const hasFieldsOfRequest = byOp(
   {
     calls: { calls: listOf(isCall), senderOutboxBytes: anyOf(exactly(undefined), isCount) },
-    query: { view: isText, caller: orNull(isCallerName), args: isArguments, isStale: isFlag },
+    query: {
+      view: isText,
+      caller: orNull(isCallerName),
+      args: isArguments,
+      isStale: isFlag,
+      visitor: isOptionalVisitor,
+    },
     events: { after: orNull(isCount), isFirst: isFlag },
     watch: {
       view: isText,

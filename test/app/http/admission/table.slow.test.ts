@@ -15,29 +15,32 @@ import {
   workflow,
 } from '../../../../src/app/index.js'
 import { PrometheusHostMetrics } from '../../../../src/app/process/monitoring/prometheus.js'
-import { Interrupter } from '../../../../src/app/process/time-limit.js'
 import { realClock } from '../../../../src/client/real-ports.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { openApp } from '../fixtures.js'
 import { type Answer, TRANSPORTS, type TransportName, Visitor } from './visitor.js'
 
-/** Hangs for the row `endless`, in a handler that has blocked a host before. */
+let slowVisits = 0
+
+/** Uses 25 ms of CPU time for a row that starts with `slow`. */
 function visit(row: unknown): number {
-  if (row !== 'endless') return 0
-  return new Interrupter(realClock, 10).run(() => {
-    for (;;);
-  }) as never
+  if (!String(row).startsWith('slow')) return 0
+  slowVisits++
+  const before = process.cpuUsage()
+  const endMs = performance.now() + 25
+  while (performance.now() < endMs || process.cpuUsage(before).user < 25_000);
+  return 0
 }
 
 const Sheet = entity(
   'sheet',
-  { shards: 1, initialState: () => ({}), events: {} },
+  { shards: 1, initialState: () => ({ edits: 0 }), events: { edited: (state) => void state.edits++ } },
   {
     schemas: { write: [z.unknown()], row: [z.unknown()] },
-    commands: { write: (_ctx, row: unknown) => void visit(row) },
+    commands: { write: (_ctx, row: unknown) => void visit(row), edit: (ctx) => ctx.emit('edited') },
     views: {
-      row: (_state, row: unknown) => visit(row),
+      row: ({ edits }, row: unknown) => edits + visit(row),
       mine: { perCaller: ({ caller }) => caller },
       large: () => 'x'.repeat(50_000),
     },
@@ -49,7 +52,7 @@ const ALL = Object.keys(TRANSPORTS) as TransportName[]
 const COMMANDS: TransportName[] = ['a POST', "a socket's call"]
 const VIEWS = ALL.filter((name) => !COMMANDS.includes(name))
 const WATCHES: TransportName[] = ['an event stream', "a socket's watch"]
-const CONNECTIONS = ALL.filter((name) => name !== 'a GET' && name !== 'a POST')
+const CONNECTIONS: TransportName[] = ALL.filter((name) => name !== 'a GET' && name !== 'a POST')
 const PARTS = { commands: ['write'], views: ['row', 'mine', 'large'] } as const
 const [OFFICE, HOME] = ['192.0.2.1', '192.0.2.2']
 const OK = { code: 'OK' }
@@ -168,15 +171,73 @@ describe.each(LIMITS)('the limit $limit', ({ limit, value, transports, padding =
   })
 })
 
-describe.each(SCOPES)('an interruption in the scope $scope', ({ scope, option, attacker, honest }) => {
-  it.each(ALL)('is charged to the sender of %s, until it is paid off', async (transport) => {
-    const callsPerSecond = scope === 'anonymous' ? 30 : 15
-    const { visitor, time } = await startGateway({ clientLimits: { [option]: { callsPerSecond } } })
-    const hang = async (n: number) => (await attempt(transport, visitor(...(attacker(n) as Who)), 'endless')).code
-    expect([await hang(0), await hang(1)]).toEqual(['COMMAND_FAILED', 'OVERLOADED'])
-    expect(await attempt(transport, visitor(...(honest as Who)))).toMatchObject(OK)
-    time.nowMs += 5_000
-    expect(await hang(2)).toBe('COMMAND_FAILED')
+describe('the limit cpuMsPerSecond', () => {
+  const perCaller = { cpuMsPerSecond: 1 }
+  let offices = 0
+
+  /** The host outlives a test, and remembers its clients. */
+  function newOffice(): { address: string; eve: string; ann: string } {
+    offices++
+    slowVisits = 0
+    return { address: `198.51.100.${offices}`, eve: `eve ${offices}`, ann: `ann ${offices}` }
+  }
+
+  it.each(ALL)(
+    "runs only the first of a caller's burst of %s, and serves the rest of its office",
+    async (transport) => {
+      const { visitor } = await startGateway({ clientLimits: { perCaller, perAddress: { cpuMsPerSecond: 20 } } })
+      const { address, eve, ann } = newOffice()
+      const burst = Array.from({ length: 10 }, (_, n) => attempt(transport, visitor(eve, address), `slow ${eve} ${n}`))
+      const refusals = (await Promise.all(burst)).filter(({ message }) => message?.includes('perCaller.cpuMsPerSecond'))
+      expect(slowVisits).toBe(1)
+      expect(refusals.length).toBeGreaterThanOrEqual(9)
+      expect(await attempt(transport, visitor(ann, address))).toMatchObject(OK)
+    },
+  )
+
+  describe.each([
+    ['anonymous visitors', () => null],
+    ['callers', (n: number) => `guest ${offices} ${n}`],
+  ])('of an address counts all its %s', (_, nameOf) => {
+    it.each(ALL)('for %s', async (transport) => {
+      const { visitor } = await startGateway({ clientLimits: { perAddress: { cpuMsPerSecond: 1 } } })
+      const { address } = newOffice()
+      const refusal = await firstRefusal((n) => attempt(transport, visitor(nameOf(n), address), `slow ${address} ${n}`))
+      expect(refusal).toMatchObject({ code: 'OVERLOADED', ...(!CONNECTIONS.includes(transport) && { status: 429 }) })
+      expect(await attempt(transport, visitor(null, newOffice().address))).toMatchObject(OK)
+    })
+  })
+
+  it.each(WATCHES)("counts what the changes of others cost in a caller's watch through %s", async (transport) => {
+    const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 10 } } })
+    const { address, eve } = newOffice()
+    await TRANSPORTS[transport](visitor(eve, address), { type: 'sheet', id: eve, name: 'row', args: '["slow"]' })
+    for (let edits = 0; edits < 20; edits++) await app.entity(Sheet, eve).edit()
+    expect(slowVisits).toBeGreaterThan(1)
+    expect(slowVisits).toBeLessThan(10)
+  })
+
+  it('keeps up the watchers who share the feed of a throttled caller', async () => {
+    const { visitor } = await startGateway({ clientLimits: { perCaller } })
+    const { address, eve } = newOffice()
+    await TRANSPORTS['an event stream'](visitor(eve, address), { type: 'sheet', id: eve, name: 'row', args: '[1]' })
+    const sheet = app.entity(Sheet, eve)
+    const updates = sheet.watch({ view: ['row', 1] })[Symbol.asyncIterator]()
+    await updates.next()
+    await attempt('a GET', visitor(eve, address), 'slow')
+    await sheet.edit()
+    expect((await updates.next()).value).toMatchObject({ value: 1 })
+    await updates.return?.()
+  })
+
+  it('does not use up the idempotency key of a refused command', async () => {
+    const { address, eve } = newOffice()
+    const strict = await startGateway({ clientLimits: { perCaller } })
+    const lenient = await startGateway({ clientLimits: { perCaller: false } })
+    const headers = { 'idempotency-key': 'once' }
+    await attempt('a GET', strict.visitor(eve, address), 'slow')
+    expect(await attempt('a POST', strict.visitor(eve, address, headers))).toMatchObject({ status: 429 })
+    expect(await attempt('a POST', lenient.visitor(eve, address, headers))).toMatchObject(OK)
   })
 })
 

@@ -15,6 +15,7 @@ import { failureStep, type PollRules, ViewWatchers } from './view-watchers.js'
 export class DurableViews {
   readonly watchers: ViewWatchers
   readonly #entity: ActiveEntity
+  #hasDroppedFeeds = false
 
   constructor(entity: ActiveEntity) {
     this.#entity = entity
@@ -40,13 +41,17 @@ export class DurableViews {
 
   record(machine: EntityMachine, { commit }: Step): void {
     if (commit.events === undefined && !commit.rebuilt) return
-    for (const feed of this.watchers.feeds) this.#evaluate(machine, feed)
+    const { feeds } = this.watchers
+    const count = feeds.size
+    feeds.updateAll((feed) => this.#evaluate(machine, feed))
+    this.#hasDroppedFeeds ||= feeds.size < count
   }
 
   publish(): void {
     const writer = new EditWriter()
     const published = [...this.watchers.feeds].map((feed) => feed.maybePublish(this.#entity.committed, writer))
-    if (published.includes(true)) this.watchers.respondToPolls()
+    if (published.includes(true) || this.#hasDroppedFeeds) this.watchers.respondToPolls()
+    this.#hasDroppedFeeds = false
   }
 
   #start(feed: ViewFeed): void {

@@ -12,8 +12,9 @@ export interface Payer {
 }
 
 /** Returns who pays for a feed that this watcher creates. The shares leave room for other visitors, and for the app. */
-export function payersOf([caller, , , network]: ViewCursor): Payer[] {
-  if (network === null) return [HOST]
+export function payersOf([caller, , , visitor]: ViewCursor): Payer[] {
+  if (visitor === null) return [HOST]
+  const [network] = visitor
   const client = caller === null ? `anonymous ${network}` : `caller ${caller}`
   const payers = [HOST, { name: 'visitors', share: 3 / 4 }, { name: client, share: 1 / 8 }]
   return network === '' ? payers : [...payers, { name: `network ${network}`, share: 1 / 3 }]

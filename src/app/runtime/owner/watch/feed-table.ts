@@ -1,5 +1,6 @@
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
+import { type CpuAccount, cpuAccountsOf } from '../cpu-quotas.js'
 import type { ShardServices } from '../services.js'
 import { type Payer, payersOf } from './feed-budget.js'
 import { ViewFeed } from './view-feed.js'
@@ -10,6 +11,8 @@ interface Entry {
   readonly isAnonymous: boolean
   /** Empty for a shared view without arguments, because no client can multiply those. */
   readonly payers: readonly Payer[]
+  /** Who pays for running the view. Empty in the same case. */
+  readonly accounts: readonly CpuAccount[]
   /** The monotonic time of the first sweep after the feed's last use. Infinity if it was used since the last sweep. */
   usedMs: number
 }
@@ -36,25 +39,38 @@ export class FeedTable {
 
   /** Finds or creates a feed, and marks it as used. Returns null if there is no room. `viewKey` is from `viewKeyOf`. */
   use(viewKey: string, { view, args }: Omit<ViewInvocation, 'caller'>, cursor: ViewCursor): ViewFeed | null {
-    const [caller, , , network] = cursor
+    const [caller, , , visitor] = cursor
     const invocation = normalizeInvocation(this.#views.get(view), { view, caller, args })
     // The name of a caller has no slash, and is not empty.
     const key = `${invocation.caller ?? ''}/${viewKey}`
     const existing = this.#entries.get(key)
-    if (existing !== undefined) {
+    if (existing !== undefined && this.#isThrottled(existing)) this.#drop(key, existing)
+    else if (existing !== undefined) {
       existing.usedMs = Number.POSITIVE_INFINITY
       return existing.feed
     }
-    const isAnonymous = network !== null && caller === null && hasArguments(invocation)
+    const isAnonymous = visitor !== null && caller === null && hasArguments(invocation)
     const payers = hasArguments(invocation) || invocation.caller !== null ? payersOf(cursor) : []
-    if (!this.#hasRoom(payers, isAnonymous)) return null
-    const { memory, ports } = this.#shard.host
+    const accounts = payers.length > 0 ? cpuAccountsOf(caller, visitor) : []
+    if (!this.#hasRoom(payers, isAnonymous) || this.#isThrottled({ accounts })) return null
+    const { memory, ports, cpuQuotas } = this.#shard.host
     const onResized = (growth: number) => this.#onResized(key, feed, growth)
-    const feed: ViewFeed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits, onResized)
-    this.#entries.set(key, { feed, isAnonymous, payers, usedMs: Number.POSITIVE_INFINITY })
+    const feed: ViewFeed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits, {
+      onResized,
+      meter: (evaluate) => cpuQuotas.meter(accounts, evaluate),
+    })
+    this.#entries.set(key, { feed, isAnonymous, payers, accounts, usedMs: Number.POSITIVE_INFINITY })
     this.#anonymous += Number(isAnonymous)
     memory.feeds.charge(payers, feed.bytes)
     return feed
+  }
+
+  /** Updates each feed, or drops it if its creator has no CPU time left. Another watcher may then create it again. */
+  updateAll(update: (feed: ViewFeed) => void): void {
+    for (const [key, entry] of this.#entries) {
+      if (this.#isThrottled(entry)) this.#drop(key, entry)
+      else update(entry.feed)
+    }
   }
 
   clear(): void {
@@ -87,6 +103,10 @@ export class FeedTable {
     const mustDrop = growth > 0 && budget.isOverdrawn(entry.payers)
     budget.charge(entry.payers, mustDrop ? growth - feed.bytes : growth)
     if (mustDrop) this.#drop(key, entry)
+  }
+
+  #isThrottled({ accounts }: Pick<Entry, 'accounts'>): boolean {
+    return this.#shard.host.cpuQuotas.isExhausted(accounts)
   }
 
   #drop(key: string, { isAnonymous }: Entry): void {

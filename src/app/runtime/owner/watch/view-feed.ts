@@ -12,6 +12,15 @@ const GROWTH_PER_CHARACTER_MAX = 3
 /** A value is measured again once it may have grown by this much, so that the host's budget sees it. */
 const UNMEASURED_MAX = { bytes: 64 * 1024, ratio: 16 }
 
+/** Charges a feed's memory and CPU time to its creator. */
+interface FeedAccounting {
+  /** Called after `bytes` has changed. */
+  onResized(growth: number): void
+  meter(evaluate: () => Outcome): Outcome
+}
+
+const UNCOUNTED: FeedAccounting = { onResized: () => {}, meter: (evaluate) => evaluate() }
+
 /** A result that watchers may not see yet. It stands for all positions from `since`, whose own results were skipped. */
 interface PendingResult {
   readonly since: number
@@ -31,8 +40,7 @@ export class ViewFeed {
   /** The position of the last result that was recorded, or -1. */
   recordedPosition = -1
   readonly #limits: AppLimits
-  /** Called after `bytes` has changed. */
-  readonly #onResized: ((growth: number) => void) | undefined
+  readonly #accounting: FeedAccounting
   readonly #pending: PendingResult[] = []
   /** The newest published result. */
   #outcome: Outcome = {}
@@ -44,12 +52,12 @@ export class ViewFeed {
   #basePosition = -1
   #stepBytes = 0
 
-  constructor(name: string, invocation: ViewInvocation, limits: AppLimits, onResized?: (growth: number) => void) {
+  constructor(name: string, invocation: ViewInvocation, limits: AppLimits, accounting = UNCOUNTED) {
     this.name = name
     // The arguments are a view into a frame, which would otherwise stay in memory.
     this.invocation = { ...invocation, args: new Uint8Array(invocation.args) }
     this.#limits = limits
-    this.#onResized = onResized
+    this.#accounting = accounting
   }
 
   /** Whether the newest result is an error other than a rejection. */
@@ -80,7 +88,7 @@ export class ViewFeed {
   /** Computes the result at a new position. `evaluate` returns a frozen value, which shares what it can with `previous`. */
   record(position: number, evaluate: (invocation: ViewInvocation, previous: unknown) => Outcome): void {
     const last = this.#pending.at(-1)?.outcome ?? this.#outcome
-    const outcome = evaluate(this.invocation, 'reply' in last ? last.reply : undefined)
+    const outcome = this.#accounting.meter(() => evaluate(this.invocation, 'reply' in last ? last.reply : undefined))
     this.recordedPosition = position
     if ('reply' in last && 'reply' in outcome && Object.is(last.reply, outcome.reply)) return
     const count = this.#pending.length
@@ -117,7 +125,7 @@ export class ViewFeed {
     }
     const growth = this.#encoded.length - this.#size.measured
     this.#size = { measured: this.#encoded.length, added: 0 }
-    if (growth !== 0) this.#onResized?.(growth)
+    if (growth !== 0) this.#accounting.onResized(growth)
     return this.#encoded
   }
 

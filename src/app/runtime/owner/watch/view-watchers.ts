@@ -13,6 +13,7 @@ import {
   type WatchRequest,
 } from '../../base/messages.js'
 import { viewKeyOf } from '../../base/view-key.js'
+import { cpuAccountsOf } from '../cpu-quotas.js'
 import type { ActiveEntity } from '../services.js'
 import { FeedTable } from './feed-table.js'
 import type { ViewFeed } from './view-feed.js'
@@ -102,11 +103,11 @@ export class ViewWatchers {
       const cursor = request.cursors[at]!
       const [, name, position] = cursor
       if (feed !== null && feed.name === name && position >= feed.position) continue
-      const key = `${feed?.name} ${position} ${name}`
+      const key = feed === null ? `refused ${at}` : `${feed.name} ${position} ${name}`
       let update = updates.get(key)
       if (update === undefined) {
         if (limits.exceeds('messageBytesTarget', bytes)) continue
-        const steps = feed === null ? [this.#refusal()] : stepsFor(feed, cursor, rules)
+        const steps = feed === null ? [this.#refusal(cursor)] : stepsFor(feed, cursor, rules)
         if (steps.length === 0) continue
         update = { cursors: [], feed: feed?.name ?? null, steps }
         updates.set(key, update)
@@ -117,7 +118,9 @@ export class ViewWatchers {
     return [...updates.values()]
   }
 
-  #refusal(): ViewStep {
+  #refusal([caller, , , visitor]: ViewCursor): ViewStep {
+    const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor))
+    if (throttled !== null) return { position: 0, outcome: encode(throttled) }
     const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers, or their values are too large`
     return failureStep({
       code: 'OVERLOADED',

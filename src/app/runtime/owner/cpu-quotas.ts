@@ -1,0 +1,82 @@
+import type { Outcome } from '../../model/entity/outcome.js'
+import { type ClientScope, limitMessage, type Visitor } from '../../model/entity/visitor.js'
+import type { AppPorts } from '../base/ports.js'
+
+/** A burst may use the quota of this much time. */
+const BURST_MS = 10_000
+const NO_ACCOUNTS: readonly CpuAccount[] = []
+
+export interface CpuAccount {
+  readonly scope: ClientScope
+  readonly key: string
+  readonly msPerSecond: number
+}
+
+/** Returns who pays for a request, narrowest first. The app's own code pays nothing. */
+export function cpuAccountsOf(caller: string | null, visitor: Visitor | null | undefined): readonly CpuAccount[] {
+  if (!visitor) return NO_ACCOUNTS
+  const [network, clientMsPerSecond, networkMsPerSecond] = visitor
+  const scope = caller === null ? 'anonymous' : 'caller'
+  const accounts: CpuAccount[] = [
+    { scope, key: `${scope} ${caller ?? network}`, msPerSecond: clientMsPerSecond },
+    { scope: 'address', key: `address ${network}`, msPerSecond: networkMsPerSecond },
+  ]
+  return accounts.filter(({ msPerSecond }) => Number.isFinite(msPerSecond))
+}
+
+/**
+ * Bounds the CPU time that visitors can make this host spend in commands and views (decision 0130). A visitor's server
+ * cannot do that, because it would learn the cost of a burst only after all of it had run.
+ */
+export class CpuQuotas {
+  readonly #ports: Pick<AppPorts, 'clock' | 'userCode' | 'metrics'>
+  /** A token bucket for each account, as the time at which it is full again. */
+  readonly #refilledMs = new Map<string, number>()
+
+  constructor(ports: Pick<AppPorts, 'clock' | 'userCode' | 'metrics'>) {
+    this.#ports = ports
+  }
+
+  /** Runs `action`, and charges its CPU time to the accounts. */
+  meter<T>(accounts: readonly CpuAccount[], action: () => T): T {
+    const { clock, userCode } = this.#ports
+    if (accounts.length === 0 || userCode.cpuTimeMs === undefined) return action()
+    const startMs = clock.monotonicMs()
+    const startCpuMs = userCode.cpuTimeMs()
+    try {
+      return action()
+    } finally {
+      // CPU time includes other threads, and elapsed time includes breakpoints and other processes.
+      const usedMs = Math.min(userCode.cpuTimeMs() - startCpuMs, clock.monotonicMs() - startMs)
+      for (const { key, msPerSecond } of accounts) {
+        const refilledMs = Math.max(startMs, this.#refilledMs.get(key) ?? startMs)
+        this.#refilledMs.set(key, refilledMs + (1_000 * usedMs) / msPerSecond)
+      }
+    }
+  }
+
+  isExhausted(accounts: readonly CpuAccount[]): boolean {
+    return this.#firstExhausted(accounts) !== undefined
+  }
+
+  /** Returns the outcome for a request that must not run, and counts it. */
+  maybeRefuse(accounts: readonly CpuAccount[]): Outcome | null {
+    const account = this.#firstExhausted(accounts)
+    if (account === undefined) return null
+    this.#ports.metrics?.onClientLimit(account.scope, 'cpuMsPerSecond')
+    const message = limitMessage(account.scope, 'cpuMsPerSecond', account.msPerSecond)
+    return { failed: 'OVERLOADED', message, isThrottled: true }
+  }
+
+  /** Forgets the accounts whose buckets are full. */
+  sweep(): void {
+    const nowMs = this.#ports.clock.monotonicMs()
+    for (const [key, refilledMs] of this.#refilledMs) if (refilledMs <= nowMs) this.#refilledMs.delete(key)
+  }
+
+  #firstExhausted(accounts: readonly CpuAccount[]): CpuAccount | undefined {
+    if (accounts.length === 0) return undefined
+    const nowMs = this.#ports.clock.monotonicMs()
+    return accounts.find(({ key }) => (this.#refilledMs.get(key) ?? nowMs) - nowMs > BURST_MS)
+  }
+}
