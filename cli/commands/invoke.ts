@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander'
 import type { Run, RunGraph, StartOptions } from '../../src/app/index.js'
 import { RejectedError } from '../../src/app/model/entity/outcome.js'
+import { parseLabels } from '../../src/app/model/workflow/labels.js'
 import { valueToJson } from '../../src/client/data/value-json.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { type AppCommandOptions, appOption, parseValue, resultTimeout, withAppOf } from '../admin/apps.js'
@@ -9,8 +10,10 @@ import type { Context } from '../context.js'
 import { integer } from '../input/arguments.js'
 import { printable } from '../output/printable.js'
 import { writeJson, writeResult } from '../output/terminal.js'
+import { labelOption } from './workflow-bulk.js'
 
-interface StartFlags extends AppCommandOptions, Omit<StartOptions, 'signal'> {
+interface StartFlags extends AppCommandOptions, Omit<StartOptions, 'signal' | 'labels'> {
+  readonly label?: readonly string[]
   readonly signal?: string
   readonly signalValue?: string
   readonly idempotencyKey?: string
@@ -60,6 +63,7 @@ function withStartAction(
     .option('--signal <name>', 'signal the run with this id, and start it only if it does not exist')
     .option('--signal-value <json>', 'the value of that signal')
     .option('--idempotency-key <key>', 'makes that signal safe to repeat')
+    .addOption(labelOption('a label by which the run and its children can be found'))
     .option('--fairness-key <key>', 'the key by which waiting work takes turns, such as a tenant')
     .option('--priority <n>', 'from 1 (first) to 5 (last); the default is 3', integer({ min: 1, max: 5 }))
     .addOption(appOption())
@@ -68,9 +72,10 @@ function withStartAction(
         throw invalidArgument('the workflow', workflow, "its name; pass the run's id with --id")
       const input = parseValue('the input', text)
       const { id, fairnessKey, priority, reuseId } = options
+      const labels = parseLabels(options.label)
       const signal = signalOf(options)
       return withAppOf(context, options, ['workflow', workflow], async (app) =>
-        report(await app.start(workflow, input, { id, fairnessKey, priority, reuseId, signal }), options),
+        report(await app.start(workflow, input, { id, fairnessKey, priority, labels, reuseId, signal }), options),
       )
     })
 }

@@ -1,6 +1,8 @@
 /** The filters that select runs, and the option --all, with which a command changes every matching run. */
+
 import { type Command, Option } from 'commander'
 import type { RunStatus } from '../../src/app/index.js'
+import { parseLabels } from '../../src/app/model/workflow/labels.js'
 import { RUN_STATUSES } from '../../src/app/runtime/storage/inspect/runs.js'
 import { invalidArgument } from '../../src/common/base/arguments.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
@@ -10,13 +12,14 @@ import type { Context } from '../context.js'
 import { integer, pointInTime } from '../input/arguments.js'
 import { writeResult } from '../output/terminal.js'
 
-const FILTERS = ['status', 'since', 'until', 'limit'] as const
+const FILTERS = ['status', 'label', 'since', 'until', 'limit'] as const
 const PARTICIPLES = { retry: 'retried', cancel: 'cancelled', terminate: 'terminated' } as const
 
 type Verb = keyof typeof PARTICIPLES
 
 export interface FilterOptions extends AppCommandOptions {
   readonly status?: RunStatus
+  readonly label?: readonly string[]
   readonly since?: number
   readonly until?: number
   readonly limit?: number
@@ -26,10 +29,16 @@ export interface BulkOptions extends FilterOptions {
   readonly all?: true
 }
 
+export function labelOption(description = 'only runs with this label'): Option {
+  const collect = (text: string, earlier: readonly string[] = []) => [...earlier, text]
+  return new Option('--label <name=value>', `${description}; can be repeated`).argParser(collect)
+}
+
 /** Adds the options of `FilterOptions`. */
 export function withFilters(command: Command, defaultLimit?: number): Command {
   return command
     .addOption(new Option('--status <status>', 'only runs with this status').choices(RUN_STATUSES))
+    .addOption(labelOption())
     .option(
       '--since <time>',
       'only runs that reached their status since then: 2027-01-31T12:00Z, or 2h for two hours ago',
@@ -79,7 +88,7 @@ export async function changeAllRuns(
       'INVALID_ARGUMENT',
       `${verb} --all cannot be undone: pass --status running or --status stuck`,
     )
-  const filter = { workflow, status, since, until, limit: limit || undefined }
+  const filter = { workflow, status, labels: parseLabels(options.label), since, until, limit: limit || undefined }
   const count = await withAppOf(context, options, ['workflow', workflow], (app) => app.listRuns(filter)[verb]())
   const done = PARTICIPLES[verb]
   await writeResult(context.terminal, options, { [done]: count }, `${count} ${done}`)

@@ -3,6 +3,7 @@ import { type GraphNode, type HistoryEvent, RejectedError, type Run, type RunGra
 import { toMermaid } from '../../src/app/model/workflow/diagram.js'
 import { failureLines } from '../../src/app/model/workflow/failure.js'
 import { journalToJson } from '../../src/app/model/workflow/functions/journal-file.js'
+import { formatLabels } from '../../src/app/model/workflow/labels.js'
 import { describeLargeValue, isLargeValue } from '../../src/app/model/workflow/large-values.js'
 import { isFinished } from '../../src/app/model/workflow/run.js'
 import { readHosts } from '../../src/app/runtime/storage/inspect/lists.js'
@@ -267,6 +268,7 @@ function formatRun({
   unreadSignals = [],
   published = {},
   warnings = [],
+  labels,
 }: RunGraph): string {
   const steps = round === undefined ? nodes : recentSteps(nodes)
   const rows = steps.map((node) => {
@@ -316,7 +318,8 @@ function formatRun({
   )
   // A warning ends with its advice, so it is not shortened to one line.
   const notes = warnings.map((warning) => `\nwarning: ${printable(warning)}`).join('')
-  return `${header}${notes}\n\n${table(headings, rows)}${formatChildren(steps)}${traces.join('')}`
+  const labelLines = formatLabels(labels).map((label) => `\nlabel: ${printable(label)}`)
+  return `${header}${labelLines.join('')}${notes}\n\n${table(headings, rows)}${formatChildren(steps)}${traces.join('')}`
 }
 
 /** Returns the open steps of a function, and its last finished ones. The function itself is not a step. */

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { parseLabels } from '../../src/app/model/workflow/labels.js'
 import { taskLabel } from '../../src/app/model/workflow/task-label.js'
 import { readHosts, type StoredEntityType } from '../../src/app/runtime/storage/inspect/lists.js'
 import { countRuns, RUN_STATUSES, readStuckReason, searchRuns } from '../../src/app/runtime/storage/inspect/runs.js'
@@ -10,7 +11,7 @@ import { printable } from '../output/printable.js'
 import { oneLine, table } from '../output/tables.js'
 import { type Terminal, writeLine, writeResult } from '../output/terminal.js'
 import { startRunCommand } from './invoke.js'
-import { type FilterOptions, withFilters } from './workflow-bulk.js'
+import { type FilterOptions, labelOption, withFilters } from './workflow-bulk.js'
 import { changeRunCommands, inspectRunCommands } from './workflow-run.js'
 
 /** `holdfast workflow`. The subcommands that list runs are defined here, and those for a single run in workflow-run.ts. */
@@ -34,7 +35,11 @@ rejects the request. "list", "count" and "tasks" work without a running host.`,
 function listCommand(context: Context): Command {
   const command = clusterCommand('list', {
     summary: 'list runs, newest first',
-    examples: ['holdfast workflow list', 'holdfast workflow list verify-seller --status stuck --since 2h'],
+    examples: [
+      'holdfast workflow list',
+      'holdfast workflow list verify-seller --status stuck --since 2h',
+      'holdfast workflow list payment --status failed --label tenant=acme',
+    ],
     json: JSON_LINES,
   })
   return withFilters(command, 100)
@@ -49,8 +54,9 @@ function listCommand(context: Context): Command {
 
 async function printRuns(terminal: Terminal, db: Holdfast, workflow: StoredEntityType, options: FilterOptions) {
   const { status, since, until, limit, json } = options
+  const filter = { labels: parseLabels(options.label), since, until }
   let remaining = limit || Number.POSITIVE_INFINITY
-  for await (const run of searchRuns(db, workflow, status === undefined ? RUN_STATUSES : [status], { since, until })) {
+  for await (const run of searchRuns(db, workflow, status === undefined ? RUN_STATUSES : [status], filter)) {
     if (remaining === 0) return terminal.note(`there are more than ${limit}; --limit 0 prints all\n`)
     remaining--
     if (json) {
@@ -75,7 +81,8 @@ function countCommand(context: Context): Command {
   })
     .argument('[workflow]', 'only this workflow')
     .addOption(appOption('only workflows of this app'))
-    .action(async (name: string | undefined, options: AppCommandOptions) => {
+    .addOption(labelOption())
+    .action(async (name: string | undefined, options: FilterOptions) => {
       const counts = await withCluster(context, options, (db) => readCounts(db, options, name))
       const rows = counts.map((each) => [each.app, each.workflow, ...RUN_STATUSES.map((status) => each[status])])
       const headings = ['APP', 'WORKFLOW', ...RUN_STATUSES.map((status) => status.toUpperCase())]
@@ -115,9 +122,10 @@ function tasksCommand(context: Context): Command {
     )
 }
 
-async function readCounts(db: Holdfast, options: AppCommandOptions, name: string | undefined) {
+async function readCounts(db: Holdfast, options: FilterOptions, name: string | undefined) {
+  const labels = parseLabels(options.label)
   const workflows = await findTypes(db, options, 'workflow', name)
   return Promise.all(
-    workflows.map(async (each) => ({ app: each.app, workflow: each.type, ...(await countRuns(db, each)) })),
+    workflows.map(async (each) => ({ app: each.app, workflow: each.type, ...(await countRuns(db, each, labels)) })),
   )
 }

@@ -128,6 +128,7 @@ export type {
   HistoryEvent,
   IdReuse,
   Journal,
+  Labels,
   RunGraph,
   RunOptions,
   RunStatus,

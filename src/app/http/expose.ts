@@ -12,7 +12,7 @@ import { expectPriority } from '../model/limit/priority.js'
 import type { Priority } from '../model/limit/types.js'
 import { workflowOf } from '../model/workflow/definition.js'
 import { expectIdReuse } from '../model/workflow/start-options.js'
-import type { IdReuse, SentUpdatePart, UpdatePart, Workflow } from '../model/workflow/types.js'
+import type { IdReuse, Labels, SentUpdatePart, UpdatePart, Workflow } from '../model/workflow/types.js'
 
 /** What an HTTP client can be allowed to do with runs. Most are named after the method of `Run` that they call. */
 export type RunOperation =
@@ -68,7 +68,10 @@ export interface HttpAccess {
   readonly name?: string | undefined
   /** The question that a signal answers. */
   readonly question?: string | undefined
-  /** The validated input: the array of arguments of a command or view, a run's input, or the data of a signal or update. */
+  /**
+   * The validated input: the array of arguments of a command or view, a run's input, the data of a signal or update, or
+   * the labels by which runs are listed.
+   */
   readonly input?: unknown
 }
 
@@ -137,6 +140,12 @@ export interface ExposeWorkflowOptions<
    * @defaultValue 3
    */
   readonly priority?: Priority | undefined
+  /**
+   * Returns the labels of a run that a client starts, once `authorize` has accepted its id and input. Clients cannot pass
+   * labels. If this throws, or a value is missing, no run starts.
+   * @defaultValue no labels
+   */
+  readonly labels?: ((start: Pick<HttpAccess, 'caller' | 'id' | 'input'>) => Labels | Promise<Labels>) | undefined
 }
 
 /** An item of the `expose` option, as returned by {@link expose}. */
@@ -235,6 +244,7 @@ function expectWorkflowExposure(definition: EntityDefinition, options: ExposeWor
     updates: names,
     published: names,
     authorize: 'a function or undefined',
+    labels: 'a function or undefined',
     priority: 'a number or undefined',
     reuseId: 'a string or undefined',
   })

@@ -10,6 +10,11 @@ const PARAMETERS = {
   mode: { in: 'query', description: 'What a stream carries.', schema: { enum: ['values', 'patches', 'splices'] } },
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
   status: { in: 'query', description: 'Lists only the runs with this status.' },
+  label: {
+    in: 'query',
+    description: 'Lists only the runs with all these labels, each as name=value.',
+    schema: { type: 'array', items: STRING },
+  },
   since: { in: 'query', description: 'Milliseconds since the Unix epoch.', schema: { type: 'integer' } },
   after: { in: 'query', description: 'The "next" of the previous page, or the id of the last event of a stream.' },
   'Last-Event-ID': { in: 'header', description: 'The id of the last event that the client has received.' },

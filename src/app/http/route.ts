@@ -36,6 +36,7 @@ export interface RouteDescription {
     | 'mode'
     | 'wait'
     | 'status'
+    | 'label'
     | 'since'
     | 'after'
     | 'Last-Event-ID'

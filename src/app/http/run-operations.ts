@@ -1,4 +1,5 @@
 /** How clients start runs and talk to them. HTTP routes and sockets share this, and differ only in their formats. */
+
 import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Schema } from '../../common/base/schema.js'
@@ -8,12 +9,14 @@ import { RejectedError } from '../model/entity/outcome.js'
 import { validate } from '../model/entity/schema.js'
 import type { WorkflowDefinition } from '../model/workflow/definition.js'
 import type { PublishedReply } from '../model/workflow/functions/reads.js'
+import { expectLabels } from '../model/workflow/labels.js'
 import type { Run } from '../model/workflow/run-types.js'
+import type { Labels } from '../model/workflow/types.js'
 import type { IdempotencyKey } from '../runtime/caller/handle.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose.js'
-import { validateCopy } from './hooks.js'
+import { callAccessHook, validateCopy } from './hooks.js'
 import type { OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
 
@@ -22,7 +25,7 @@ const ANSWER_WAIT_MS = 10_000
 /** With these codes, the handler of an update may have done a part of its work. */
 const UNFINISHED_HANDLER_CODES = ['FAILED', 'CANCELLED', 'FINISHED']
 
-export interface ExposedWorkflow extends Pick<ExposeWorkflowOptions, 'priority' | 'reuseId'> {
+export interface ExposedWorkflow extends Pick<ExposeWorkflowOptions, 'priority' | 'labels' | 'reuseId'> {
   readonly workflow: WorkflowDefinition
 }
 
@@ -47,7 +50,7 @@ interface Signal extends Message {
  */
 export async function prepareStart(
   context: OperationContext,
-  { workflow, priority, reuseId: policy }: ExposedWorkflow,
+  { workflow, priority, labels: labelsHook, reuseId: policy }: ExposedWorkflow,
   request: Change & { readonly body: unknown; readonly signalName: string | undefined },
 ): Promise<{ id: string; start(): Promise<Run> }> {
   const { access } = context
@@ -67,7 +70,10 @@ export async function prepareStart(
     id,
     async start() {
       if (signalAction !== undefined) await access.authorize(signalAction)
-      return access.change({ operation: 'start', id, input }, () => run.start(given, options))
+      return access.change({ operation: 'start', id, input }, async () => {
+        const labels = labelsHook && (await callLabelsHook(access, () => labelsHook({ caller, id, input })))
+        return run.start(given, { ...options, labels })
+      })
     },
   }
 }
@@ -127,6 +133,15 @@ export function publicRunError(error: RejectedError): RejectedError {
   if (step === undefined) return new RejectedError(error.code)
   const isExpected = ['RejectedError', 'NonRetryableError', 'TimeoutError'].includes(name)
   return new RejectedError(error.code, isExpected && code !== undefined ? { step, code } : { step })
+}
+
+function callLabelsHook({ shared }: Access, hook: () => Labels | Promise<Labels>): Promise<Labels> {
+  return callAccessHook(shared, 'labels', async () => {
+    const labels = await hook()
+    // A hook that returns nothing has a bug, which must not start a run that no filter finds.
+    expectLabels(labels ?? null)
+    return { ...labels }
+  })
 }
 
 function throwPublicUpdateError(error: unknown): never {

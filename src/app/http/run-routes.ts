@@ -7,6 +7,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { RejectedError } from '../model/entity/outcome.js'
 import type { WorkflowDefinition } from '../model/workflow/definition.js'
 import { journalToJson } from '../model/workflow/functions/journal-file.js'
+import { parseLabels } from '../model/workflow/labels.js'
 import type { Run, RunSummary } from '../model/workflow/run-types.js'
 import type { RunStatus } from '../model/workflow/types.js'
 import type { RunHandle } from '../runtime/caller/run.js'
@@ -39,7 +40,8 @@ interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
 }
 
 export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Route[] {
-  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [], priority, reuseId } = exposure
+  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [] } = exposure
+  const { priority, labels, reuseId } = exposure
   const startSignals = operations.includes('start') ? signals : []
   const { type } = workflow
   const toRoute = ({ method, path, serve, ...description }: RunRoute, permission: Route['permission']): Route => ({
@@ -49,7 +51,7 @@ export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Rou
     permission,
     description: { ...description, operationId: `${type}.${description.operationId}` },
     serve: (context) =>
-      serve({ ...context, workflow, operations, priority, reuseId }).catch((error: unknown) => {
+      serve({ ...context, workflow, operations, priority, labels, reuseId }).catch((error: unknown) => {
         if (!(error instanceof RejectedError && error.code === 'NOT_FOUND') || context.exchange.status !== null)
           throw error
         return context.exchange.sendJson(404, toErrorResponse(error).body)
@@ -95,7 +97,9 @@ function routesOf({ runSchemas: { input, output } }: WorkflowDefinition, operati
         },
       ]
     case 'list':
-      return [{ ...get, path: '', summary: 'List runs', parameters: ['status', 'since', 'after'], serve: serveList }]
+      return [
+        { ...get, path: '', summary: 'List runs', parameters: ['status', 'label', 'since', 'after'], serve: serveList },
+      ]
     case 'graph':
       return [{ ...get, path: '/:id', summary: 'Get the steps', serve: (context) => serveRead(context, operation) }]
     case 'history':
@@ -260,13 +264,15 @@ async function serveRead(
 
 async function serveList({ app, exchange, access, workflow, query }: RunContext): Promise<void> {
   await access.admit()
-  await access.authorize({ operation: 'list', id: '' })
+  const labels = parseLabels(query.getAll('label'))
+  await access.authorize({ operation: 'list', id: '', input: labels ?? {} })
   const { status, since, after } = Object.fromEntries(query)
   const cursor = after === undefined ? undefined : /^(\d+):(.+)$/s.exec(after)
   if (cursor === null) throw invalidArgument('after', after, 'the "next" of the previous page')
   const page = app.listRuns({
     workflow: workflow.type,
     status: status as RunStatus | undefined,
+    labels,
     since: since === undefined ? undefined : Number(since),
     after: cursor && { updatedAt: Number(cursor[1]), id: cursor[2]! },
     limit: PAGE_RUNS,

@@ -2,6 +2,8 @@ import { setMaxListeners } from 'node:events'
 import type { App } from '../../app/model/app-types.js'
 import { type EntityCategory, expectId } from '../../app/model/entity/definition.js'
 import { type EntityKey, type EntityTypeRow, keys, type RowKey, shardNumber } from '../../app/model/entity/rows.js'
+import { parseLabels } from '../../app/model/workflow/labels.js'
+import type { Labels } from '../../app/model/workflow/types.js'
 import type { Problem } from '../../app/runtime/diagnostics/problems.js'
 import { readApps, readEntityTypes, type StoredEntityType } from '../../app/runtime/storage/inspect/lists.js'
 import { valueFromJson } from '../../client/data/value-json.js'
@@ -62,6 +64,12 @@ export class ConsoleRequest {
   /** Parses a `datetime-local` field as UTC, and returns milliseconds since the Unix epoch. */
   time(name: string): number | undefined {
     return this.#parsed(name, 'a time in UTC, as in 2027-01-31T12:00', (text) => Date.parse(`${text}Z`) || undefined)
+  }
+
+  /** Parses the parameter `labels`, as in `tenant=acme, plan=pro`. A comma within a value is written twice. */
+  labels(): Labels | undefined {
+    const texts = this.optional('labels')?.match(/(?:[^,]|,,)+/g) ?? []
+    return parseLabels(texts.map((text) => text.trimStart().replaceAll(',,', ',')))
   }
 
   json(name: string, convert = valueFromJson): unknown {

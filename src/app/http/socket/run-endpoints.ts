@@ -28,11 +28,12 @@ const RESULT_WAIT_MS = 10_000
 const SUCCESSOR_POLL_MS = 2_000
 
 export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): OwnEndpoint[] {
-  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [], priority, reuseId } = exposure
+  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [] } = exposure
+  const { priority, labels, reuseId } = exposure
   const change = (serve: (request: SocketRequest, exposed: ExposedWorkflow) => Promise<unknown>) => ({
     permission: 'call' as const,
     isChange: true,
-    serve: (request: SocketRequest) => serve(request, { workflow, priority, reuseId }),
+    serve: (request: SocketRequest) => serve(request, { workflow, priority, labels, reuseId }),
   })
   const watch = (request: SocketRequest) => serveWatch(request, { workflow, reuseId })
   const all = [

@@ -29,6 +29,8 @@ export interface Listing {
   /** The run's status. `updatedAt` is the cluster time at which the run entered it. */
   readonly status: string
   readonly updatedAt: number
+  /** The run's labels, as `name=value`. */
+  readonly labels?: readonly string[] | undefined
   /** The run's fairness key while it has tasks to execute, otherwise null. */
   readonly busyKey: string | null
   /** Counters that include this run, besides the counter for its status. They change only with `status` or `tagsKey`. */

@@ -5,6 +5,7 @@ import { ValidationError } from '../../../common/base/schema.js'
 import { HandlerContext, runReducer } from './context.js'
 import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from './definition.js'
 import { applyDelta } from './delta/format.js'
+import { isEqualValue } from './equality.js'
 import { applyBackfills } from './fields.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { type ReducerCost, reduce } from './isolation/draft.js'
@@ -832,7 +833,8 @@ export class EntityMachine {
       before?.status === after?.status &&
       before?.updatedAt === after?.updatedAt &&
       before?.busyKey === after?.busyKey &&
-      before?.tagsKey === after?.tagsKey
+      before?.tagsKey === after?.tagsKey &&
+      isEqualValue(before?.labels, after?.labels)
     )
       return null
     this.listing = after

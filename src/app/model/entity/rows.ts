@@ -27,6 +27,7 @@
  * | `[S, ['journal'], id, startedAt, round, 'failures', step]` | the same for an error |
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on; 0 while callers are present |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
+ * | `[S, ['label'], label, status, ms, id, ...otherLabels]` | null: the same for each label, as `name=value` |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
  * | `[S, ['output'], id, revision, offset]` | the events of a run's output up to this position; see output-rows.ts |
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
@@ -65,9 +66,10 @@ export interface EntityKey {
   readonly id: string
 }
 
-/** An entry in one of the two indexes of workflow runs: by status and time, or of runs with tasks to execute. */
+/** An entry in one of the indexes of workflow runs: by status and time, the same per label, or of runs with tasks to execute. */
 export type RunIndexEntry =
   | readonly ['status', status: string, ms: number, id: string]
+  | readonly ['label', label: string, status: string, ms: number, id: string, ...otherLabels: string[]]
   | readonly ['busy', key: string, id: string]
 
 /** The stored form of `ShardSummary`. Omitted fields are 0 or empty. */

@@ -12,8 +12,10 @@ export interface ListingChange {
   readonly after: Listing | null
 }
 
-/** The most index rows that one listing change can write: a delete and a put in each of two indexes. */
-export const LISTING_CHANGE_ROWS_MAX = 4
+/** The most index rows that a listing change can write: a delete and a put in the busy, status and label indexes. */
+export function indexRowsMaxOf({ before, after }: ListingChange): number {
+  return 4 + (before?.labels?.length ?? 0) + (after?.labels?.length ?? 0)
+}
 
 /** What the steps of one batch contribute to the shard's summary. */
 export interface BatchStats {
@@ -115,15 +117,21 @@ export class ShardSummary {
       replace(busyIndexEntry(id, before), busyIndexEntry(id, after), true)
       // Only a new run's status is buffered. A run therefore never moves from a row to the record, and a reader that
       // reads the record first cannot miss it.
-      replace(statusIndexEntry(id, before), statusIndexEntry(id, after), before === null && after?.busyKey !== null)
+      const isShortLived = before === null && after?.busyKey !== null
+      replace(statusIndexEntry(id, before), statusIndexEntry(id, after), isShortLived)
+      // Entries at different positions are never equal, because each names all labels of its run.
+      const [oldEntries, entries] = [labelIndexEntries(id, before), labelIndexEntries(id, after)]
+      for (let at = 0; at < Math.max(oldEntries.length, entries.length); at++)
+        replace(oldEntries[at] ?? null, entries[at] ?? null, isShortLived)
       if (before?.status === after?.status && before?.tagsKey === after?.tagsKey) continue
       this.#count(before, -1)
       this.#count(after, 1)
     }
+    const rowsMax = listingChanges.reduce((sum, change) => sum + indexRowsMaxOf(change), 0)
     for (const [entryId, buffered] of this.#buffered) {
       const isDue =
         buffered.batch < batch - BATCHES_MAX || limits.exceeds('bufferedIndexEntriesMax', this.#buffered.size)
-      if (!isDue || rows.size >= LISTING_CHANGE_ROWS_MAX * listingChanges.length) break
+      if (!isDue || rows.size >= rowsMax) break
       this.#buffered.delete(entryId)
       write(entryId, buffered.entry, NO_VALUE)
     }
@@ -143,11 +151,17 @@ export function statusIndexEntry(id: string, listing: Listing | null): RunIndexE
   return listing && ['status', listing.status, listing.updatedAt, id]
 }
 
+export function labelIndexEntries(id: string, listing: Listing | null): RunIndexEntry[] {
+  if (listing?.labels === undefined) return []
+  const { labels, status, updatedAt } = listing
+  return labels.map((label) => ['label', label, status, updatedAt, id, ...labels.filter((other) => other !== label)])
+}
+
 export function busyIndexEntry(id: string, listing: Listing | null): RunIndexEntry | null {
   return listing === null || listing.busyKey === null ? null : ['busy', listing.busyKey, id]
 }
 
-/** Returns a map key for an entry. The separator is a lone surrogate, which no id or fairness key can contain. */
+/** Returns a map key for an entry. The separator is a lone surrogate, which no id, label or fairness key can contain. */
 function entryIdOf(entry: RunIndexEntry): string {
   return entry.join('\ud800')
 }

@@ -57,12 +57,20 @@ export function startRun(
   occurrence: Occurrence,
   { isTriggered }: { isTriggered: boolean },
 ): ScheduledRun {
-  const { name, workflow, started, priority, input = occurrence } = requireSchedule(ctx.state, occurrence.schedule)
+  const {
+    name,
+    workflow,
+    started,
+    priority,
+    labels,
+    input = occurrence,
+  } = requireSchedule(ctx.state, occurrence.schedule)
   const time = new Date(occurrence.scheduledAt).toISOString().replace('.000', '')
   const run = { workflow, id: `${CHILD_ID_PREFIX}${name}-${time}${isTriggered ? `-manual-${started + 1}` : ''}` }
+  const options = { ...(priority && { priority }), ...(labels && { labels }) }
   ctx.emit('started', { name, run, isTriggered })
   HandlerContext.senderOf(ctx).send(
-    startChildMessage({ ...run, input, fairnessKey: '', depth: 1, tag: null, ...(priority && { priority }) }),
+    startChildMessage({ ...run, input, fairnessKey: '', depth: 1, tag: null, ...options }),
   )
   return run
 }

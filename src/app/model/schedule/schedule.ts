@@ -12,6 +12,7 @@ import { validate } from '../entity/schema.js'
 import { cloneValue, encodeChecked } from '../entity/values.js'
 import { expectPriority } from '../limit/priority.js'
 import { workflowOf } from '../workflow/definition.js'
+import { expectLabels } from '../workflow/labels.js'
 import type { Workflow } from '../workflow/types.js'
 import { expectTiming } from './cron.js'
 import { expectScheduleCount, INPUT_BYTES_MAX } from './state.js'
@@ -48,8 +49,9 @@ export function schedule(
   expectNoExtraArguments('schedule', extra, 'the input of its runs is the option `input`')
   expectName('the name of the schedule', name)
   expectArgument('the options', options, 'an object')
-  const { input, priority, ...others } = options
+  const { input, priority, labels, ...others } = options
   expectPriority(priority)
+  expectLabels(labels)
   const optional = 'a string or undefined'
   expectOptions(others, { cron: 'a string', timeZone: optional, overlap: optional, catchUp: optional })
   const { cron, timeZone = 'UTC', overlap = 'skip', catchUp = 'latest' } = options
@@ -74,6 +76,7 @@ export function schedule(
     overlap,
     catchUp,
     ...(priority && { priority }),
+    ...(labels && { labels: { ...labels } }),
     ...(input !== undefined && { input: cloneValue(input) }),
   }
   // The brand is not enumerable, so that a copy is plain data.

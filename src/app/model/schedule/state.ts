@@ -42,7 +42,12 @@ export const reducers = {
     state.generation = generation
   },
   defined({ schedules }: SchedulerState, definition: Schedule) {
-    const { input: _, priority: __, ...kept } = { ...INITIAL, ...schedules.get(definition.name) }
+    const {
+      input: _input,
+      priority: _priority,
+      labels: _labels,
+      ...kept
+    } = { ...INITIAL, ...schedules.get(definition.name) }
     schedules.set(definition.name, { ...kept, ...definition })
   },
   deleted: ({ schedules }: SchedulerState, name: string) => void schedules.delete(name),

@@ -1,5 +1,5 @@
 import type { Priority } from '../limit/types.js'
-import type { RunStatus } from '../workflow/types.js'
+import type { Labels, RunStatus } from '../workflow/types.js'
 
 /** The options of {@link schedule}. */
 export interface ScheduleOptions {
@@ -28,6 +28,8 @@ export interface ScheduleOptions {
    * @defaultValue 3
    */
   readonly priority?: Priority
+  /** The labels of its runs. */
+  readonly labels?: Labels
 }
 
 /** The input of a scheduled run, unless its schedule has an `input`. */
@@ -39,7 +41,9 @@ export interface Occurrence {
 }
 
 /** A schedule definition, as returned by {@link schedule}. */
-export interface Schedule extends Required<Omit<ScheduleOptions, 'priority'>>, Pick<ScheduleOptions, 'priority'> {
+export interface Schedule
+  extends Required<Omit<ScheduleOptions, 'priority' | 'labels'>>,
+    Pick<ScheduleOptions, 'priority' | 'labels'> {
   /** The name, which is unique among the app's schedules. */
   readonly name: string
   /** The name of the workflow or function that it starts. */

@@ -25,6 +25,7 @@ import {
   type RunSettings,
   tooMany,
 } from './graph.js'
+import { expectLabels } from './labels.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue, exceedsLimit } from './large-values.js'
 import { expectIdReuse } from './start-options.js'
 import { isTask } from './task.js'
@@ -165,7 +166,7 @@ export function stepBuilder(add: AddNode, self = 'w') {
       const hasOptions = rest[0] === undefined || canBeOptions(rest[0])
       const [options = {}, ...extra] = hasOptions ? rest : [{}, ...rest]
       expectNoExtraArguments(`${self}.child`, extra, ONE_VALUE)
-      return add({ type: 'child', ...childWorkflow(workflow), ...chosenId(options as ChildRunOptions) }, input)
+      return add({ type: 'child', ...childWorkflow(workflow), ...childSpecOf(options as ChildRunOptions) }, input)
     },
     map(workflow: unknown, items: unknown, options: MapOptions & { collect?: boolean } = {}) {
       expectOptions(options, { concurrency: 'a positive integer or undefined', collect: 'true or false or undefined' })
@@ -210,9 +211,18 @@ export function compensationBuilder(
   return { run, call, child, each }
 }
 
-function chosenId(options: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId'> {
-  expectOptions(options, { id: 'a string or undefined', reuseId: 'a string or undefined' })
-  const { id, reuseId } = options
+function childSpecOf(options: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId' | 'labels'> {
+  expectOptions(options, {
+    id: 'a string or undefined',
+    reuseId: 'a string or undefined',
+    labels: 'an object or undefined',
+  })
+  const { labels } = options
+  expectLabels(labels)
+  return { ...chosenId(options), ...(labels && { labels: { ...labels } }) }
+}
+
+function chosenId({ id, reuseId }: ChildRunOptions): Pick<NodeSpec, 'childId' | 'reuseId'> {
   if (id === undefined && reuseId === undefined) return {}
   if (id === undefined || id.startsWith(CHILD_ID_PREFIX))
     throw invalidArgument('the id of the child', id, `an id that does not start with ${CHILD_ID_PREFIX}`)

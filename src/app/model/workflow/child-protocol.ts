@@ -20,7 +20,7 @@ import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
 import type { Priority } from '../limit/types.js'
 import type { ValueKey } from './large-values.js'
-import type { IdReuse, StepError, StuckCause } from './types.js'
+import type { IdReuse, Labels, StepError, StuckCause } from './types.js'
 import type { VersionPins } from './versions.js'
 
 /** Only `startChild` accepts an id with this prefix, so no caller can take the place of a child. */
@@ -95,6 +95,7 @@ export interface ChildOptions {
   readonly keyOrigin?: KeyOrigin | undefined
   readonly priority?: Priority
   readonly owner?: string
+  readonly labels?: Labels
   /** The ids of the limits that the child's ancestors hold while they wait for it. The child must not wait for those. */
   readonly ancestorLimits?: readonly string[]
   /** See `ValueOwner`. A child without it is the root of its own large values. */

@@ -16,6 +16,7 @@ import type { ChildTag } from './child-protocol.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
 import type { Edge, Graph } from './graph.js'
+import { expectLabels } from './labels.js'
 import { resetOf } from './output-events.js'
 import { inAcquisitionOrder, permitBytesOf, selfDeadlock } from './permit-state.js'
 import type { reducers } from './reducers.js'
@@ -58,6 +59,7 @@ export interface BuiltGraph {
   readonly keyOrigin?: RunState['keyOrigin']
   readonly priority?: RunState['priority']
   readonly owner?: string | null | undefined
+  readonly labels?: RunState['labels']
   readonly ancestorLimits?: RunState['ancestorLimits']
   readonly parentScope?: RunState['parentScope']
 }
@@ -94,11 +96,12 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id, or the option reuseId once it has ended`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const { graph, versions, keyOrigin, parentScope, priority, owner, ancestorLimits } = build()
+  const { graph, versions, keyOrigin, parentScope, priority, owner, labels, ancestorLimits } = build()
   expectPriority(priority)
+  expectLabels(labels)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
   if (blocked !== undefined) throw rejection('LIMIT_DEADLOCK', selfDeadlock('the child run', blocked.id).message)
-  const stored = [graph, input, ...(versions ? [versions] : []), ...(ancestorLimits ?? [])]
+  const stored = [graph, input, ...(versions ? [versions] : []), ...(labels ? [labels] : []), ...(ancestorLimits ?? [])]
   const permitBytes = graph.nodes.reduce((sum, spec) => sum + permitBytesOf(spec, fairnessKey), 0)
   const bytes = sizeOf('the graph and input', stored) + permitBytes
   if (bytes > VALUES_BYTES_MAX) throw tooLarge('the graph and input', bytes, VALUES_BYTES_MAX)
@@ -113,6 +116,7 @@ export function start(
     ...(keyOrigin && { keyOrigin }),
     ...(priority && { priority }),
     ...(owner && { owner }),
+    ...(labels && { labels }),
     ...(ancestorLimits && { ancestorLimits }),
     ...(parentScope && { parentScope }),
     ...(parent && { parent }),

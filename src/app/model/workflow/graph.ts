@@ -3,7 +3,7 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectName } from '../entity/definition.js'
 import type { LimitSpec } from '../limit/protocol.js'
-import type { IdReuse, StepType } from './types.js'
+import type { IdReuse, Labels, StepType } from './types.js'
 
 export const NODES_MAX = 1_000
 /** The limit on the items of a map, and on the total concurrency of a run's maps. */
@@ -52,6 +52,7 @@ export interface NodeSpec {
   /** See `ChildRunOptions`. */
   readonly childId?: string
   readonly reuseId?: IdReuse
+  readonly labels?: Labels
   readonly command?: string
   /** The inline step is that of `ctx.transaction`. */
   readonly isTransaction?: true

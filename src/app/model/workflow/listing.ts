@@ -1,4 +1,5 @@
 import type { Listing } from '../entity/definition.js'
+import { formatLabels } from './labels.js'
 import { indexOf } from './node-index.js'
 import { isFinished, nodesOf, type RunEntityState, type RunState } from './run.js'
 
@@ -9,13 +10,14 @@ export const ABSENT = 'absent'
 export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
   const { status, updatedAt, fairnessKey } = run
+  const labels = run.labels && formatLabels(run.labels)
   const index = indexOf(run)
   const isBusy = index.total('runningTasks') + index.size('awaitingLastPage') + index.size('awaitingResolution') > 0
   const busyKey = isBusy ? fairnessKey : null
-  if (isFinished(status)) return { status, updatedAt, busyKey, tags: () => [] }
-  if (run.function === undefined) return { status, updatedAt, busyKey, tags: () => allTasksOf(run) }
+  if (isFinished(status)) return { status, updatedAt, labels, busyKey, tags: () => [] }
+  if (run.function === undefined) return { status, updatedAt, labels, busyKey, tags: () => allTasksOf(run) }
   const tags = index.openTasks()
-  return { status, updatedAt, busyKey, tags: () => tags, tagsKey: tags.join() }
+  return { status, updatedAt, labels, busyKey, tags: () => tags, tagsKey: tags.join() }
 }
 
 function allTasksOf(run: RunState): Set<string> {

@@ -155,10 +155,12 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
     const depth = (run.parent?.depth ?? 0) + 1
+    const labels = node.spec.labels === undefined ? run.labels : { ...run.labels, ...node.spec.labels }
     const options = {
       pins: pinsOf(run, node),
       keyOrigin: keyOriginOf(sender.name, run, node, item),
       ...inheritedFrom(run),
+      ...(labels && { labels }),
       ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
       parentScope: scopeOf(sender.name, run),
     }

@@ -49,7 +49,7 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 interface StartEvent
   extends SizedValue,
     Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
-    Pick<RunState, 'priority' | 'owner' | 'ancestorLimits' | 'parentScope'> {
+    Pick<RunState, 'priority' | 'owner' | 'labels' | 'ancestorLimits' | 'parentScope'> {
   readonly at: number
   readonly graph: Graph
 }
@@ -95,6 +95,7 @@ export const reducers = {
       ...(e.keyOrigin && { keyOrigin: e.keyOrigin }),
       ...(e.priority && { priority: e.priority }),
       ...(e.owner && { owner: e.owner }),
+      ...(e.labels && { labels: e.labels }),
       ...(e.ancestorLimits && { ancestorLimits: e.ancestorLimits }),
       ...(graph.limits && { limits: graph.limits, isWaiting: true }),
       ...(e.parent && { parent: e.parent }),

@@ -5,6 +5,7 @@ import type {
   AnyUpdates,
   HistoryEvent,
   Journal,
+  Labels,
   RunGraph,
   RunOptions,
   RunStatus,
@@ -288,6 +289,8 @@ export interface RunFilter {
    * @defaultValue any status
    */
   readonly status?: RunStatus | undefined
+  /** Matches only runs that have all these labels. The cost follows the number of runs with the rarest of them. */
+  readonly labels?: Labels | undefined
   /** Matches only runs whose `updatedAt` is at or after this time, in milliseconds since the Unix epoch. */
   readonly since?: number | Date | undefined
   /** Matches only runs whose `updatedAt` is before this time. */
@@ -315,7 +318,10 @@ export interface RunCounts extends Readonly<Record<RunStatus, number>> {
  * its status has changed since. Runs that start later are not affected.
  */
 export interface RunList extends AsyncIterable<RunSummary> {
-  /** Counts all runs of the workflow, ignoring the rest of the filter. Reads one row per shard. */
+  /**
+   * Counts the workflow's runs that have the filter's labels, ignoring the rest of the filter. Reads one row per shard,
+   * and with labels one per run. `requiredTasks` always covers the whole workflow.
+   */
   counts(): Promise<RunCounts>
   /**
    * Retries the failed tasks of all matching runs. Returns the number of runs that had any.

@@ -97,6 +97,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
       result,
       stuckOn: stuckReportOf(`${workflow}/${id}`, run)?.cause,
       deadline,
+      labels: run.labels,
       priority: run.priority,
       waitingFor: awaitedLimitOf(run, undefined),
       round: run.function?.round,

@@ -17,7 +17,7 @@ import { isEdge, type NodeInput } from './graph.js'
 import type { ValueKey } from './large-values.js'
 import { type ActionNode, FUNCTION_NODE, type NodeState, type SizedValue, type WorkerNode } from './steps/node.js'
 import { hasValue, isActionNode, isSettled, runsOnWorker } from './steps/status.js'
-import type { RunStatus, StepError } from './types.js'
+import type { Labels, RunStatus, StepError } from './types.js'
 import type { Versions } from './versions.js'
 
 /**
@@ -163,6 +163,7 @@ export interface RunState {
   readonly parentScope?: ValueKey
   stop?: Stop
   readonly priority?: Priority
+  readonly labels?: Labels
   /** See `SchedulingOptions.owner`. */
   readonly owner?: string
   /** The limits of the run as a whole. No step starts while the run `isWaiting` for their permits. */

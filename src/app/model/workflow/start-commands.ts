@@ -9,7 +9,7 @@ import type { LargeStarts } from './large-start.js'
 import { ownerForStart } from './owner.js'
 import type { RunEntityState } from './run.js'
 import { runOptionsOf } from './start-options.js'
-import type { RunOptions, SchedulingOptions, StartSignal } from './types.js'
+import type { RunOptions, StartSignal } from './types.js'
 import type { VersionPins } from './versions.js'
 
 /** The parts of a start that need the workflow's code. */
@@ -21,21 +21,23 @@ interface StartDeps {
 }
 
 export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }: StartDeps) {
-  function startRoot(ctx: RunContext, given: unknown, scheduling: SchedulingOptions, graph?: Graph): void {
-    const { fairnessKey = '', priority, owner } = scheduling
+  function startRoot(ctx: RunContext, given: unknown, options: RunOptions, graph?: Graph): void {
+    const { fairnessKey = '', priority, owner, labels } = options
     const { input, built } = largeStarts.resolve(ctx, given, 'root')
-    start(ctx, input, fairnessKey, () => Object.assign({}, built ?? buildRoot(input, graph), { priority, owner }))
+    start(ctx, input, fairnessKey, () =>
+      Object.assign({}, built ?? buildRoot(input, graph), { priority, owner, labels }),
+    )
   }
 
   return {
     /** If the SDK reuses ids, it gets the run's start time, by which it can tell the run from its successors. */
     start(ctx: RunContext, given: unknown, options?: string | RunOptions, graph?: Graph): number | undefined {
-      const { signal, reuseId, fairnessKey, priority, owner: requestedOwner } = runOptionsOf(options)
+      const { signal, reuseId, fairnessKey, priority, labels, owner: requestedOwner } = runOptionsOf(options)
       const owner = ownerForStart(ctx, requestedOwner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       if (!isRepeated) maybeReplace(ctx, reuseId)
       if (signal === undefined || ctx.state.run === undefined)
-        startRoot(ctx, given, { fairnessKey, priority, owner }, graph)
+        startRoot(ctx, given, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
       return reuseId !== undefined && ctx.caller === INTERNAL_CALLER ? requireRun(ctx).startedAt : undefined
     },

@@ -1,5 +1,6 @@
 import { expectOptions, invalidArgument } from '../../../common/base/arguments.js'
 import { expectId } from '../entity/definition.js'
+import { expectLabels } from './labels.js'
 import type { RunOptions } from './types.js'
 
 /** The expected types of {@link RunOptions}, for `expectOptions`. */
@@ -7,6 +8,7 @@ export const RUN_OPTION_TYPES = {
   fairnessKey: 'a string or undefined',
   priority: 'a number or undefined',
   owner: 'a string or null or undefined',
+  labels: 'an object or undefined',
   reuseId: 'a string or undefined',
   signal: 'an object or undefined',
 } as const
@@ -16,6 +18,7 @@ export function runOptionsOf(argument: string | RunOptions | undefined): RunOpti
   if (typeof argument !== 'object') return { fairnessKey: argument }
   expectOptions(argument, RUN_OPTION_TYPES)
   expectIdReuse(argument.reuseId)
+  expectLabels(argument.labels)
   if (argument.signal === undefined) return argument
   const { data: _data, ...signal } = argument.signal
   if (typeof signal.name !== 'string')

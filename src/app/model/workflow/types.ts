@@ -143,8 +143,19 @@ export type StartSignal<Signals = AnySignals> = {
   }
 }[keyof Signals & string]
 
+/**
+ * Names and values by which `app.listRuns` finds runs, such as `{ tenant: 'acme' }`. A run has at most 8 labels of 1 KiB
+ * in total. A name is a letter, followed by up to 62 letters, digits or any of `_./-`. A value is a non-empty string.
+ */
+export type Labels = Readonly<Record<string, string>>
+
 /** The options of a start, whether it comes from `app.start` or from `ctx.send`. */
 export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
+  /**
+   * The labels of a new run, which its children inherit. They never change, so an existing run keeps its own.
+   * @defaultValue none
+   */
+  readonly labels?: Labels | undefined
   /**
    * Signals the run, and first starts it if it does not exist. Both happen in one commit, or neither does. An existing
    * run keeps its input, whatever this call's is.
@@ -160,6 +171,8 @@ export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
 
 /** The options of a child run. */
 export interface ChildRunOptions {
+  /** Labels in addition to those of the parent. One with the same name replaces the parent's. */
+  readonly labels?: Labels | undefined
   /**
    * The id under which others can find and signal the child. If it is taken, the step fails with `ALREADY_STARTED`.
    * @defaultValue a generated id
@@ -433,6 +446,8 @@ export interface RunGraph {
   readonly input: unknown
   /** The fairness key given to `start`, or an empty string. */
   readonly fairnessKey: string
+  /** The run's own and inherited labels, if it has any. */
+  readonly labels?: Labels
   /** The priority given to `start`, if any. */
   readonly priority?: Priority
   /** The limit that the run as a whole waits for before it starts any step, as `name` or `name/key`. */

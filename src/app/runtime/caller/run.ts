@@ -57,7 +57,7 @@ export async function startRun(
 ): Promise<Run> {
   expectOptions(options, { id: 'a string or undefined', ...RUN_OPTION_TYPES })
   const { id = context.newCallId(), ...runOptions } = options
-  const { fairnessKey = '', priority, owner, reuseId, signal } = runOptionsOf(runOptions)
+  const { fairnessKey = '', priority, owner, labels, reuseId, signal } = runOptionsOf(runOptions)
   if (reuseId !== undefined && options.id === undefined)
     throw invalidArgument('id', undefined, 'an id, because reuseId is set')
   expectPriority(priority)
@@ -67,7 +67,9 @@ export async function startRun(
   const sentInput = large === null ? input : await uploadInput(context, run.workflow, large)
   const graph = typeof workflow === 'string' || large !== null ? undefined : workflowOf(workflow).graphOf(input)
   if (graph !== undefined) checkGraph(graph)
-  const sentOptions = [priority, owner, reuseId, signal].every((each) => each === undefined) ? fairnessKey : runOptions
+  const sentOptions = [priority, owner, labels, reuseId, signal].every((each) => each === undefined)
+    ? fairnessKey
+    : runOptions
   const args = encodeChecked('the graph and input', [sentInput, sentOptions, graph], context.limits)
   const startedAt = await callBuiltIn(
     context,

@@ -3,6 +3,7 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { shardNumber } from '../../model/entity/rows.js'
+import { expectLabels } from '../../model/workflow/labels.js'
 import type { RunCounts, RunFilter, RunList, RunSummary } from '../../model/workflow/run-types.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
 import { countRuns, RUN_STATUSES, searchRuns, selectOpenRuns } from '../storage/inspect/runs.js'
@@ -23,11 +24,13 @@ export class RunQuery implements RunList {
     expectOptions(filter, {
       workflow: 'a string or an object',
       status: 'a string or undefined',
+      labels: 'an object or undefined',
       since: 'a number or a Date or undefined',
       until: 'a number or a Date or undefined',
       after: 'an object or undefined',
       limit: 'a whole number or undefined',
     })
+    expectLabels(filter.labels)
     const { status, after } = filter
     if (status !== undefined && !RUN_STATUSES.includes(status))
       throw invalidArgument('status', status, RUN_STATUSES.join(', '))
@@ -46,7 +49,7 @@ export class RunQuery implements RunList {
   }
 
   async counts(): Promise<RunCounts> {
-    return countRuns(this.#context.db, await this.#stored())
+    return countRuns(this.#context.db, await this.#stored(), this.#filter.labels)
   }
 
   retry(): Promise<number> {

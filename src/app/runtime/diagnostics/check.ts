@@ -255,7 +255,7 @@ class ShardCheck {
     else if (index === 'journal') this.#journals.addRow(rest, value)
     else if (index === 'intents') this.#intents.addRow(rest)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
-    else if (index === 'status' || index === 'busy') this.#runIndexes.found([index, ...rest])
+    else if (index === 'status' || index === 'label' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
     else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
     else if (index === 'timers') {

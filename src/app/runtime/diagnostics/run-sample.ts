@@ -2,7 +2,8 @@ import type { Holdfast } from '../../../client/types.js'
 import { keys, type RowKey } from '../../model/entity/rows.js'
 import type { RunSummary } from '../../model/workflow/run-types.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from '../storage/inspect/lists.js'
-import { compareRuns, decodeIndexEntry, OPEN_STATUSES } from '../storage/inspect/runs.js'
+import { compareRuns, decodeIndexEntry } from '../storage/inspect/run-index.js'
+import { OPEN_STATUSES } from '../storage/inspect/runs.js'
 
 const SCAN_CONCURRENCY = 16
 

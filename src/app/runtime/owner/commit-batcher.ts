@@ -1,6 +1,6 @@
 import type { Step } from '../../model/entity/machine.js'
 import type { RowWrite } from '../../model/entity/rows.js'
-import { type BatchStats, LISTING_CHANGE_ROWS_MAX, type ListingChange } from '../../model/entity/shard-summary.js'
+import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model/entity/shard-summary.js'
 import type { AppPorts } from '../base/ports.js'
 import type { Fence } from './fence.js'
 
@@ -9,6 +9,8 @@ const KEY_BYTES = 64
 
 interface Batch extends BatchStats {
   readonly rows: RowWrite[]
+  /** The room that is reserved for the rows of `listingChanges`. */
+  listingRows: number
   /** Maps each `dedupKey` to its position in `rows`. */
   positions: Map<string, number> | null
   bytes: number
@@ -64,7 +66,9 @@ export class CommitBatcher {
   /** Adds rows that must be written atomically. Returns the stats of their batch, for the caller to update. */
   add(rows: readonly RowWrite[], listingChange: ListingChange | null = null): BatchStats {
     const bytes = rows.reduce((sum, { value }) => sum + KEY_BYTES + (value?.length ?? 0), 0)
-    const batch = this.#batchWithCapacity(rows.length + (listingChange === null ? 0 : LISTING_CHANGE_ROWS_MAX), bytes)
+    const listingRows = listingChange === null ? 0 : indexRowsMaxOf(listingChange)
+    const batch = this.#batchWithCapacity(rows.length + listingRows, bytes)
+    batch.listingRows += listingRows
     if (listingChange !== null) batch.listingChanges.push(listingChange)
     batch.bytes += bytes
     this.#load.bytes += bytes
@@ -104,10 +108,7 @@ export class CommitBatcher {
     if (last === undefined) {
       if (this.#inFlight === null) this.#sendSoon()
     } else if (
-      !limits.exceeds(
-        'commitRowsMax',
-        last.rows.length + LISTING_CHANGE_ROWS_MAX * last.listingChanges.length + rows,
-      ) &&
+      !limits.exceeds('commitRowsMax', last.rows.length + last.listingRows + rows) &&
       !limits.exceeds('commitBytesMax', last.bytes + bytes)
     ) {
       return last
@@ -123,6 +124,7 @@ export class CommitBatcher {
       erasedAt: 0,
       purgedRevision: 0,
       listingChanges: [],
+      listingRows: 0,
     }
     this.#queued.push(batch)
     return batch

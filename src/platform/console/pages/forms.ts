@@ -30,6 +30,7 @@ export async function startPage(request: ConsoleRequest): Promise<Page> {
     },
     { name: 'signal', label: 'Signal', hint: 'Optional. The run gets this signal, whether it is new or exists.' },
     { name: 'data', label: 'Data of the signal', kind: 'json', hint: 'JSON, or empty.' },
+    { name: 'labels', label: 'Labels', hint: 'Optional, as in tenant=acme, plan=pro. Runs can be searched by them.' },
     { name: 'fairnessKey', label: 'Fairness key', hint: 'Optional. Queued tasks take turns by this key.' },
     {
       name: 'priority',
@@ -51,6 +52,7 @@ export async function startRun(request: ConsoleRequest): Promise<Content> {
     id: request.optional('id'),
     fairnessKey: request.optional('fairnessKey'),
     priority,
+    labels: request.labels(),
     reuseId: reuseId === 'never' ? undefined : reuseId,
     signal: startSignalOf(request),
   }

@@ -1,6 +1,7 @@
 import { RejectedError } from '../../../app/model/entity/outcome.js'
 import { entityName } from '../../../app/model/entity/rows.js'
 import { toMermaid } from '../../../app/model/workflow/diagram.js'
+import { formatLabels } from '../../../app/model/workflow/labels.js'
 import { isFinished } from '../../../app/model/workflow/run.js'
 import type { Run } from '../../../app/model/workflow/run-types.js'
 import { graphOf } from '../../../app/model/workflow/run-views.js'
@@ -149,6 +150,12 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
       Parent: graph.parent && (await parentLink(request, app, graph.parent)),
       'Workflow version': graph.version,
       'Continued as new': page && graph.round! > 0 && (graph.round === 1 ? 'once' : `${count(graph.round!)} times`),
+      Labels:
+        graph.labels &&
+        formatLabels(graph.labels).map((label, at) => [
+          at > 0 && ' · ',
+          link(PATHS.allRuns, { app, labels: label.replaceAll(',', ',,') }, label),
+        ]),
       'Fairness key': graph.fairnessKey,
       Priority: graph.priority,
       Export: ['JSON', 'Mermaid', 'SVG'].map((format, at) => [

@@ -38,7 +38,10 @@ export async function allRunsPage(request: ConsoleRequest): Promise<Page> {
   return {
     title: app === undefined ? 'Runs' : `Runs in ${app}`,
     isStatic: request.optional('find') !== undefined,
-    body: [statusTiles(counts, PATHS.allRuns, { app }), await runList(request, workflows, PATHS.allRuns, { app })],
+    body: [
+      statusTiles(request, counts, PATHS.allRuns, { app }),
+      await runList(request, workflows, PATHS.allRuns, { app }),
+    ],
   }
 }
 
@@ -63,9 +66,9 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
     ? []
     : Object.keys(counts.requiredTasks).filter((task) => workersOf(task) === 0)
   const which =
-    (filter.since ?? filter.until) === undefined
+    (filter.labels ?? filter.since ?? filter.until) === undefined
       ? `all stuck runs (${count(counts.stuck)})`
-      : 'the stuck runs in this period'
+      : 'the stuck runs that match this search'
   return {
     title: `Runs of ${type}`,
     trail: [link('/workflows', {}, 'Workflows'), app],
@@ -77,7 +80,7 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
           'bad',
           `No worker for ${missing.map(taskLabel).join(', ')}. Runs that need these tasks continue once a worker starts.`,
         ),
-      statusTiles([counts], PATHS.runs, { app, type }),
+      statusTiles(request, [counts], PATHS.runs, { app, type }),
       filter.status === 'stuck' &&
         counts.stuck > 0 &&
         action(urlOf(PATHS.runs, { app, type, ...filter }), `Retry the failed tasks of ${which}`),
@@ -87,7 +90,9 @@ export async function runsPage(request: ConsoleRequest): Promise<Page> {
   }
 }
 
-function statusTiles(counts: readonly RunCounts[], path: string, params: Params): Content {
+function statusTiles(request: ConsoleRequest, counts: readonly RunCounts[], path: string, params: Params): Content {
+  // The counters cover all runs, and would be mistaken for those with the labels.
+  if (request.labels() !== undefined) return []
   const items = RUN_STATUSES.map((status) => {
     const runs = counts.reduce((sum, each) => sum + each[status], 0)
     return {
@@ -119,6 +124,7 @@ async function runList(
   const options = RUN_STATUSES.map((each) => html`<option${each === filter.status && ' selected'}>${each}</option>`)
   const fields = [
     html`<label>Status <select name="status"><option value="">any</option>${options}</select></label>`,
+    field('Labels (name=value, …)', 'labels', filter.labels),
     field('Updated from (UTC)', 'since', filter.since, 'datetime-local'),
     field('until', 'until', filter.until, 'datetime-local'),
   ]
@@ -134,7 +140,7 @@ async function findRuns(request: ConsoleRequest, workflows: readonly StoredEntit
   const { status } = filterOf(request)
   const afterMs = request.number('afterMs')
   const after = afterMs === undefined ? undefined : { updatedAt: afterMs, id: request.text('after') }
-  const options = { ...timesOf(request), after, limit: PAGE_ROWS + 1 }
+  const options = { ...selectionOf(request), after, limit: PAGE_ROWS + 1 }
   const newestFirst = (a: RunSummary, b: RunSummary) => b.updatedAt - a.updatedAt || compareIds(b.id, a.id)
   const found: ListedRun[] = []
   for (const workflow of workflows) {
@@ -172,7 +178,7 @@ export async function workflowsPage(request: ConsoleRequest): Promise<Page> {
 export async function retryRuns(request: ConsoleRequest): Promise<string> {
   const { type } = await request.storedType('workflow')
   const retried = await request.withApp((app) =>
-    app.listRuns({ workflow: type, status: 'stuck', ...timesOf(request) }).retry(),
+    app.listRuns({ workflow: type, status: 'stuck', ...selectionOf(request) }).retry(),
   )
   return `Runs retried: ${count(retried)}.`
 }
@@ -181,9 +187,14 @@ function filterOf(request: ConsoleRequest) {
   const status = request.optional('status') as RunStatus | undefined
   if (status !== undefined && !RUN_STATUSES.includes(status))
     throw invalidArgument('status', status, RUN_STATUSES.join(', '))
-  return { status, since: request.optional('since'), until: request.optional('until') }
+  return {
+    status,
+    labels: request.optional('labels'),
+    since: request.optional('since'),
+    until: request.optional('until'),
+  }
 }
 
-function timesOf(request: ConsoleRequest) {
-  return { since: request.time('since'), until: request.time('until') }
+function selectionOf(request: ConsoleRequest) {
+  return { labels: request.labels(), since: request.time('since'), until: request.time('until') }
 }

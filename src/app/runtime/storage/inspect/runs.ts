@@ -4,17 +4,7 @@ import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
-import {
-  type Commit,
-  compareIds,
-  type EntityKey,
-  entityName,
-  keys,
-  type RowKey,
-  type ShardKey,
-  type Snapshot,
-  shardNumber,
-} from '../../../model/entity/rows.js'
+import { type Commit, type EntityKey, entityName, type Snapshot, shardNumber } from '../../../model/entity/rows.js'
 import { expectRunFormat, RunFormatError } from '../../../model/entity/run-format.js'
 import { decode } from '../../../model/entity/values.js'
 import { rejection, runNotFound } from '../../../model/workflow/commands.js'
@@ -25,21 +15,19 @@ import { isFinished, type RunEntityState, type RunState } from '../../../model/w
 import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/run-types.js'
 import { graphOf, historyOf, type StoredHistoryEvent } from '../../../model/workflow/run-views.js'
 import { describeCause } from '../../../model/workflow/stuck.js'
-import type { HistoryEvent, Journal, RunGraph, RunStatus } from '../../../model/workflow/types.js'
+import type { HistoryEvent, Journal, Labels, RunGraph, RunStatus } from '../../../model/workflow/types.js'
 import { readTail, rowsOldestFirst } from '../../base/log.js'
 import { isMissingRow } from '../journal-reader.js'
 import { journalOfRun, withDeliveredSteps } from './functions.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
+import { compareRuns, RunIndexReader, type RunPosition } from './run-index.js'
 
 export const RUN_STATUSES: readonly RunStatus[] = ['running', 'stuck', 'completed', 'failed', 'cancelled', 'terminated']
 
 /** In the order of their indexes, which are adjacent. */
 export const OPEN_STATUSES: readonly RunStatus[] = ['running', 'stuck']
-const PAGE_ROWS = { first: 16, last: 512 }
 const SCAN_CONCURRENCY = 64
 const ROUND_ATTEMPTS_MAX = 10
-
-type Position = Pick<RunSummary, 'id' | 'updatedAt'>
 
 /** Loads a run's current state. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph> {
@@ -165,7 +153,7 @@ export async function readStuckReason(
   }
 }
 
-export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promise<RunCounts> {
+export async function countRuns(db: Holdfast, workflow: StoredEntityType, labels: Labels = {}): Promise<RunCounts> {
   const sums = new Map<string, number>()
   for (const record of await readShardRecords(db, workflow)) {
     for (const [name, count] of Object.entries(record?.counts ?? {})) sums.set(name, (sums.get(name) ?? 0) + count)
@@ -174,6 +162,11 @@ export async function countRuns(db: Holdfast, workflow: StoredEntityType): Promi
     RunStatus,
     number
   >
+  // The shards keep no counters per label, since their number would have no bound.
+  if (Object.keys(labels).length > 0) {
+    for (const status of RUN_STATUSES) byStatus[status] = 0
+    for await (const { status } of searchRuns(db, workflow, RUN_STATUSES, { labels })) byStatus[status]++
+  }
   return { ...byStatus, requiredTasks: Object.fromEntries([...sums].filter(([name]) => name.includes('@')).sort()) }
 }
 
@@ -186,6 +179,7 @@ export async function* searchRuns(
   workflow: StoredEntityType,
   statuses: readonly RunStatus[],
   {
+    labels,
     since = 0,
     until = Number.MAX_SAFE_INTEGER,
     after,
@@ -193,17 +187,17 @@ export async function* searchRuns(
   }: Omit<RunFilter, 'workflow' | 'status'>,
 ): AsyncGenerator<RunSummary> {
   const sinceMs = Math.ceil(Number(since))
-  let last: Position = { updatedAt: Math.ceil(Number(until)), id: '' }
+  let last: RunPosition = { updatedAt: Math.ceil(Number(until)), id: '' }
   if (after !== undefined && compareRuns(after, last) < 0) last = after
   if (last.updatedAt < sinceMs) return
   const records = await readShardRecords(db, workflow)
+  const index = new RunIndexReader(db, labels)
   const buffered = records
-    .flatMap((record) => record?.bufferedEntries ?? [])
-    .flatMap((entry) => (entry[0] === 'status' ? [decodeIndexEntry(entry)] : []))
+    .flatMap((record) => index.buffered(record))
     .filter((run) => statuses.includes(run.status) && run.updatedAt >= sinceMs)
   const unread: (Iterator<RunSummary> | AsyncIterator<RunSummary>)[] = shardsOf(workflow).flatMap((shard) => {
     const present = statuses.filter((status) => records[shard[2]]?.counts?.[status])
-    return present.map((status) => scanIndex(db, shard, { status, sinceMs, before: last }))
+    return present.map((status) => index.newestFirst(shard, { status, sinceMs, before: last }))
   })
   unread.push(buffered.sort((a, b) => compareRuns(b, a)).values())
   /** The next run of each source, oldest first. */
@@ -235,7 +229,7 @@ export async function* searchRuns(
 export async function selectOpenRuns(
   db: Holdfast,
   workflow: StoredEntityType,
-  { status, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
+  { status, labels, since = 0, until = Number.MAX_SAFE_INTEGER, after, limit }: Omit<RunFilter, 'workflow'>,
 ): Promise<string[]> {
   const statuses = OPEN_STATUSES.filter((each) => each === (status ?? each))
   const [sinceMs, untilMs] = [Math.ceil(Number(since)), Math.ceil(Number(until))]
@@ -246,50 +240,18 @@ export async function selectOpenRuns(
     if (isInPeriod && statuses.includes(run.status)) selected.set(run.id, run)
   }
   const records = await readShardRecords(db, workflow)
+  const index = new RunIndexReader(db, labels)
+  const span = { start: [statuses[0]!, sinceMs], end: [statuses.at(-1)!, untilMs] }
   const shards = shardsOf(workflow).values()
   const scanRemainingShards = async () => {
     for (const shard of shards) {
-      const { counts = {}, bufferedEntries = [] } = records[shard[2]] ?? {}
-      if (!statuses.some((each) => counts[each])) continue
-      for (const entry of bufferedEntries) if (entry[0] === 'status') consider(decodeIndexEntry(entry))
-      const start = keys.index(shard, 'status', statuses[0]!, sinceMs)
-      const end = keys.index(shard, 'status', statuses.at(-1)!, untilMs)
-      for await (const { key } of db.scan({ start, end, keysOnly: true })) consider(decodeIndexEntry(key as RowKey))
+      const record = records[shard[2]]
+      if (!statuses.some((each) => record?.counts?.[each])) continue
+      for (const run of index.buffered(record)) consider(run)
+      for (const run of await index.snapshot(shard, span)) consider(run)
     }
   }
   await Promise.all(Array.from({ length: SCAN_CONCURRENCY }, scanRemainingShards))
   const newestFirst = [...selected.values()].sort((a, b) => compareRuns(b, a))
   return newestFirst.slice(0, limit).map(({ id }) => id)
-}
-
-/**
- * Scans one status index of a shard. Each page is a separate scan, so a slow reader does not hold back MVCC garbage
- * collection.
- */
-async function* scanIndex(
-  db: Holdfast,
-  shard: ShardKey,
-  { status, sinceMs, before }: { status: RunStatus; sinceMs: number; before: Position },
-): AsyncGenerator<RunSummary> {
-  const start = keys.index(shard, 'status', status, sinceMs)
-  for (let limit = PAGE_ROWS.first, last = before; ; limit = Math.min(PAGE_ROWS.last, 2 * limit)) {
-    const end = keys.index(shard, 'status', status, last.updatedAt, last.id)
-    const page: RunSummary[] = []
-    for await (const { key } of db.scan({ start, end, limit, reverse: true, keysOnly: true })) {
-      page.push(decodeIndexEntry(key as RowKey))
-    }
-    yield* page
-    if (page.length < limit) return
-    last = page.at(-1)!
-  }
-}
-
-/** Decodes a status index entry, or the key of its row. */
-export function decodeIndexEntry(elements: readonly unknown[]): RunSummary {
-  const [status, updatedAt, id] = elements.slice(-3) as [RunStatus, number, string]
-  return { id, status, updatedAt }
-}
-
-export function compareRuns(a: Position, b: Position): number {
-  return a.updatedAt - b.updatedAt || compareIds(a.id, b.id)
 }

@@ -151,6 +151,14 @@ pattern('sinks: a replay does not repeat a line of the log', async ({ app, host,
   expect(logs.filter((line) => line.includes('stock is low'))).toHaveLength(1)
 })
 
+pattern('search-attributes: runs are found by the values that they were started with', async ({ app, host }) => {
+  const main = workflow('main', async () => {})
+  await host(main)
+  await app.invoke(main, undefined, { id: 'a', labels: { city: 'Oslo' } })
+  await app.invoke(main, undefined, { id: 'b', labels: { city: 'Rome' } })
+  expect(await take(2, app.listRuns({ workflow: main, labels: { city: 'Rome' } }))).toMatchObject([{ id: 'b' }])
+})
+
 pattern('search-attributes: runs are found by a value that they set (workaround)', async ({ cluster, app, host }) => {
   const main = workflow('main', (ctx, city: string) =>
     ctx.transaction('index', (tx) => void tx.put(['by city', city, ctx.runId], ctx.runId)),

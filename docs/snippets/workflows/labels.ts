@@ -1,0 +1,17 @@
+import { type App, expose, NonRetryableError, workflow } from 'holdfast/app'
+
+export const payment = workflow('payment', { shards: 4 }, (ctx, cents: number) =>
+  ctx.step('charge', () => {
+    if (cents > 10_000) throw new NonRetryableError('the card was declined')
+  }),
+)
+
+export function pay(app: App, tenant: string, cents: number) {
+  return app.start(payment, cents, { labels: { tenant } })
+}
+
+export function stuckPayments(app: App, tenant: string) {
+  return app.listRuns({ workflow: payment, status: 'stuck', labels: { tenant } })
+}
+
+export const payments = expose(payment, { labels: ({ caller }) => ({ tenant: caller?.split('@')[1] ?? 'guests' }) })
