@@ -45,6 +45,7 @@ export type {
 export { consumer } from './model/consumer/consumer.js'
 export type {
   ConsumedCommit,
+  ConsumedState,
   Consumer,
   ConsumerContext,
   ConsumerHandle,

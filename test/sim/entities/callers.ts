@@ -253,7 +253,7 @@ export class Callers {
   }
 }
 
-function isRunning({ state, process }: SimHost): boolean {
+export function isRunning({ state, process }: SimHost): boolean {
   return state === 'up' && !process.isPaused
 }
 

@@ -63,7 +63,7 @@ export class Fleet {
   }
 
   /** Injects node and host faults, then heals them all. A deploy that has started is completed. */
-  async run(db: Holdfast): Promise<void> {
+  async run(db: Holdfast, operate = () => this.#operate(db)): Promise<void> {
     const world = this.#world
     const { cluster, plan, hosts } = world
     const injector = new FaultInjector(cluster, plan.store, cluster.random.fork('harm'))
@@ -73,7 +73,8 @@ export class Fleet {
       world.isHealed = true
       hosts.heal()
     }
-    await Promise.all([heal(), this.#operate(db)])
+    this.#untilMs = cluster.nowMs + plan.store.healedMs
+    await Promise.all([heal(), operate()])
     world.count('faults of nodes', injector.tookEffect)
     world.count(
       'replicas on nodes that joined',
@@ -99,9 +100,8 @@ export class Fleet {
     const world = this.#world
     const { isLong, deploys, store } = world.plan
     const deployAtMs = world.cluster.nowMs + this.#random.between(0, store.healedMs / 2)
-    this.#untilMs = world.cluster.nowMs + store.healedMs
     if (isLong) world.spawn(this.#pauseLong(this.#members.pop()!))
-    for (const host of this.#members) this.#injectFaults(host)
+    this.injectHostFaults()
     for (let isDeployDue = deploys; ; ) {
       const pauseMs = this.#random.between(0, store.healedMs / 2)
       if (world.cluster.nowMs + pauseMs >= this.#untilMs) return
@@ -111,6 +111,21 @@ export class Fleet {
         await this.#deploy()
       } else if (this.#random.chance(0.4)) this.#split(db)
       else await this.#resize()
+    }
+  }
+
+  /** Schedules the faults of the hosts. A custom `operate` of `run` starts with this. */
+  injectHostFaults(): void {
+    for (const host of this.#members) this.#injectFaults(host)
+  }
+
+  /** Replaces the hosts one by one. */
+  async rollOut(modules: readonly object[]): Promise<void> {
+    this.#modules = modules
+    for (const host of this.#members) {
+      await host.close()
+      await host.restart({ modules })
+      await this.#world.sleep(this.#random.between(0, 1_500))
     }
   }
 
@@ -164,11 +179,7 @@ export class Fleet {
     this.#world.count('deploys')
     this.#modules = this.#definitions(2)
     if (this.#world.cluster.nowMs + 2 * CANARY_MS < this.#untilMs) await this.#runCanary()
-    for (const host of this.#members) {
-      await host.close()
-      await host.restart({ modules: this.#modules })
-      await this.#world.sleep(this.#random.between(0, 1_500))
-    }
+    await this.rollOut(this.#modules)
   }
 
   /** Runs the new version briefly, so that the old hosts take back shards in which it has written some entities. */

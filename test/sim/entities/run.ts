@@ -13,6 +13,7 @@ await runSuite({
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
     ...['replies', 'rejections', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
+    ...['initial states consumed', 'later states consumed'],
     ...['COMMAND_FAILED', 'OUTCOME_UNKNOWN', 'OVERLOADED', 'TOO_LARGE', 'COMPACTED'],
   ],
 })

@@ -5,8 +5,10 @@ import type { LimitName } from '../../../src/common/base/limits.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
 import type { SimHost } from '../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
+import { totals } from '../runner/report.js'
 import { auditLogs, auditMessages, pendingWorkIn } from './audit.js'
 import { Callers } from './callers.js'
+import { CatalogWorkload, catalogPlan } from './catalog/workload.js'
 import { Fleet, type SimulatedWorkload } from './fleet.js'
 import { Ledger } from './ledger.js'
 import { ACCOUNTS, APP, definitionsOf, ON_PURPOSE } from './model.js'
@@ -51,8 +53,27 @@ const IDLE_AMOUNTS = { callerCallsMax: 1, callerBytesMax: 0, hostBytesMax: 0, wa
 
 /**
  * Runs entities under host and node faults, heals the faults, and checks all guarantees. See `violation` in the result.
+ * The accounts and the catalog each get a cluster of their own.
  */
-export function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
+export async function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
+  const accounts = await simulateAccounts(job)
+  if (accounts.violation !== null) return accounts
+  const catalog = await simulateCatalog(job)
+  return {
+    ...catalog,
+    hash: `${accounts.hash}/${catalog.hash}`,
+    virtualMs: accounts.virtualMs + catalog.virtualMs,
+    counts: Object.fromEntries(totals([accounts.counts, catalog.counts])),
+    limitsHit: Object.fromEntries(totals([accounts.limitsHit, catalog.limitsHit])),
+    lastEvents: [...(catalog.violation === null ? accounts.lastEvents : []), ...catalog.lastEvents],
+  }
+}
+
+export function simulateCatalog(job: EntityJob): Promise<EntityOutcome> {
+  return simulateApp(job, catalogPlan(randomEntityPlan(job.seed)), (world) => new CatalogWorkload(world))
+}
+
+function simulateAccounts(job: EntityJob): Promise<EntityOutcome> {
   return simulateApp(job, randomEntityPlan(job.seed), (world) => {
     const definitions = definitionsOf.bind(null, world.plan)
     return { definitions, randomEntity: randomAccount, run: (fleet) => new Run(world, fleet).run() }

@@ -7,8 +7,9 @@ import {
 } from '../../../common/base/arguments.js'
 import { durationMs, timeoutMs } from '../../../common/base/duration.js'
 import { definitionOf, type EntityDefinition, type Handler, retentionMs } from '../entity/definition.js'
+import { type EntityKey, shardNumber } from '../entity/rows.js'
 import { partitionDefinition } from './partition.js'
-import type { ConsumedCommit, Consumer, ConsumerContext, ConsumerOptions } from './types.js'
+import type { ConsumedCommit, ConsumedState, Consumer, ConsumerContext, ConsumerOptions } from './types.js'
 
 const MiB = 1024 * 1024
 const PARTITIONS_DEFAULT = 4
@@ -20,7 +21,8 @@ const SHARDS_PER_PARTITION_MAX = 4_096
 export interface ConsumerDefinition extends EntityDefinition {
   readonly category: 'consumer'
   readonly source: EntityDefinition
-  readonly isFromNow: boolean
+  readonly from: NonNullable<ConsumerOptions<unknown>['from']>
+  readonly withState: boolean
   readonly batch: { readonly maxSize: number; readonly maxBytes: number; readonly lingerMs: number }
   readonly maxAttempts: number
   readonly timeoutMs: number
@@ -29,6 +31,25 @@ export interface ConsumerDefinition extends EntityDefinition {
   readonly handler: Handler
 }
 
+/**
+ * Defines a consumer that gets the entity's state with each commit, for example to keep a copy in another system.
+ *
+ * @example
+ * ```ts
+ * const counts = consumer('counts', { source: Counter, from: 'state' }, (batch, ctx) => {
+ *   for (const { id, state, deleted } of batch) {
+ *     if (deleted) ctx.delete([id])
+ *     else ctx.put([id], state.count)
+ *   }
+ * })
+ * ```
+ * @throws HoldfastError `INVALID_ARGUMENT` if the name or an option is invalid.
+ */
+export function consumer<E, S>(
+  name: string,
+  options: ConsumerOptions<E, S> & ({ readonly from: 'state' } | { readonly withState: true }),
+  handler: (batch: readonly (ConsumedCommit<E> & ConsumedState<S>)[], ctx: ConsumerContext) => unknown,
+): Consumer
 /**
  * Defines a consumer, which receives the events of all entities of one type, in batches and in order per entity. Writes
  * and messages made through `ctx` take effect exactly once. The handler itself may see a commit again after an error or
@@ -50,7 +71,7 @@ export function consumer<E>(
 export function consumer<E>(
   name: string,
   options: ConsumerOptions<E>,
-  handler: (batch: readonly ConsumedCommit<E>[], ctx: ConsumerContext) => unknown,
+  handler: (batch: never, ctx: ConsumerContext) => unknown,
   ...extra: unknown[]
 ): Consumer {
   expectNoExtraArguments('consumer', extra, ONE_OPTIONS_OBJECT)
@@ -59,6 +80,7 @@ export function consumer<E>(
   expectOptions(options, {
     source: 'an object',
     from: 'a string or undefined',
+    withState: 'true or false or undefined',
     partitions: count,
     batch: 'an object or undefined',
     maxAttempts: count,
@@ -69,13 +91,15 @@ export function consumer<E>(
   expectArgument("the consumer's handler", handler, 'a function')
   const source = definitionOf(options.source, 'source')
   const { from = 'earliest', maxAttempts = 3, timeout = '1m', retentionHold = '7d' } = options
+  const { withState = from === 'state' } = options
   const { maxSize = 500, maxBytes = MiB, linger = 0 } = options.batch ?? {}
   const partitionsMax = Math.min(PARTITIONS_MAX, source.shards)
   const partitionsMin = Math.ceil(source.shards / SHARDS_PER_PARTITION_MAX)
   const { partitions = Math.max(partitionsMin, Math.min(PARTITIONS_DEFAULT, partitionsMax)) } = options
   if (source.category !== 'entity')
     throw invalidArgument('source', source.type, `an entity type, not a ${source.category}`)
-  if (from !== 'earliest' && from !== 'now') throw invalidArgument('from', from, "'earliest' or 'now'")
+  if (!['earliest', 'now', 'state'].includes(from)) throw invalidArgument('from', from, "'earliest', 'now' or 'state'")
+  if (from === 'state' && !withState) throw invalidArgument('withState', withState, "true, given from: 'state'")
   if (partitions < partitionsMin || partitions > partitionsMax)
     throw invalidArgument(
       'partitions',
@@ -87,7 +111,8 @@ export function consumer<E>(
     ...partitionDefinition(name, partitions),
     category: 'consumer',
     source,
-    isFromNow: from === 'now',
+    from,
+    withState,
     batch: { maxSize, maxBytes, lingerMs: durationMs('batch.linger', linger, { maxMs: 60_000 }) },
     maxAttempts,
     timeoutMs: timeoutMs('timeout', timeout),
@@ -99,4 +124,9 @@ export function consumer<E>(
 
 export function isConsumer(definition: EntityDefinition): definition is ConsumerDefinition {
   return definition.category === 'consumer'
+}
+
+/** Returns where an entity of a consumer's source is stored. */
+export function sourceEntity(app: string, { type, shards }: EntityDefinition, id: string): EntityKey {
+  return { shard: [app, type, shardNumber(id, shards)], id }
 }

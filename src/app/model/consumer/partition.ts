@@ -27,8 +27,10 @@ export interface ShardPosition {
    * `compareCommits` order, are consumed too. `changesUpTo` is the shard record's count at `upTo`, if it is known.
    */
   readonly partial?: CommitId & { readonly upTo: number; readonly changesUpTo?: number }
-  /** The number of consumed commits that had events. The lag is the shard record's count minus this one. */
+  /** The number of consumed changes; see `isChange`. The lag is the shard record's count minus this one. */
   readonly changes: number
+  /** While a consumer reads its initial states: the entities with higher ids than this one are still to come. */
+  readonly initialAfterId?: string
 }
 
 export interface ConsumerOffset {

@@ -3,14 +3,23 @@ import type { TupleElement } from '../../../common/base/tuple.js'
 import type { Context, Entity, EventOf } from '../entity/types.js'
 
 /** The options of {@link consumer}. */
-export interface ConsumerOptions<E> {
+export interface ConsumerOptions<E, S = unknown> {
   /** The entity type whose events are consumed. Fixed when the consumer is first hosted. */
-  readonly source: Entity<unknown, E>
+  readonly source: Entity<S, E>
   /**
-   * Where a new consumer starts: at the oldest commits that the source still retains, or with new commits only.
+   * Where a new consumer starts.
+   * - `'earliest'`: at the source's first commit. Those that have expired count as {@link ConsumerStatus.missed}.
+   * - `'now'`: with the commits after its first host has started.
+   * - `'state'`: like `'now'`, but it first gets the state that each entity had at that point. This implies `withState`.
    * @defaultValue `'earliest'`
    */
-  readonly from?: 'earliest' | 'now'
+  readonly from?: 'earliest' | 'now' | 'state'
+  /**
+   * Whether each commit comes with the entity's state; see {@link ConsumedState}. That costs up to one read per commit,
+   * and time in proportion to the size of the state.
+   * @defaultValue true with `from: 'state'`, and otherwise false
+   */
+  readonly withState?: boolean
   /**
    * The number of partitions, which run concurrently on any hosts. Each reads 1 to 4,096 shards of the source. Fixed
    * when the consumer is first hosted.
@@ -26,7 +35,7 @@ export interface ConsumerOptions<E> {
     readonly maxSize?: number
     /**
      * The maximum size of a batch in bytes, at most 4 MiB. A larger commit is delivered alone. Commits count with
-     * their stored size, which includes their changes to the state.
+     * their stored size, which includes their changes to the state, and the state itself under `withState`.
      * @defaultValue 1 MiB
      */
     readonly maxBytes?: number
@@ -72,6 +81,27 @@ export interface ConsumedCommit<E> {
 }
 
 /**
+ * What a consumer `withState` gets with each commit. It also gets the commits that create or rebuild a state without events.
+ */
+export type ConsumedState<S> =
+  | {
+      /** The state just after this commit, migrated to the version of the consumer's `source`. It is a private copy. */
+      readonly state: S
+      /** Marks the state from which a consumer with `from: 'state'` starts. It has no `events`. */
+      readonly initial?: true
+      /** The entity exists. */
+      readonly deleted?: undefined
+    }
+  | {
+      /** A deleted entity has no state. */
+      readonly state?: undefined
+      /** A consumer starts only from entities that exist. */
+      readonly initial?: undefined
+      /** The commit has deleted the entity. */
+      readonly deleted: true
+    }
+
+/**
  * The second argument of a consumer's handler. If the handler succeeds, its writes and messages are committed
  * atomically with the consumer's offset.
  */
@@ -105,7 +135,10 @@ export interface ConsumerStatus {
   readonly source: string
   /** The number of partitions. */
   readonly partitions: number
-  /** The number of commits that have not been delivered, including the `missed` ones. */
+  /**
+   * The number of commits that have not been delivered, including the `missed` ones. With `from: 'state'`, each source
+   * shard counts as one more until its initial states are delivered.
+   */
   readonly lag: number
   /** One entry per entity with a failed commit. That entity's later commits wait behind it. */
   readonly deadLetters: readonly {
@@ -119,7 +152,8 @@ export interface ConsumerStatus {
     readonly error: string
   }[]
   /**
-   * The number of commits that were deleted before the consumer read them, because it exceeded its `retentionHold`.
+   * The number of commits that were deleted before the consumer read them: they had expired when it started
+   * from `'earliest'`, or it exceeded its `retentionHold`.
    * They are counted when the consumer reaches the gap, and until {@link ConsumerHandle.acknowledgeMissed} is called.
    */
   readonly missed: number

@@ -289,7 +289,7 @@ export class EntityMachine {
     this.#state = state
     this.#packed = null
     this.#unmigrated = null
-    return this.#buildStep({ timeMs: this.#nextCommitTime(nowMs), rebuilt: true }, true)
+    return this.#buildStep({ timeMs: this.#nextCommitTime(nowMs), rebuilt: true, setsState: true }, true)
   }
 
   /**
@@ -711,6 +711,7 @@ export class EntityMachine {
     const upgrades = this.#unmigrated !== null && (isActivity(commit) || !this.exists || commit.events !== undefined)
     if (upgrades) this.#unmigrated = null
     if (existed === this.exists) return this.#buildStep(commit, upgrades || commit.deleted)
+    if (commit.events === undefined && this.definition.category === 'entity') commit.setsState = true
     const step = this.#buildStep(commit, true)
     const { shard, id } = this.key
     step.rows.push({ key: keys.index(shard, 'all', id), value: this.exists ? NO_VALUE : null, dedupKey: `all ${id}` })

@@ -31,6 +31,7 @@
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
  * | `[S, ['output'], id, revision, offset]` | the events of a run's output up to this position; see output-rows.ts |
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
+ * | `[S, ['failedCommits'], id, revision, 'state']` | the `Snapshot` as of that commit, for a consumer `withState` |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
  * | `[A, 'blockingHandlers', type, handler, token?]` | true, for an hour after the handler has blocked a host |
@@ -82,9 +83,7 @@ export interface StoredShardSummary {
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
   readonly expireAfterMs?: number
-  /** The consumers that have ever exceeded their `retentionHold`, so that unread commits were deleted. */
-  readonly overrunConsumers?: readonly string[]
-  /** The total number of commits with events that the shard has ever had. */
+  /** The total number of changes that the shard has ever had. See `isChange`. */
   readonly changes?: number
   /** The number of runs with each status and each tag. */
   readonly counts?: Readonly<Record<string, number>>
@@ -176,6 +175,13 @@ export interface Commit {
   deleted?: true
   /** An operator has rebuilt the state from the events. The commit always has a snapshot. */
   rebuilt?: true
+  /** The commit has no events, but creates or replaces the state of an entity. */
+  setsState?: true
+}
+
+/** Returns whether a commit matters to consumers. Shards count such commits, from which consumers compute their lag. */
+export function isChange({ events, setsState }: Commit): boolean {
+  return events !== undefined || setsState === true
 }
 
 /** Returns whether the effect of a commit on the state can be found only by running reducers. */

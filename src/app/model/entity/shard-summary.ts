@@ -39,7 +39,6 @@ export class ShardSummary {
   purgedRevision: number
   expireAfterMs: number
   failures: StoredShardSummary['failures']
-  readonly overrunConsumers: Set<string>
   #changes: number
   #batches = 0
   readonly #shard: ShardKey
@@ -56,7 +55,6 @@ export class ShardSummary {
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
       failures,
-      overrunConsumers = [],
       counts = {},
       bufferedEntries = [],
     }: StoredShardSummary = {},
@@ -66,7 +64,6 @@ export class ShardSummary {
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
     this.failures = failures
-    this.overrunConsumers = new Set(overrunConsumers)
     this.#changes = changes
     this.#shard = shard
     this.#counts = new Map(Object.entries(counts))
@@ -74,14 +71,13 @@ export class ShardSummary {
   }
 
   get stored(): StoredShardSummary {
-    const { lastCommitAt, erasedAt, purgedRevision, expireAfterMs, overrunConsumers } = this
+    const { lastCommitAt, erasedAt, purgedRevision, expireAfterMs } = this
     const common = {
       lastCommitAt,
       changes: this.#changes,
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(this.failures && { failures: this.failures }),
-      ...(overrunConsumers.size > 0 && { overrunConsumers: [...overrunConsumers] }),
     }
     if (this.#counts.size + this.#buffered.size === 0) return common
     const bufferedEntries = [...this.#buffered.values()].map(({ entry }) => entry)

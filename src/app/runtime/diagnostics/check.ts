@@ -257,8 +257,9 @@ class ShardCheck {
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
     else if (index === 'status' || index === 'label' || index === 'busy') this.#runIndexes.found([index, ...rest])
     else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
-    else if (index === 'failedCommits') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
-    else if (index === 'timers') {
+    else if (index === 'failedCommits') {
+      if (rest[2] !== 'state') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)
+    } else if (index === 'timers') {
       if (this.#timerIndex.has(id)) this.#report('problems', id, 'it has two timer index entries')
       this.#timerIndex.set(id, rest[0] as number)
     } else if (index === 'outbox') {

@@ -195,7 +195,7 @@ async function findConsumerProblems({ db, nowMs }: ProblemQuery, type: Registere
     findings.push({
       kind: 'missedCommit',
       count: missed,
-      cause: `commits of ${source} expired before it had read them`,
+      cause: `commits of ${source} expired before it had read them; a new consumer with from: 'state' needs no history`,
     })
   return findings
 }

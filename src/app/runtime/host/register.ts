@@ -11,7 +11,7 @@ import { scheduler } from '../../model/schedule/scheduler.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
-import { writeOrigins } from '../storage/consumers/source.js'
+import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
 
 /**
@@ -57,13 +57,15 @@ export async function registerEntityType(
   const unmigrated = entry === undefined ? null : missingMigration(type, current, stored)
   if (unmigrated !== null && (await hasEntities(ports, { app, type, shards })))
     throw new HoldfastError('FAILED_PRECONDITION', unmigrated)
-  if (isConsumer(definition)) await registerEntityType(ports, app, definition.source)
+  if (isConsumer(definition) && entry !== undefined) await expectSameOrigin(ports.db, app, definition)
+  const source = isConsumer(definition) && { source: await registerEntityType(ports, app, definition.source) }
   const migrations = [...new Set([...(stored.migrations ?? []), ...(current.migrations ?? [])])]
   const liveMigrations = [...new Set([...(stored.liveMigrations ?? []), ...(definition.live?.migrations.keys() ?? [])])]
   const isNewer =
     stored.schemaVersion < schemaVersion || hasNewField || stored.retentionHoldMs !== current.retentionHoldMs
   const { backfills } = stored
   let hosted = requireLiveMigrations(definition, liveMigrations)
+  if (source) hosted = { ...hosted, ...source }
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
@@ -74,7 +76,7 @@ export async function registerEntityType(
     ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),
   }
-  if (entry === undefined && isConsumer(definition) && definition.isFromNow)
+  if (entry === undefined && isConsumer(definition) && definition.from !== 'earliest')
     await writeOrigins(ports.db, app, definition)
   try {
     await ports.db.batch([

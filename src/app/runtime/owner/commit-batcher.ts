@@ -1,5 +1,5 @@
 import type { Step } from '../../model/entity/machine.js'
-import type { RowWrite } from '../../model/entity/rows.js'
+import { isChange, type RowWrite } from '../../model/entity/rows.js'
 import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model/entity/shard-summary.js'
 import type { AppPorts } from '../base/ports.js'
 import type { Fence } from './fence.js'
@@ -60,7 +60,7 @@ export class CommitBatcher {
   addStep({ rows, commit, listingChange }: Step): void {
     const stats = this.add(rows, listingChange)
     stats.lastCommitAt = Math.max(stats.lastCommitAt, commit.timeMs)
-    if (commit.events !== undefined) stats.changes++
+    if (isChange(commit)) stats.changes++
   }
 
   /** Adds rows that must be written atomically. Returns the stats of their batch, for the caller to update. */

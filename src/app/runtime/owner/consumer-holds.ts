@@ -29,9 +29,9 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
     consumers.map(async ([consumer, { shards: partitions, retentionHoldMs }]) => {
       const partition = partitionOf(number, { shards: definition.shards, partitions })
       const { offset } = await readPartitionState(db, [app, consumer, partition], type, partitions)
-      const { after, changes } = offset.positions[number] ?? START_POSITION
-      // `changes` counts only commits with events. A consumer that has read them all needs nothing else in the shard.
-      const hasCaughtUp = changes >= current.changes
+      const { after, changes, initialAfterId } = offset.positions[number] ?? START_POSITION
+      // A consumer that has its initial states and all changes needs nothing else in the shard.
+      const hasCaughtUp = initialAfterId === undefined && changes >= current.changes
       return {
         consumer,
         consumedVersion: hasCaughtUp ? current.after : after,

@@ -44,9 +44,11 @@ export function startLogCleaner(shard: CleanedShard): () => void {
   // The jitter keeps the shards of a host from being cleaned at the same time.
   const schedule = () => clock.setTimer((limits.timerIndexPeriodMs * (1 + random.next())) / 2, () => void pass())
   const pass = async () => {
+    // This is taken before the holds are read, so a consumer that they lack needs no commit that the pass deletes.
+    const startedMs = shard.nowMs()
     try {
       if (await shard.fetch(() => hasExpiredCommits(shard.host, shard.definition, shard.key)))
-        await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard))).run()
+        await new CleaningPass(shard, await shard.fetch(() => readRetentionHolds(shard)), startedMs).run()
       if (needsExpiryBackfill(shard.definition, summary) && !hasOlderHosts(shard)) await backfillExpiry(shard)
     } catch (error) {
       const what = `expired commits in shard ${shard.key[2]} of ${shard.key[1]} were not deleted`
@@ -126,14 +128,10 @@ class CleaningPass {
   readonly #endMs: number
   readonly #warnedAbout = new Set<string>()
 
-  constructor(shard: CleanedShard, holds: readonly RetentionHold[]) {
+  constructor(shard: CleanedShard, holds: readonly RetentionHold[], startedMs: number) {
     this.#shard = shard
     this.#holds = holds
-    // A new consumer must not inherit the losses of a deleted one with the same name.
-    const { overrunConsumers } = shard.fence.summary
-    for (const name of overrunConsumers)
-      if (holds.every(({ consumer }) => consumer !== name)) overrunConsumers.delete(name)
-    this.#expiredBeforeMs = shard.nowMs() - commitLifetimeMs(shard.definition)
+    this.#expiredBeforeMs = startedMs - commitLifetimeMs(shard.definition)
     const heldFromMs = holds.map(({ neededFromMs, holdMs }) => Math.max(neededFromMs, this.#expiredBeforeMs - holdMs))
     this.#endMs = Math.min(this.#expiredBeforeMs, ...heldFromMs)
   }
@@ -231,12 +229,11 @@ class CleaningPass {
 
   /** Reports the consumers that have not read these rows, which are about to be deleted. */
   #recordOverruns(rows: readonly StoredRow[]): void {
-    const { fence, host, key } = this.#shard
+    const { host, key } = this.#shard
     const newest = rows.findLast((row) => !isSnapshot(row))?.version ?? 0
     for (const { consumer, consumedVersion } of this.#holds) {
       if (newest <= consumedVersion || this.#warnedAbout.has(consumer)) continue
       this.#warnedAbout.add(consumer)
-      fence.summary.overrunConsumers.add(consumer)
       const what = `commits in shard ${key[2]} of ${key[1]} are being deleted before it has read them`
       const advice = 'repair the consumer, or increase its retentionHold'
       host.ports.logger.log('warn', `consumer ${consumer} has exceeded its retentionHold, so ${what}; ${advice}`)

@@ -77,12 +77,12 @@ describe("a consumer that is offline for longer than its source's retention", ()
   )
 })
 
-it('a new consumer has not missed the commits that expired before it existed', () =>
+it('a new consumer reports the commits that expired before it existed', () =>
   scenario({ modules: [Short], limits }, async ({ app, cluster }) => {
     const { notes, items } = recordingConsumer()
     await Promise.all([...upTo(10).map((n) => app.entity(Short, 'a').add(n)), cluster.clock.sleep(3_000)])
     await Promise.all([cluster.host({ name: 'test', modules: [notes], limits }), cluster.clock.sleep(1_000)])
-    expect([items, await app.consumer(notes).status()]).toMatchObject([[10], { lag: 0, missed: 0 }])
+    expect([items, await app.consumer(notes).status()]).toMatchObject([[10], { lag: 9, missed: 9 }])
   }))
 
 it('a consumer whose scan outlasts its cursor catches up without scanning everything again', () =>

@@ -3,15 +3,13 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
 import {
   type CommitId,
-  type DeadLetterRow,
   type PartitionContext,
   type PartitionState,
   partitionId,
 } from '../../../model/consumer/partition.js'
 import type { EntityMachine, Step } from '../../../model/entity/machine.js'
 import { messageOf } from '../../../model/entity/outcome.js'
-import { type EntityTypeRow, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
-import { encode } from '../../../model/entity/values.js'
+import { type EntityTypeRow, keys, type RowWrite } from '../../../model/entity/rows.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { AppPorts } from '../../base/ports.js'
 import { retryTransient } from '../../base/timing.js'
@@ -19,14 +17,10 @@ import type { Activation, ShardDriver } from '../../owner/activation.js'
 import { FencedError } from '../../owner/fence.js'
 import type { Shard } from '../../owner/shard.js'
 import { CommitBuffer } from '../../storage/consumers/commit-buffer.js'
-import {
-  readOrigin,
-  type SourceItem,
-  SourceReader,
-  type StoredCommit,
-  sourceShards,
-} from '../../storage/consumers/source.js'
+import type { SourceItem, StoredCommit } from '../../storage/consumers/items.js'
+import { readOrigin, SourceReader } from '../../storage/consumers/source.js'
 import { CrashGuard } from './crash-guard.js'
+import { deadLetterDeletions, deadLetterRows, readDeadLetters } from './dead-letters.js'
 import { BatchEffects, runHandler } from './effects.js'
 
 const BATCH_BACKOFF = { initialMs: 200, maxMs: 10_000 }
@@ -107,12 +101,7 @@ export class PartitionDriver implements ShardDriver {
         ctx.emit('advanced', { ...origin, deadLetters: [], missed: 0 }),
       )
     }
-    const source = new SourceReader(
-      this.#ports,
-      this.#definition.type,
-      sourceShards(this.#definition, shard.key),
-      (await this.#state()).offset!,
-    )
+    const source = new SourceReader(this.#ports, this.#definition, shard.key, (await this.#state()).offset!)
     const batches = new CommitBuffer(this.#ports, this.#definition, source.read(this.#stop.signal), () => this.#wake())
     for (;;) {
       await this.#maybeRetryDeadLetters()
@@ -147,7 +136,7 @@ export class PartitionDriver implements ShardDriver {
     const deadLetters = new Set((await this.#state()).deadLetters.map(({ id }) => id))
     const commits = items.flatMap(({ commit }) => commit ?? [])
     const blocked = commits.filter(({ id }) => deadLetters.has(id))
-    const rows = blocked.map((commit) => this.#deadLetterRow(commit, null))
+    const rows = blocked.flatMap((commit) => deadLetterRows(this.#shard.key, commit, null))
     const result = await this.#attemptBatch(
       commits.filter(({ id }) => !deadLetters.has(id)),
       rows,
@@ -171,7 +160,12 @@ export class PartitionDriver implements ShardDriver {
     }
     this.#warn(commit, `was dead-lettered: ${messageOf(result.error)}`, result.error)
     if (deadLetters.size === 0) this.#retry = { atMs: this.#nowMs() + DEAD_LETTER_BACKOFF.initialMs, rounds: 1 }
-    await this.#advance(items, new BatchEffects(), [this.#deadLetterRow(commit, messageOf(result.error))], commits)
+    await this.#advance(
+      items,
+      new BatchEffects(),
+      deadLetterRows(this.#shard.key, commit, messageOf(result.error)),
+      commits,
+    )
   }
 
   async #advance(
@@ -189,8 +183,9 @@ export class PartitionDriver implements ShardDriver {
     })
     if (missed === 0) return
     const { type, source } = this.#definition
-    const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted after its retentionHold`
-    const advice = `Repair its output, then run: holdfast consumer acknowledge ${type} --app ${this.#shard.key[0]}`
+    const what = `consumer ${type} missed ${missed} commits of ${source.type}, which were deleted before it read them`
+    const command = `holdfast consumer acknowledge ${type} --app ${this.#shard.key[0]}`
+    const advice = `Replace it with a new consumer that has from: 'state', or accept the loss with: ${command}`
     this.#ports.logger.log('error', `${what}. ${advice}`)
   }
 
@@ -245,11 +240,8 @@ export class PartitionDriver implements ShardDriver {
     for (let size = 1; ; ) {
       const deadLetters = (await this.#state()).deadLetters.find((each) => each.id === id)
       if (deadLetters === undefined) return
-      const commits = await this.#readDeadLetters(id, size)
-      const rows = commits.map(({ revision }) => ({
-        key: keys.index(this.#shard.key, 'failedCommits', id, revision),
-        value: null,
-      }))
+      const commits = await this.#shard.fetch(() => readDeadLetters(this.#shard, id, size))
+      const rows = commits.flatMap((commit) => deadLetterDeletions(this.#shard.key, commit))
       const result = await this.#attemptBatch(
         commits.filter(({ revision }) => revision > deadLetters.skipUpTo),
         rows,
@@ -262,30 +254,9 @@ export class PartitionDriver implements ShardDriver {
       else {
         const error = messageOf(result.error)
         if (error !== commits[0]!.error)
-          await this.#commit(new BatchEffects(), [this.#deadLetterRow(commits[0]!, error)], () => {})
+          await this.#commit(new BatchEffects(), deadLetterRows(this.#shard.key, commits[0]!, error), () => {})
         return
       }
-    }
-  }
-
-  #readDeadLetters(id: string, limit: number): Promise<(StoredCommit & Pick<DeadLetterRow, 'error'>)[]> {
-    const prefix = keys.index(this.#shard.key, 'failedCommits', id)
-    return this.#shard.fetch(async () => {
-      const commits = []
-      let bytes = 0
-      for await (const { key, value } of this.#ports.db.scan<DeadLetterRow>({ prefix, limit })) {
-        bytes += value.commit.length
-        if (commits.length > 0 && bytes > this.#definition.batch.maxBytes) break
-        commits.push({ id, revision: (key as RowKey)[3] as number, bytes: value.commit, error: value.error })
-      }
-      return commits
-    })
-  }
-
-  #deadLetterRow({ id, revision, bytes }: StoredCommit, error: string | null): RowWrite {
-    return {
-      key: keys.index(this.#shard.key, 'failedCommits', id, revision),
-      value: encode({ commit: bytes, error } satisfies DeadLetterRow),
     }
   }
 

@@ -9,12 +9,13 @@ import { expectMessageArguments, receiverOf } from '../../../model/entity/contex
 import type { Handler } from '../../../model/entity/definition.js'
 import { expectUnshared } from '../../../model/entity/isolation/shared-objects.js'
 import type { Receiver } from '../../../model/entity/message-queues.js'
-import { type Commit, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import { keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
 import { decode, encodeChecked } from '../../../model/entity/values.js'
 import { callHandler, logUnhandledRejection } from '../../base/call-handler.js'
 import type { HandlerScope } from '../../base/ports.js'
 import type { Shard } from '../../owner/shard.js'
-import type { StoredCommit } from '../../storage/consumers/source.js'
+import type { StoredCommit } from '../../storage/consumers/items.js'
+import { decodeBatch } from './batch.js'
 
 const KEY_BYTES_MAX = 1_024
 /** The estimated size of a pending message, excluding its receiver and arguments. */
@@ -70,10 +71,6 @@ async function callOnce(shard: Shard, commits: readonly StoredCommit[], stop: Ab
   const { clock, logger, userCode } = shard.host.ports
   const effects = new BatchEffects()
   if (commits.length === 0) return effects
-  const batch = commits.map(({ id, revision, bytes }) => {
-    const { timeMs, events, deleted } = decode<Commit>(bytes)
-    return { id, revision, timestamp: timeMs, events, ...(deleted && { deleted }) }
-  })
   const controller = new AbortController()
   const { signal } = controller
   let isFinished = false
@@ -103,7 +100,7 @@ async function callOnce(shard: Shard, commits: readonly StoredCommit[], stop: Ab
     await new Promise((resolve, reject) => {
       signal.addEventListener('abort', () => reject(signal.reason))
       const context = createContext(shard, activeEffects, signal)
-      callHandler(shard.host.ports, scope, () => handler(batch, context)).then(resolve, reject)
+      callHandler(shard.host.ports, scope, () => handler(decodeBatch(shard, commits), context)).then(resolve, reject)
     })
     return effects
   } finally {

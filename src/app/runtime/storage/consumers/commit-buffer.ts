@@ -1,6 +1,6 @@
 import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
 import type { AppPorts } from '../../base/ports.js'
-import type { SourceItem } from './source.js'
+import { type SourceItem, sizeOf } from './items.js'
 
 /** Items that only advance the offset do not trigger a batch until there are this many. */
 const ITEMS_MAX = 10_000
@@ -22,6 +22,7 @@ export class CommitBuffer {
   #takenMs: number
   #isScanning = false
   #hasCaughtUp = false
+  #changesStatus = false
   #isReading = false
   #failure: { readonly error: unknown } | null = null
 
@@ -46,6 +47,7 @@ export class CommitBuffer {
   get dueMs(): number {
     if (this.#isFull || this.#hasCaughtUp || this.#failure !== null) return Number.NEGATIVE_INFINITY
     if (this.#commits > 0) return this.#firstMs + this.#limits.lingerMs
+    if (this.#changesStatus) return this.#takenMs + this.#limits.lingerMs
     return this.#items.length === 0 ? Number.POSITIVE_INFINITY : this.#takenMs + this.#ports.limits.timerIndexPeriodMs
   }
 
@@ -55,10 +57,9 @@ export class CommitBuffer {
     let [count, commits, bytes] = [0, 0, 0]
     for (const { commit } of this.#items) {
       if (commit !== undefined) {
-        if (commits === this.#limits.maxSize || (commits > 0 && bytes + commit.bytes.length > this.#limits.maxBytes))
-          break
+        if (commits === this.#limits.maxSize || (commits > 0 && bytes + sizeOf(commit) > this.#limits.maxBytes)) break
         commits++
-        bytes += commit.bytes.length
+        bytes += sizeOf(commit)
       }
       count++
     }
@@ -66,6 +67,7 @@ export class CommitBuffer {
     this.#commits -= commits
     this.#bytes -= bytes
     this.#hasCaughtUp = false
+    this.#changesStatus = false
     this.#takenMs = this.#ports.clock.monotonicMs()
     void this.#read()
     return batch
@@ -92,6 +94,7 @@ export class CommitBuffer {
 
   #add(item: SourceItem): void {
     this.#items.push(item)
+    if (item.changesStatus) this.#changesStatus = true
     if (item.watchCursor !== undefined) {
       this.#hasCaughtUp ||= this.#isScanning && item.watchCursor !== null
       this.#isScanning = item.watchCursor === null
@@ -99,6 +102,6 @@ export class CommitBuffer {
     if (item.commit === undefined) return
     if (this.#commits % this.#limits.maxSize === 0) this.#firstMs = this.#ports.clock.monotonicMs()
     this.#commits++
-    this.#bytes += item.commit.bytes.length
+    this.#bytes += sizeOf(item.commit)
   }
 }

@@ -1,6 +1,6 @@
 import type { Change, Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
-import type { ConsumerDefinition } from '../../../model/consumer/consumer.js'
+import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
 import {
   type CommitId,
   type ConsumerOffset,
@@ -13,6 +13,7 @@ import {
 import {
   type Commit,
   compareIds,
+  isChange,
   keys,
   type RowKey,
   type ShardKey,
@@ -23,27 +24,13 @@ import { decode } from '../../../model/entity/values.js'
 import type { AppPorts } from '../../base/ports.js'
 import { shardsOf } from '../inspect/lists.js'
 import { ChangeTracker, type ShardChanges } from './change-tracker.js'
+import type { SourceItem, StoredCommit } from './items.js'
+import { readInitialStates, withStates } from './states.js'
 
 export const START_POSITION: ShardPosition = { after: 0, changes: 0 }
 const PAGE_ROWS = 1_000
 /** Errors after which a watch cursor is unusable, so that the reader must catch up by scanning. */
 const CURSOR_EXPIRED_CODES: readonly string[] = ['COMPACTED', 'WRONG_CLUSTER', 'DATA_LOSS']
-
-export interface StoredCommit extends CommitId {
-  readonly bytes: Uint8Array
-}
-
-/**
- * One unit of progress: possibly a commit, and how the offset changes once this item and all earlier ones are consumed.
- * A batch can therefore end at any item.
- */
-export interface SourceItem {
-  readonly commit?: StoredCommit
-  readonly position?: readonly [shard: number, ShardPosition]
-  readonly watchCursor?: string | null
-  /** The number of commits before `position` that were deleted before they could be read. */
-  readonly missed?: number
-}
 
 interface Span {
   readonly start: RowKey
@@ -63,25 +50,37 @@ type Bound = Omit<NonNullable<ShardPosition['partial']>, keyof CommitId>
  */
 export class SourceReader {
   readonly #ports: AppPorts
-  readonly #consumer: string
+  readonly #consumer: ConsumerDefinition
   readonly #shards: readonly ShardKey[]
   readonly #positions: Record<number, ShardPosition>
   readonly #watchCursor: string | null
 
   constructor(
     ports: AppPorts,
-    consumer: string,
-    shards: readonly ShardKey[],
+    consumer: ConsumerDefinition,
+    partition: ShardKey,
     { watchCursor, positions }: ConsumerOffset,
   ) {
     this.#ports = ports
     this.#consumer = consumer
-    this.#shards = shards
+    this.#shards = sourceShards(consumer, partition)
     this.#positions = { ...positions }
     this.#watchCursor = watchCursor
   }
 
   async *read(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
+    const { db } = this.#ports
+    const { source, withState } = this.#consumer
+    const [app] = this.#shards[0]!
+    // The positions of this reader keep `initialAfterId`, but no later position is copied from them.
+    for (const shard of this.#shards) yield* readInitialStates(db, shard, this.#positionOf(shard[2]))
+    const commits = this.#readCommits(signal)
+    if (!withState) return yield* commits
+    for await (const items of commits) yield* withStates(db, items, (id) => sourceEntity(app, source, id))
+    throw new HoldfastError('INTERNAL', 'the commits of the source have ended')
+  }
+
+  async *#readCommits(signal: AbortSignal): AsyncGenerator<SourceItem[], never> {
     let tracked = null as ChangeTracker | null
     for (let from = this.#watchCursor; ; from = null) {
       if (from === null) {
@@ -163,7 +162,7 @@ export class SourceReader {
   }
 
   /**
-   * Scans a shard's unconsumed commits up to a bound. The shard record counts all commits with events, so those that
+   * Scans a shard's unconsumed commits up to a bound. The shard record counts all changes, so those that
    * the scan does not find have been deleted.
    */
   async *#scan(shard: ShardKey, bound: Bound, changed?: ShardChanges): AsyncGenerator<SourceItem[]> {
@@ -171,9 +170,7 @@ export class SourceReader {
     for (const span of spansToScan(shard, start, changed)) yield* this.#scanSpan(shard, span, start, bound)
     const found = this.#positionOf(shard[2]).changes
     const changes = bound.changesUpTo ?? found
-    // A new consumer starts with what is retained. It has not missed the commits that expired before it was registered.
-    const hasMissed = changes > found && (start.after > 0 || (await this.#wasOverrun(shard)))
-    yield [{ ...this.#advanceTo(shard[2], { after: bound.upTo, changes }), missed: hasMissed ? changes - found : 0 }]
+    yield [{ ...this.#advanceTo(shard[2], { after: bound.upTo, changes }), missed: Math.max(0, changes - found) }]
   }
 
   /** Each page is a separate scan, so a slow handler does not hold back MVCC garbage collection. */
@@ -198,17 +195,14 @@ export class SourceReader {
     }
   }
 
-  async #wasOverrun(shard: ShardKey): Promise<boolean> {
-    const record = await this.#ports.db.get<ShardRecord>(keys.shardRecord(shard))
-    return record?.overrunConsumers?.includes(this.#consumer) === true
-  }
-
   #commitItem(shard: number, commit: StoredCommit, after: number, bound: Bound): SourceItem {
-    const hasEvents = decode<Commit>(commit.bytes).events !== undefined
-    const changes = this.#positionOf(shard).changes + (hasEvents ? 1 : 0)
+    const decoded = decode<Commit>(commit.bytes)
+    const changes = this.#positionOf(shard).changes + (isChange(decoded) ? 1 : 0)
     const partial = { ...bound, id: commit.id, revision: commit.revision }
     const item = this.#advanceTo(shard, { after, partial, changes })
-    return hasEvents ? { ...item, commit } : item
+    if (!isChange(decoded)) return item
+    const isDelivered = decoded.events !== undefined || this.#consumer.withState
+    return isDelivered ? { ...item, commit } : { ...item, changesStatus: true }
   }
 
   #advanceTo(shard: number, cursor: ShardPosition): SourceItem {
@@ -232,33 +226,56 @@ function spansToScan(shard: ShardKey, { partial }: ShardPosition, changed?: Shar
   return [{ start: keys.entity({ shard, id: '' }), end }]
 }
 
-export function sourceShards(
-  { source, shards: partitions }: ConsumerDefinition,
-  [app, , partition]: ShardKey,
-): ShardKey[] {
+function sourceShards({ source, shards: partitions }: ConsumerDefinition, [app, , partition]: ShardKey): ShardKey[] {
   const { type, shards } = source
   return shardsOf({ app, type, shards }).filter((shard) => partitionOf(shard[2], { shards, partitions }) === partition)
 }
 
-export async function readOrigin(db: Holdfast, key: RowKey): Promise<ConsumerOffset> {
-  return (await db.get<ConsumerOffset>(key)) ?? { watchCursor: null, positions: {} }
+/** The offset at which a partition starts. */
+interface Origin extends ConsumerOffset {
+  readonly from?: ConsumerDefinition['from']
+}
+
+export async function readOrigin(db: Holdfast, key: RowKey): Promise<Origin> {
+  return (await db.get<Origin>(key)) ?? { watchCursor: null, positions: {} }
 }
 
 /**
- * Stores the starting offsets of a `from: 'now'` consumer. This happens before `createApp` resolves, because the
- * partitions may start much later.
+ * Stores the starting offsets of a consumer that is about to be registered. This happens before `createApp` resolves,
+ * because the partitions may start much later. It replaces the offsets of an interrupted registration, for which the
+ * source has kept no commits.
  */
 export async function writeOrigins(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
+  const isUnregistered = { check: keys.entityTypes(app, definition.type), ifAbsent: true } as const
   for (const partition of shardsOf({ app, ...definition })) {
-    const shards = sourceShards(definition, partition)
-    const watchCursor = await newWatchCursor(db, shards)
-    const positions = await Promise.all(shards.map(async (shard) => [shard[2], await currentPosition(db, shard)]))
-    const origin: ConsumerOffset = { watchCursor, positions: Object.fromEntries(positions) }
     const key = keys.origin(partition, definition.source.type, definition.shards)
-    await db.put(key, origin, { ifAbsent: true, codec: 'msgpack' }).catch((error) => {
+    const value = await currentOrigin(db, definition, partition)
+    await db.batch([isUnregistered, { put: key, value, codec: 'msgpack' }]).catch((error) => {
       if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     })
   }
+}
+
+/** Throws `FAILED_PRECONDITION` if `from: 'state'` was added to a registered consumer, which it would leave incomplete. */
+export async function expectSameOrigin(db: Holdfast, app: string, definition: ConsumerDefinition): Promise<void> {
+  const { type, source, shards, from } = definition
+  if (from !== 'state') return
+  const origin = await readOrigin(db, keys.origin([app, type, 0], source.type, shards))
+  if (origin.from === 'state') return
+  const problem = `the consumer ${type} has already started without from: 'state'`
+  const advice = 'give it another name to start again, or use withState: true to get the states of later commits only'
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+}
+
+async function currentOrigin(db: Holdfast, definition: ConsumerDefinition, partition: ShardKey): Promise<Origin> {
+  const { from } = definition
+  const shards = sourceShards(definition, partition)
+  const watchCursor = await newWatchCursor(db, shards)
+  const startOf = async (shard: ShardKey): Promise<[number, ShardPosition]> => {
+    const position = await currentPosition(db, shard)
+    return [shard[2], from === 'state' && position.after > 0 ? { ...position, initialAfterId: '' } : position]
+  }
+  return { from, watchCursor, positions: Object.fromEntries(await Promise.all(shards.map(startOf))) }
 }
 
 export async function currentPosition(db: Holdfast, shard: ShardKey): Promise<ShardPosition> {

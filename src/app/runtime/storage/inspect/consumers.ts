@@ -13,7 +13,7 @@ import { appLimits } from '../../../model/entity/limits.js'
 import { EntityMachine } from '../../../model/entity/machine.js'
 import { type EntityTypeRow, keys, type RowKey, type ShardKey } from '../../../model/entity/rows.js'
 import { readTail } from '../../base/log.js'
-import { readOrigin } from '../consumers/source.js'
+import { readOrigin, START_POSITION } from '../consumers/source.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
 
 const LAGGING_MS = 30_000
@@ -35,7 +35,10 @@ export async function readConsumerProgress(db: Holdfast, consumer: StoredEntityT
   const records = await readShardRecords(db, { app, type: source, shards })
   const sum = (numbers: readonly number[]) => numbers.reduce((a, b) => a + b, 0)
   const positions: Record<number, ShardPosition> = Object.assign({}, ...states.map((state) => state.positions))
-  const unconsumed = records.map((record, shard) => (record?.changes ?? 0) - (positions[shard]?.changes ?? 0))
+  const unconsumed = records.map((record, shard) => {
+    const { changes, initialAfterId } = positions[shard] ?? START_POSITION
+    return (record?.changes ?? 0) - changes + (initialAfterId === undefined ? 0 : 1)
+  })
   const lag = sum(unconsumed)
   const deadLetters = states.flatMap((state) => state.deadLetters)
   const missed = sum(states.map((state) => state.missed))

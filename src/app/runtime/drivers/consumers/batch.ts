@@ -1,0 +1,35 @@
+import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
+import { expectLoadable } from '../../../model/entity/loadable.js'
+import { EntityMachine } from '../../../model/entity/machine.js'
+import type { Snapshot } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import { trimmedError } from '../../base/log.js'
+import type { Shard } from '../../owner/shard.js'
+import type { DeliveredCommit, StoredCommit } from '../../storage/consumers/items.js'
+
+/**
+ * Decodes commits for one call of a consumer's handler, which may change what it gets. This runs the source's migrations.
+ *
+ * @throws HoldfastError if this host's definition of the source cannot load a state.
+ */
+export function decodeBatch(shard: Shard, commits: readonly StoredCommit[]): object[] {
+  const { withState } = shard.definition as ConsumerDefinition
+  return commits.map((commit) => {
+    const { timeMs, events = [], deleted, initial } = decode<DeliveredCommit>(commit.bytes)
+    const common = { id: commit.id, revision: commit.revision, timestamp: timeMs, events }
+    if (deleted) return { ...common, deleted }
+    return withState ? { ...common, ...(initial && { initial }), state: loadState(shard, commit, timeMs) } : common
+  })
+}
+
+function loadState(shard: Shard, { id, revision, state }: StoredCommit, timeMs: number): unknown {
+  const { ports, router } = shard.host
+  const { source } = shard.definition as ConsumerDefinition
+  const entity = sourceEntity(shard.key[0], source, id)
+  if (state === undefined)
+    throw trimmedError(entity, revision, 'it was dead-lettered before the consumer had withState, so skip it')
+  const snapshot = decode<Snapshot>(state)
+  const tail = { snapshot, commits: [], revision, timeMs, snapshotBytes: state.length, commitBytes: 0 }
+  expectLoadable(source, entity, tail, router.directory.entityTypes.get(source.type))
+  return new EntityMachine(source, entity, tail, ports.limits).state
+}

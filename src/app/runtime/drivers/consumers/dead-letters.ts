@@ -1,0 +1,51 @@
+/** Stores copies of dead-lettered commits, because the source does not keep them once the offset has passed them. */
+import { type ConsumerDefinition, sourceEntity } from '../../../model/consumer/consumer.js'
+import type { CommitId, DeadLetterRow } from '../../../model/consumer/partition.js'
+import { keys, type RowKey, type RowWrite, type ShardKey } from '../../../model/entity/rows.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import type { Shard } from '../../owner/shard.js'
+import type { StoredCommit } from '../../storage/consumers/items.js'
+import { readStates } from '../../storage/consumers/states.js'
+
+interface DeadLetter extends CommitId, Pick<DeadLetterRow, 'error'> {
+  readonly bytes: Uint8Array
+  state?: Uint8Array | undefined
+}
+
+/** The state has a row of its own, because it and the commit can each be as large as a row. */
+export function deadLetterRows(shard: ShardKey, commit: StoredCommit, error: string | null): RowWrite[] {
+  const key = keys.index(shard, 'failedCommits', commit.id, commit.revision)
+  const row = { key, value: encode({ commit: commit.bytes, error } satisfies DeadLetterRow) }
+  return commit.state === undefined ? [row] : [row, { key: [...key, 'state'], value: commit.state }]
+}
+
+export function deadLetterDeletions(shard: ShardKey, commit: StoredCommit): RowWrite[] {
+  return deadLetterRows(shard, commit, null).map(({ key }) => ({ key, value: null }))
+}
+
+/** Reads an entity's oldest dead letters: at most `limit`, and no more than fit into a batch. */
+export async function readDeadLetters(shard: Shard, id: string, limit: number): Promise<DeadLetter[]> {
+  const { db } = shard.host.ports
+  const { batch, source, withState } = shard.definition as ConsumerDefinition
+  const prefix = keys.index(shard.key, 'failedCommits', id)
+  const letters: DeadLetter[] = []
+  let bytes = 0
+  for await (const { key, value } of db.scan<Uint8Array>({ prefix, limit: 2 * limit, raw: true })) {
+    const [revision, suffix] = (key as RowKey).slice(prefix.length) as [number, 'state'?]
+    if (suffix === 'state') letters.at(-1)!.state = value
+    else {
+      const { commit, error } = decode<DeadLetterRow>(value)
+      letters.push({ id, revision, bytes: commit, error })
+    }
+    bytes += value.length
+    if (letters.length > limit || (letters.length > 1 && bytes > batch.maxBytes)) {
+      letters.pop()
+      break
+    }
+  }
+  // A deploy may have added `withState` since a commit was dead-lettered. Its size is not known, so it goes alone.
+  const [first] = letters
+  if (!withState || first === undefined || letters.every(({ state }) => state !== undefined)) return letters
+  first.state ??= (await readStates(db, sourceEntity(shard.key[0], source, id), [first.revision])).get(first.revision)
+  return [first]
+}
