@@ -149,5 +149,6 @@ it('works off a backlog whose handlers would together exceed the limit of open s
       await Promise.all(ITEMS.map(() => run.signal('job')))
       await run.signal('open')
       expect(await run.result({ timeout: '1m' })).toBe(true)
+      expect((await run.graph()).warnings).toEqual([expect.stringContaining('delivered before earlier signals')])
     },
   ))

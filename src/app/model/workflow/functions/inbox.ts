@@ -12,10 +12,11 @@ import { type Address, type FunctionRun, nodeAt, type QueuedSignal } from '../ru
 import type { NodeState, WaitNode } from '../steps/node.js'
 import { setStatus } from '../steps/status.js'
 import { expireWait } from '../steps/wait.js'
-import { collectOutcome } from './state.js'
+import { collectOutcome, warn } from './state.js'
 
 /** With more open steps, outcomes go before signals. The handlers of a long backlog would otherwise exceed the limit. */
 const CROWDED_STEPS = 0.9 * NODES_MAX
+const OVERTAKEN = `over ${CROWDED_STEPS} steps are open, so their outcomes are delivered before earlier signals; if that order matters, start fewer steps at once`
 
 interface Match {
   readonly node: WaitNode
@@ -33,10 +34,18 @@ export function advanceInbox(run: FunctionRun, at: number): void {
     collectOutcome(run, node, at)
     if (next?.node === node) next = nextMatch(run)
   }
+  if (next !== undefined) warnIfOvertaken(run, next.signal)
   if (next?.node.status !== 'pending') return
   setStatus(next.node, 'triggered', at)
   collectOutcome(run, next.node, at)
   moveBeforeNewerSignals(run, next.node)
+}
+
+function warnIfOvertaken(run: FunctionRun, signal: QueuedSignal): void {
+  const { ready, warnings, newWarnings } = run.function
+  if (!isCrowded(run) || [...warnings, ...newWarnings].includes(OVERTAKEN)) return
+  const outcomes = ready.map((number) => nodeAt(run, number)).filter((node) => !takesSignals(node))
+  if (outcomes.some(({ updatedAt }) => updatedAt >= signal.at)) warn(run, OVERTAKEN)
 }
 
 /** A newer signal may have been matched while the turn that has opened this wait was still to come. */
