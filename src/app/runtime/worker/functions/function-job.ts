@@ -226,6 +226,8 @@ export class FunctionJob implements WorkerJob {
     const entries = this.#sequence === 0 ? this.#start.entries : this.#function.entries
     const results = this.#steps.takeResults()
     const turns = (await this.#failOnError(() => this.#takeTurns(results, { mayHaveSignals }))) ?? []
+    // A job that is stopped during a turn gives up its reads, which is no fault of the function.
+    if (this.isStopped) return this.#steps.resend(results.map((result) => result.report))
     // A step that uses the function's `ctx` waits forever for the result.
     if (this.#fault?.type === 'misuse' && this.#steps.isRunning) {
       this.#hasAbandonedSteps = true
