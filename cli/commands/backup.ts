@@ -1,4 +1,4 @@
-import { Argument, type Command, InvalidArgumentError, Option } from 'commander'
+import { type Command, Option } from 'commander'
 import { connectionOf } from '../../src/client/connections.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { realClock, realRandom } from '../../src/client/real-ports.js'
@@ -13,22 +13,23 @@ import { withRepository } from '../../src/server/backup/stores/open.js'
 import { clusterCommand, commandGroup, localCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { addressList, type ClusterOptions, duration, integer } from '../input/arguments.js'
+import { atOption, locationArgument } from '../input/backups.js'
 import { formatSize } from '../input/size.js'
 import { interruptible } from '../interrupt.js'
 import { table } from '../output/tables.js'
 import { type OutputOptions, writeLine, writeResult } from '../output/terminal.js'
+import { restoreDataCommand } from './backup-restore-data.js'
 
 const DEFAULT_INTERVAL_MS = 10_000
 /** A continuous backup must read the changes well before the cluster garbage-collects them. */
 const INTERVAL_MS_MAX = limits.historyRetentionMs / 2
 const DEFAULT_PEER = '127.0.0.1:7500'
-const ISO_TIME_WITH_ZONE = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d{1,3})?)?(Z|[+-]\d\d:\d\d)$/
 
 export function backupCommand(context: Context): Command {
   const spec = {
     summary: 'create, list, verify, prune and restore backups',
     details: `
-Only "create" needs a running cluster. S3 is configured with AWS_ACCESS_KEY_ID,
+Only "create" and "restore-data" need a running cluster. S3 is configured with AWS_ACCESS_KEY_ID,
 AWS_SECRET_ACCESS_KEY and AWS_REGION, plus AWS_ENDPOINT_URL for S3-compatible stores.
 See docs/guides/backup.md.`,
   }
@@ -38,10 +39,9 @@ See docs/guides/backup.md.`,
     verifyCommand(context),
     pruneCommand(context),
     restoreCommand(context),
+    restoreDataCommand(context),
   ])
 }
-
-const locationArgument = () => new Argument('<location>', 'a folder, or s3://BUCKET/PREFIX')
 
 interface CreateFlags extends ClusterOptions {
   readonly full?: true
@@ -231,7 +231,7 @@ Restored apps are paused until you run "holdfast app resume".`,
   })
     .addArgument(locationArgument())
     .requiredOption('--data-dir <folder>', 'the data directory, which must be empty or not exist')
-    .option('--at <time>', 'a time with its zone, or a version (default: the newest)', parsePointInTime)
+    .addOption(atOption())
     .option('--peers <host:port,…>', `peer addresses of all new nodes (default: ${DEFAULT_PEER})`, addressList)
     .option('--node <n>', "this node's position in --peers, starting at 1", integer({ min: 1, max: 1_000 }))
     .option('--name <name>', 'name of the new cluster: the same on all of its nodes, and different for each restore')
@@ -255,13 +255,4 @@ Restored apps are paused until you run "holdfast app resume".`,
         lines.push(`Restore the other nodes with --at ${version}. They must all print the same cluster id.`)
       await writeResult(terminal, { json }, restored, lines.join('\n'))
     })
-}
-
-/** Parses the value of --at, which is either a time or a version. */
-function parsePointInTime(text: string): Date | number {
-  if (/^\d{14,16}$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text)
-  // Date would silently turn February 30 into a day in March.
-  const isRealDate = new Date(text.slice(0, 10)).toJSON()?.startsWith(text.slice(0, 10))
-  if (ISO_TIME_WITH_ZONE.test(text) && isRealDate && Date.parse(text) >= 0) return new Date(text)
-  throw new InvalidArgumentError('Expected a time such as 2027-01-31T12:00:00Z, or a version.')
 }

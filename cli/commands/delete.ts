@@ -2,6 +2,7 @@ import { type Command, Option } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { expectDeletable, expectDeletableSpan } from '../data/write-guard.js'
 import { type ClusterOptions, integer, keyTypeOption, rawOption } from '../input/arguments.js'
 import { parseKey, parseSpan, type SpanCommandOptions } from '../input/keys.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
@@ -46,7 +47,10 @@ That is not atomic, and can be repeated after a failure. To leave out a bound, a
 async function deleteKey(context: Context, text: string, options: DeleteCommandOptions): Promise<void> {
   const key = parseKey(text, options)
   const condition = options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }
-  const result = await withCluster(context, options, (db) => db.delete(key, condition))
+  const result = await withCluster(context, options, async (db) => {
+    await expectDeletable(db, key)
+    return db.delete(key, condition)
+  })
   if (!result.deleted) context.exitCode = EXIT_NOT_FOUND
   if (options.json) await writeJson(context.terminal, result)
   else if (result.deleted) await writeLine(context.terminal, 'deleted')
@@ -55,7 +59,10 @@ async function deleteKey(context: Context, text: string, options: DeleteCommandO
 
 async function deleteSpan(context: Context, options: DeleteCommandOptions): Promise<void> {
   const span = parseSpan(options)
-  const { deleted } = await withCluster(context, options, (db) => db.deleteRange(span))
+  const { deleted } = await withCluster(context, options, async (db) => {
+    await expectDeletableSpan(db, span)
+    return db.deleteRange(span)
+  })
   if (options.json) await writeJson(context.terminal, { deleted })
   else await writeLine(context.terminal, `deleted ${deleted} ${deleted === 1 ? 'key' : 'keys'}`)
 }

@@ -26,6 +26,7 @@ import { integer } from '../input/arguments.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
 import { printable } from '../output/printable.js'
 import { type Terminal, writeJson, writeLine, writeResult } from '../output/terminal.js'
+import { restoreEntityCommand } from './entity-restore.js'
 
 interface RevisionOptions extends AppCommandOptions {
   readonly revision?: number
@@ -55,6 +56,7 @@ export function entityCommand(context: Context): Command {
     withInvocation(context, 'view', query.option('--as <caller>', 'the caller that a perCaller view sees')),
     resumeCommand(context),
     rebuildCommand(context),
+    restoreEntityCommand(context),
     deleteCommand(context),
   ])
 }
@@ -197,7 +199,7 @@ after correcting a reducer, because a deploy alone never changes the effect of p
 
 function deleteCommand(context: Context): Command {
   return clusterCommand('delete', {
-    summary: 'permanently delete an entity',
+    summary: 'delete an entity',
     details: `
 Deletes the state and the timers at once, and the history after the type's retention. A host must be
 running. Exits with 1 if the entity does not exist. Messages that it has sent are still delivered;

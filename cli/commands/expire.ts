@@ -2,6 +2,7 @@ import type { Command } from 'commander'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { expectDeletable } from '../data/write-guard.js'
 import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { EXIT_NOT_FOUND } from '../output/failure.js'
@@ -30,7 +31,10 @@ export function expireCommand(context: Context): Command {
         throw new HoldfastError('INVALID_ARGUMENT', 'expected either a TTL, such as 30m, or --never')
       const key = parseKey(text, options)
       const condition = options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }
-      const result = await withCluster(context, options, (db) => db.expire(key, ttl ?? null, condition))
+      const result = await withCluster(context, options, async (db) => {
+        await expectDeletable(db, key)
+        return db.expire(key, ttl ?? null, condition)
+      })
       if (!result.updated) context.exitCode = EXIT_NOT_FOUND
       if (options.json) await writeJson(context.terminal, result)
       else if (result.updated) await writeLine(context.terminal, 'updated')

@@ -36,6 +36,9 @@ or an array for a tuple. Integers above 2^53 become bigints. Blank lines are ski
 that cannot be stored exactly is an error. If several rows have the same key, the last one wins; the
 command reports how many were replaced, among the first million keys. An import is safe to repeat.
 
+The rows of a table are written with their index entries, and one that violates a unique index stops
+the import. A bucket's value is stored only with all its parts. The rows of apps are refused.
+
 --presplit reads a file twice. From standard input it samples only the first 8 MiB.`,
     examples: [
       'holdfast import users.jsonl',
@@ -59,14 +62,15 @@ command reports how many were replaced, among the first million keys. An import 
     )
     .action(async (file: string, options: ImportCommandOptions) => {
       const source = await openSource(file, context)
-      const { rows, replaced, seconds, splits } = await withCluster(context, options, (db) =>
+      const { rows, replaced, skipped, seconds, splits } = await withCluster(context, options, (db) =>
         runImport(db, source, context, options),
       )
       const perSecond = Math.round(rows / Math.max(seconds, 0.001))
       if (replaced > 0) {
         context.terminal.note(`${replaced} rows replaced an earlier row with the same key\n`)
       }
-      if (options.json) await writeJson(context.terminal, { rows, replaced, seconds, perSecond, splits })
+      if (skipped > 0) context.terminal.note(`skipped ${skipped} locks and index entries; rows get new entries\n`)
+      if (options.json) await writeJson(context.terminal, { rows, replaced, skipped, seconds, perSecond, splits })
       else await writeLine(context.terminal, `${rows} rows in ${seconds.toFixed(1)} s, ${perSecond} rows/s`)
     })
 }

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { expectWritable } from '../data/write-guard.js'
 import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import { writeResult } from '../output/terminal.js'
@@ -21,7 +22,11 @@ export function incrementCommand(context: Context): Command {
     .addOption(rawOption())
     .action(async (text: string, by: number, options: ClusterOptions & { raw?: true; ttl?: number }) => {
       const expiry = options.ttl === undefined ? {} : { ttl: options.ttl }
-      const value = await withCluster(context, options, (db) => db.increment(parseKey(text, options), by, expiry))
+      const key = parseKey(text, options)
+      const value = await withCluster(context, options, async (db) => {
+        await expectWritable(db, key)
+        return db.increment(key, by, expiry)
+      })
       await writeResult(context.terminal, options, { value }, String(value))
     })
 }

@@ -9,6 +9,7 @@ import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { clusterCommand } from '../command.js'
 import { type Context, ignoreUnavailable, withCluster } from '../context.js'
+import { expectWritable } from '../data/write-guard.js'
 import { type ClusterOptions, duration, rawOption } from '../input/arguments.js'
 import { parseKey } from '../input/keys.js'
 import type { Terminal } from '../output/terminal.js'
@@ -54,6 +55,7 @@ exit code is 1 with --wait 0, and 3 after a longer --wait.`,
       const key = parseKey(keyText, options)
       const { ttl = TTL_MS_DEFAULT, wait } = options
       context.exitCode = await withCluster(context, options, async (db) => {
+        await expectWritable(db, key)
         const lock = await acquire(db, key, { ttl, wait })
         if (lock === undefined) throw new HoldfastError('CONDITION_FAILED', `the lock ${keyText} has another holder`)
         try {

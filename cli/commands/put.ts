@@ -1,11 +1,10 @@
 import { type Command, Option } from 'commander'
-import { encodeKey } from '../../src/client/data/keys.js'
-import { expectNoTableRow } from '../../src/client/data/table-keys.js'
 import type { Codec } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { clusterCommand } from '../command.js'
 import { type Context, withCluster } from '../context.js'
+import { expectWritable } from '../data/write-guard.js'
 import { type ClusterOptions, duration, integer, rawOption } from '../input/arguments.js'
 import { checkValidUtf8, parseKey } from '../input/keys.js'
 import { bytesOfArgument, codecOption, textFromBytes } from '../input/values.js'
@@ -46,17 +45,17 @@ and the exit code is 1. Put -- before a key or value that begins with a dash.`,
     .addOption(rawOption())
     .action(async (keyText: string, valueText: string, options: PutOptions) => {
       const key = parseKey(keyText, options)
-      expectNoTableRow(encodeKey(key))
       const value = await storedValue(valueText, options.codec, context.terminal)
-      const { version } = await withCluster(context, options, (db) =>
-        db.put(key, value, {
+      const { version } = await withCluster(context, options, async (db) => {
+        await expectWritable(db, key)
+        return db.put(key, value, {
           codec: options.codec,
           raw: true,
           ...(options.ttl === undefined ? {} : { ttl: options.ttl }),
           ...(options.ifVersion === undefined ? {} : { ifVersion: options.ifVersion }),
           ...(options.ifAbsent === undefined ? {} : { ifAbsent: options.ifAbsent }),
-        }),
-      )
+        })
+      })
       if (options.json) await writeJson(context.terminal, { version })
       else await writeLine(context.terminal, `stored (version ${version})`)
     })

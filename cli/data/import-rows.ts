@@ -1,8 +1,9 @@
-import { encodeKey } from '../../src/client/data/keys.js'
+import { decodeKey, encodeKey, isStoredKey } from '../../src/client/data/keys.js'
 import type { Codec, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { type Line, readLines } from '../input/lines.js'
-import { parseRow, type StoredRow } from './rows.js'
+import { type ImportWrite, ImportWriter } from './import-writer.js'
+import { parseRow } from './rows.js'
 
 const BYTES_IN_FLIGHT_MAX = 16 * 1024 * 1024
 /** Number of keys that are remembered to detect duplicates; about 100 bytes each. */
@@ -19,6 +20,8 @@ export interface ImportResult {
   readonly rows: number
   /** Number of rows that replaced an earlier row with the same key. */
   readonly replaced: number
+  /** Number of locks and index entries, which are not copied. */
+  readonly skipped: number
 }
 
 /**
@@ -26,20 +29,20 @@ export interface ImportResult {
  * the puts in flight, and throws that failure with its line number. An import is safe to repeat.
  */
 export async function importRows(
-  db: Pick<Holdfast, 'put'>,
+  db: Holdfast,
   input: AsyncIterable<Uint8Array>,
   options: ImportOptions,
 ): Promise<ImportResult> {
   const keys = new DuplicateCounter()
   const limiter = new PutLimiter(options.concurrency)
+  const writer = new ImportWriter(db)
   let rows = 0
+  let skipped = 0
   let bytes = 0
   let failure: unknown = null
-  const put = async ({ codec, key, value, expiresAt }: StoredRow, stored: string, line: Line): Promise<void> => {
+  const put = async (write: ImportWrite, stored: string, line: Line): Promise<void> => {
     try {
-      // A row whose deadline has passed still replaces the stored one, and then expires at once.
-      const expiry = expiresAt === undefined ? {} : { ttl: `${Math.max(1, expiresAt - Date.now())}ms` as const }
-      await db.put(key, value, { codec, raw: true, ...expiry })
+      await write.run()
       rows += 1
     } catch (error) {
       failure ??= atLine(error, line)
@@ -56,16 +59,24 @@ export async function importRows(
       if (failure !== null) break
       const row = parseRow(line, options.codec)
       const stored = encodeKey(row.key)
+      // A tuple may have been given as its stored bytes.
+      const write = writer.writeOf(isStoredKey(row.key) ? { ...row, key: decodeKey(stored) } : row)
+      if (write === null) {
+        skipped += 1
+        continue
+      }
       keys.add(stored)
       await limiter.acquire(stored, line.text.length)
-      void put(row, stored, line)
+      const written = put(write, stored, line)
+      if (write.isOrdered) await written
     }
+    writer.finish()
   } catch (error) {
     failure ??= error
   }
   await limiter.drain()
   if (failure !== null) throw withProgress(failure, rows)
-  return { rows, replaced: keys.duplicates }
+  return { rows, replaced: keys.duplicates, skipped }
 }
 
 class DuplicateCounter {

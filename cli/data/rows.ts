@@ -28,6 +28,11 @@ export function formatRow({ codec, key, value, expiresAt }: StoredRow): string {
   return `{"key":${JSON.stringify(keyToJson(key))},${valueField},"codec":"${codec}"${expiryMember(expiresAt)}}`
 }
 
+/** Returns the option that gives a copy of the row the same deadline. If that has passed, the copy expires at once. */
+export function remainingTtlOf({ expiresAt }: StoredRow): { readonly ttl?: `${number}ms` } {
+  return expiresAt === undefined ? {} : { ttl: `${Math.max(1, expiresAt - Date.now())}ms` }
+}
+
 function roundTrips(json: string, codec: Codec, value: Uint8Array): boolean {
   try {
     return Buffer.compare(bytesOfJson(json, codec), value) === 0

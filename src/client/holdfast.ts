@@ -21,6 +21,7 @@ import { conditionsOf, decodeConditionError } from './data/conditions.js'
 import { weakReadOf } from './data/consistency.js'
 import { entryOf, valueOfRow } from './data/entries.js'
 import { encodeKey, type KeyInput } from './data/keys.js'
+import { expectNoTableKey } from './data/table-keys.js'
 import { isCodec, unknownCodec } from './data/values.js'
 import { checkOf, deleteWrite, expireWrite, incrementWrite, putWrite } from './data/writes.js'
 import { RawConditionError } from './errors.js'
@@ -372,16 +373,16 @@ export class HoldfastClient implements Holdfast {
   }
 
   async lock(key: KeyInput, options: LockOptions = {}): Promise<Lock> {
-    return waitForLock(this.#core, encodeKey(key), options)
+    return waitForLock(this.#core, expectNoTableKey(encodeKey(key)), options)
   }
 
   async tryLock(key: KeyInput, options: LockOptions = {}): Promise<Lock | undefined> {
-    return tryLock(this.#core, encodeKey(key), options)
+    return tryLock(this.#core, expectNoTableKey(encodeKey(key)), options)
   }
 
   election<T = unknown>(key: KeyInput, ...extra: unknown[]): Election<T> {
     expectNoExtraArguments('db.election', extra, 'it takes one key, and campaign takes the value and the options')
-    return new ElectionClient(this.#core, encodeKey(key))
+    return new ElectionClient(this.#core, expectNoTableKey(encodeKey(key)))
   }
 
   async close(): Promise<void> {

@@ -256,9 +256,9 @@ describe('scan', () => {
     expect(out).toContain('\\u001b[2J\\u000aline')
   })
 
-  it('includes the internal rows of apps only on request, whereas export always does', async () => {
+  it('includes the internal rows of apps only on request, like export', async () => {
     const scan = vi.spyOn(cli.cluster, 'scan')
-    for (const argv of [['scan'], ['scan', '--include-internal'], ['export']]) await cli.run(argv)
+    for (const argv of [['scan'], ['scan', '--include-internal'], ['export', '--include-internal']]) await cli.run(argv)
     expect(scan.mock.calls.map(([options]) => options?.includeInternal)).toEqual([undefined, true, true])
   })
 

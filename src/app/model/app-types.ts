@@ -267,7 +267,7 @@ export interface HandleMethods<S, E, C, V> {
    */
   watch(
     options: EntityWatchOptions & { readonly mode: 'events' },
-  ): AsyncIterable<{ revision: number; events: EventOf<E>[]; deleted?: true }>
+  ): AsyncIterable<{ revision: number; events: EventOf<E>[]; deleted?: true; restored?: true }>
 }
 
 /**

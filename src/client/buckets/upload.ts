@@ -10,7 +10,7 @@ import { type BucketContext, callOf } from './context.js'
 import type { Head } from './layout.js'
 import type { BucketKey, BucketWriteOptions } from './types.js'
 
-const ID_LENGTH = 24
+export const ID_LENGTH = 24
 const LEASE_RENEWALS = 3
 
 /** Returns the write that publishes a value, with the caller's conditions and TTL. */

@@ -7,7 +7,7 @@ import type { Delete, Expire, Increment, Put } from '../../common/protocol/write
 import { type ConditionOptions, conditionsOf } from './conditions.js'
 import type { RawOptions } from './entries.js'
 import { encodeKey, type KeyInput } from './keys.js'
-import { expectNoTableRow } from './table-keys.js'
+import { expectNoTableKey } from './table-keys.js'
 import { type TtlOptions, ttlMsOf } from './ttl.js'
 import { encodeValue, isCodec, unknownCodec } from './values.js'
 
@@ -18,25 +18,24 @@ type WriteOptions = TtlOptions & { readonly codec?: Codec | undefined }
 export function putWrite(key: KeyInput, value: unknown, options: WriteOptions & RawOptions, defaultCodec: Codec): Put {
   const codec = codecOf(options, defaultCodec)
   const encoding = options.raw === true ? 'bytes' : codec
-  // An import copies the stored bytes of a table's rows together with its indexes.
-  const stored = options.raw === true ? encodeKey(key) : expectNoTableRow(encodeKey(key))
+  const stored = expectNoTableKey(encodeKey(key))
   return { kind: 'put', key: stored, codec, value: encodeValue(value, encoding), ttlMs: ttlMsOf(options) }
 }
 
 export function incrementWrite(key: KeyInput, by: unknown, options: WriteOptions, defaultCodec: Codec): Increment {
   const codec = codecOf(options, defaultCodec)
   if (!Number.isSafeInteger(by)) throw invalidArgument('by', by, 'an integer from -(2^53 - 1) to 2^53 - 1')
-  return { kind: 'increment', key: expectNoTableRow(encodeKey(key)), by: by as number, codec, ttlMs: ttlMsOf(options) }
+  return { kind: 'increment', key: expectNoTableKey(encodeKey(key)), by: by as number, codec, ttlMs: ttlMsOf(options) }
 }
 
 export function deleteWrite(key: KeyInput): Delete {
-  return { kind: 'delete', key: expectNoTableRow(encodeKey(key)) }
+  return { kind: 'delete', key: expectNoTableKey(encodeKey(key)) }
 }
 
 export function expireWrite(key: KeyInput, ttl: Duration | null): Expire {
   // A missing argument must not make the key permanent.
   if (ttl === undefined) throw invalidArgument('ttl', ttl, 'a duration, or null to remove the TTL')
-  return { kind: 'expire', key: expectNoTableRow(encodeKey(key)), ttlMs: ttl === null ? undefined : ttlMsOf({ ttl }) }
+  return { kind: 'expire', key: expectNoTableKey(encodeKey(key)), ttlMs: ttl === null ? undefined : ttlMsOf({ ttl }) }
 }
 
 export function checkOf(guard: ConditionOptions & { readonly check: KeyInput }, codec: Codec): readonly Condition[] {

@@ -3,7 +3,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import type { Key } from '../../common/base/ids.js'
 import { withoutWaiters } from '../../common/base/waiter-keys.js'
 import type { ClientCore, CoreCallOptions } from '../core.js'
-import { expectNoTableRow } from '../data/table-keys.js'
+import { expectBoundOutsideTables } from '../data/table-keys.js'
 import { readAheadOf } from './read-ahead.js'
 import { type RowScan, rowScanOf } from './scan.js'
 import { type SpanOptions, visibleSpans } from './spans.js'
@@ -30,8 +30,8 @@ export async function deleteRange(core: ClientCore, span: SpanOptions, call: Cor
  */
 export function deletionScanOf(options: SpanOptions): RowScan {
   const scan = rowScanOf({ ...options, keysOnly: true })
-  expectNoTableRow(scan.start)
-  if (scan.end !== null) expectNoTableRow(scan.end)
+  expectBoundOutsideTables(scan.start)
+  if (scan.end !== null) expectBoundOutsideTables(scan.end)
   const { prefix, start, end, keyType } = options
   const isGiven = (bound: unknown) => bound !== undefined && Object(bound).length !== 0
   if (isGiven(prefix) || (isGiven(start) && isGiven(end)) || keyType !== undefined) return scan

@@ -25,9 +25,11 @@ export function duplicatesOf(tx: TransactionAttempt): Map<Key, Duplicate> {
   if (known !== undefined) return known
   const duplicates = new Map<Key, Duplicate>()
   duplicatesByAttempt.set(tx, duplicates)
-  tx.hooks.beforeCommit(() => {
-    for (const { table, index, owner, others } of duplicates.values())
-      if (others.length > 0) throw new UniqueViolationError({ table, index, key: others[0]!, existingKey: owner })
-  })
+  tx.hooks.beforeCommit(() => expectNoDuplicates(duplicates))
   return duplicates
+}
+
+export function expectNoDuplicates(duplicates: ReadonlyMap<Key, Duplicate>): void {
+  for (const { table, index, owner, others } of duplicates.values())
+    if (others.length > 0) throw new UniqueViolationError({ table, index, key: others[0]!, existingKey: owner })
 }

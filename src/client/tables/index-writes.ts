@@ -1,11 +1,10 @@
 import type { Key } from '../../common/base/ids.js'
 import type { ValueWrite } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
-import { putWrite } from '../data/writes.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { IndexDescriptor } from './descriptor.js'
 import { type Duplicate, duplicatesOf } from './duplicates.js'
-import { type AnyRow, CODEC, isSameTuple, type TableLayout, type Tuple } from './layout.js'
+import { type AnyRow, isSameTuple, type TableLayout, type Tuple, tablePut } from './layout.js'
 
 /** The change of one row. Undefined means that the row does not exist. */
 export interface RowChange {
@@ -60,8 +59,7 @@ async function addition(
   { index, entry, key }: RowEntry,
 ): Promise<EntryChange> {
   const owner = index.unique ? await tx.get<Tuple>(entry) : undefined
-  if (owner === undefined || isSameTuple(owner, key))
-    return { write: putWrite(entry, index.unique ? key : null, {}, CODEC) }
+  if (owner === undefined || isSameTuple(owner, key)) return { write: tablePut(entry, index.unique ? key : null) }
   const stored = encodeKey(entry)
   const others = [...(duplicatesOf(tx).get(stored)?.others ?? []), key]
   return { duplicate: [stored, { table: layout.name, index: index.name, owner, others }] }
@@ -74,7 +72,7 @@ async function removal(tx: TransactionAttempt, { index, entry, key }: RowEntry):
     const others = duplicate.others.filter((other) => !isSameTuple(other, key))
     if (!isSameTuple(duplicate.owner, key)) return { duplicate: [stored, { ...duplicate, others }] }
     const owner = others.shift()!
-    return { write: putWrite(entry, owner, {}, CODEC), duplicate: [stored, { ...duplicate, owner, others }] }
+    return { write: tablePut(entry, owner), duplicate: [stored, { ...duplicate, owner, others }] }
   }
   // Until a unique index is complete, this row may be a duplicate of the one that owns the entry.
   const isOwner = !index.unique || index.state === 'ready' || isSameTuple(await tx.get(entry), key)

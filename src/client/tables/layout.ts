@@ -3,8 +3,10 @@ import { expectArgument, expectOptions, formatArgument, invalidArgument } from '
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectSchema, parsedValue, type Schema, type StandardResult } from '../../common/base/schema.js'
 import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
+import type { Put } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
 import { TABLE_KEY_TAG } from '../data/table-keys.js'
+import { encodeValue } from '../data/values.js'
 import type { IndexDescriptor, TableDescriptor } from './descriptor.js'
 import { formatRowKey } from './errors.js'
 
@@ -137,6 +139,11 @@ export class TableLayout {
       `the index ${defined.name} of table ${this.name} ${problem}; await the table's migrate() first`,
     )
   }
+}
+
+/** Returns a write to one of a table's keys, which the public methods of the client refuse to write. */
+export function tablePut(key: Tuple, value: unknown): Put {
+  return { kind: 'put', key: encodeKey(key), codec: CODEC, value: encodeValue(value, CODEC) }
 }
 
 /** The error for a definition that is valid in itself, but conflicts with the stored table. */

@@ -2,11 +2,12 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { type ErrorCode, HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { VERSION_TICKS_PER_MS } from '../../common/base/version.js'
+import { encodeKey } from '../data/keys.js'
 import type { TransactionAttempt } from '../transactions/attempt.js'
 import type { Transaction } from '../transactions/types.js'
 import { BuildSuperseded, backfill, checkpointKey, expectBuilding, type MigrationDeps } from './backfill.js'
 import { type IndexDescriptor, LEASE, type TableDescriptor } from './descriptor.js'
-import { CODEC } from './layout.js'
+import { type TableLayout, tablePut } from './layout.js'
 import { inChunks } from './reads.js'
 import type { MigrateOptions, MigrationProgress } from './types.js'
 
@@ -69,7 +70,7 @@ export class Migration {
         (index, at): IndexDescriptor => ({ ...index, id: at + 1, state: 'ready', from: 0, until: null }),
       )
       const created = { key: layout.key, indexes, nextIndexId: indexes.length + 1 }
-      tx.put(layout.descriptorKey, created, { codec: CODEC })
+      putDescriptor(tx, layout, created)
       return created
     }, this.#call)
   }
@@ -160,11 +161,8 @@ export class Migration {
           snapshot.scan({ ...span, keysOnly: true }),
           core.limits.batchOperationsMax,
         )) {
-          if (chunk.length > 0)
-            await db.batch(
-              chunk.map(({ key }) => ({ delete: key })),
-              this.#call,
-            )
+          const writes = chunk.map(({ key }) => ({ kind: 'delete', key: encodeKey(key) }) as const)
+          if (writes.length > 0) await core.write({ conditions: [], writes, returnCurrent: false }, this.#call)
           deleted += chunk.length
           this.#report(index, 'dropping', deleted)
         }
@@ -190,7 +188,7 @@ export class Migration {
         layout.expectStored(await tx.get<TableDescriptor>(layout.descriptorKey)),
         tx as TransactionAttempt,
       )
-      tx.put(layout.descriptorKey, changed, { codec: CODEC })
+      putDescriptor(tx, layout, changed)
       return changed
     }, this.#call)
   }
@@ -212,4 +210,9 @@ export class Migration {
   #report({ name }: IndexDescriptor, phase: MigrationProgress['phase'], rows: number): void {
     this.#options.onProgress?.({ index: name, phase, rows })
   }
+}
+
+function putDescriptor(tx: Transaction, layout: TableLayout, descriptor: TableDescriptor): void {
+  const { hooks } = tx as TransactionAttempt
+  hooks.buffer([tablePut(layout.descriptorKey, descriptor)])
 }

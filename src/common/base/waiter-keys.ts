@@ -12,7 +12,7 @@ export const WAITER_NAME_CHARACTERS = 24
 /** A tuple adds a byte before and after the name. */
 export const WAITER_NAME_BYTES_MAX = WAITER_NAME_CHARACTERS + 2
 
-function isWaiterKey(key: Key): boolean {
+export function isWaiterKey(key: Key): boolean {
   return (
     key.endsWith(QUEUE_SUFFIX.tuple, key.length - WAITER_NAME_BYTES_MAX) ||
     key.endsWith(QUEUE_SUFFIX.raw, key.length - WAITER_NAME_CHARACTERS)

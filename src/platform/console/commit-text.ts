@@ -13,6 +13,7 @@ const PRESENT_NAMES_MAX = 50
 
 export function causeOf(commit: Commit): string {
   const { call, fired, settled, isDiscarded, deleted, rebuilt, sends } = commit
+  if (commit.restored) return 'operator'
   if (commit.ticked) return 'tick'
   if (commit.connected !== undefined) return `${commit.connected} connected`
   if (commit.disconnected !== undefined) return `${commit.disconnected} disconnected`
@@ -32,6 +33,7 @@ export function* effectsOf({
   outcome = {},
   deleted,
   rebuilt,
+  restored,
 }: Commit): Generator<string> {
   for (const [name, ...data] of events) yield ['event', name, ...data.map(jsonOf)].join(' ')
   for (const [name, dueMs] of timers)
@@ -39,6 +41,7 @@ export function* effectsOf({
   for (const { type, to, name, args } of sends) yield `send ${messageLabel(name)} ${jsonOf(args)} to ${type}/${to}`
   if (deleted) yield 'entity deleted'
   if (rebuilt) yield 'state rebuilt'
+  if (restored) yield `state restored from revision ${restored.revision} of ${timeOf(restored.timeMs)}`
   if ('reply' in outcome) yield `reply ${jsonOf(outcome.reply)}`
   if ('rejected' in outcome)
     yield `rejected ${outcome.rejected}${'details' in outcome ? ` ${jsonOf(outcome.details)}` : ''}`

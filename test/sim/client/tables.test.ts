@@ -1,6 +1,8 @@
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { ClientCore } from '../../../src/client/core.js'
+import { encodeKey } from '../../../src/client/data/keys.js'
+import { HoldfastClient } from '../../../src/client/holdfast.js'
 import { type Holdfast, outsideTransaction } from '../../../src/client/index.js'
 import { type MigrationProgress, table, UniqueViolationError } from '../../../src/client/tables/index.js'
 import { type SimulatedCluster, simulate } from '../../../src/testing/simulate.js'
@@ -352,7 +354,9 @@ describe('a migration', () => {
       await users.migrate(db)
       await oldUsers.migrate(db)
       await oldUsers.in(db).insert({ id: 1, email: 'ann' })
-      expect(await db.deleteRange({ prefix: ['$table', 'users', 'index'] })).toEqual({ deleted: 1 })
+      const { entries } = await db.scanPage({ prefix: ['$table', 'users', 'index'] })
+      const writes = [{ kind: 'delete', key: encodeKey(entries[0]!.key) }] as const
+      await HoldfastClient.coreOf(db)!.write({ conditions: [], writes, returnCurrent: false }, {})
       await expect(users.migrate(db, { drop: ['byEmail'] })).rejects.toThrow("removed from the table's definition")
       await expect(oldUsers.migrate(db, { rebuild: ['byEmail'] })).rejects.toThrow('rebuild is')
       await users.migrate(db, { rebuild: ['byEmail'] })

@@ -63,7 +63,7 @@ export interface ConsumerOptions<E, S = unknown> {
   readonly retentionHold?: Duration | 'forever'
 }
 
-/** One commit of a source entity. Commits without events are not delivered, unless they delete the entity. */
+/** One commit of a source entity. Commits without events are not delivered, unless they delete or restore the entity. */
 export interface ConsumedCommit<E> {
   /** The id of the entity. */
   readonly id: string
@@ -78,6 +78,8 @@ export interface ConsumedCommit<E> {
   readonly events: readonly EventOf<E>[]
   /** Set if the entity was deleted after these events. If it is created again, its revisions continue to increase. */
   readonly deleted?: true
+  /** Set if an operator has restored an earlier state, perhaps after a deletion. To get that state, use `withState`. */
+  readonly restored?: true
 }
 
 /**

@@ -31,6 +31,7 @@ import {
   NO_VALUE,
   needsReducers,
   type PendingMessage,
+  type RestoreSource,
   type RowWrite,
   type Snapshot,
   type StoredEvent,
@@ -145,6 +146,8 @@ export class EntityMachine {
   createdAt = 0
   /** See `Snapshot.createdRevision`. */
   createdRevision: number | null = null
+  /** See `Snapshot.lastRestore`. */
+  lastRestore: Snapshot['lastRestore']
   /** The log has no revision below this one. See `startLogAfter`. */
   firstRevision = 1
   /**
@@ -290,6 +293,24 @@ export class EntityMachine {
     this.#packed = null
     this.#unmigrated = null
     return this.#buildStep({ timeMs: this.#nextCommitTime(nowMs), rebuilt: true, setsState: true }, true)
+  }
+
+  /**
+   * Replaces the state and the timers with earlier ones, and creates the entity if necessary. The state must have been
+   * migrated. The outbox and the present callers stay as they are.
+   *
+   * @throws HoldfastError `TOO_LARGE` if the state cannot be stored. The machine is then stale.
+   */
+  restore(earlier: Pick<Snapshot, 'state' | 'timers'> & { readonly source: RestoreSource }, nowMs: number): Step {
+    const { source } = earlier
+    // Watchers and consumers receive the commits that have `events`.
+    const commit: Commit = { timeMs: this.#nextCommitTime(nowMs), restored: source, events: [], deltas: null }
+    const current = [...this.pending.timers.keys()].filter((name) => name !== EXPIRY_TIMER)
+    const timers = new Map<string, number | null>([...current.map((name) => [name, null] as const), ...earlier.timers])
+    if (timers.size > 0) commit.timers = [...timers]
+    this.#state = earlier.state
+    this.lastRestore = { revision: this.nextRevision, source }
+    return this.#buildHandlerStep(commit)
   }
 
   /**
@@ -600,6 +621,7 @@ export class EntityMachine {
       throw invalidArgument('its stored version', snapshot.schemaVersion, `${definition.schemaVersion}`)
     this.#state = snapshot.state ?? this.#initialState()
     this.createdRevision = snapshot.createdRevision
+    this.lastRestore = snapshot.lastRestore
     this.#activeAt = commits.findLast(isActivity)?.timeMs ?? snapshot.activeAt ?? timeMs
     let stateVersion = snapshot.state === null ? definition.schemaVersion : snapshot.schemaVersion
     for (const commit of commits) {
@@ -919,6 +941,7 @@ export class EntityMachine {
       createdRevision: this.createdRevision,
       ...(Number.isFinite(definition.expireAfterMs) && { activeAt: this.#activeAt }),
       ...(backfilled > 0 && { backfilled }),
+      ...(this.lastRestore && { lastRestore: this.lastRestore }),
     }
   }
 }
@@ -929,9 +952,9 @@ function outboxExhaustedError({ outboxBytesMax }: AppLimits): HoldfastError {
 }
 
 /** Returns whether a commit postpones the entity's expiry. */
-function isActivity({ call, fired, settled, connected, disconnected, ticked }: Commit): boolean {
+function isActivity({ call, fired, settled, connected, disconnected, ticked, restored }: Commit): boolean {
   return (
-    (call ?? settled ?? connected ?? disconnected ?? ticked) !== undefined ||
+    (call ?? settled ?? connected ?? disconnected ?? ticked ?? restored) !== undefined ||
     (fired !== undefined && fired !== EXPIRY_TIMER)
   )
 }

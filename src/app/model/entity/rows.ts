@@ -177,6 +177,14 @@ export interface Commit {
   rebuilt?: true
   /** The commit has no events, but creates or replaces the state of an entity. */
   setsState?: true
+  /** An operator has brought back an earlier state and its timers. The commit always has a snapshot, and empty `events`. */
+  restored?: RestoreSource
+}
+
+/** The commit whose state a restore has copied. */
+export interface RestoreSource {
+  readonly revision: number
+  readonly timeMs: number
 }
 
 /** Returns whether a commit matters to consumers. Shards count such commits, from which consumers compute their lag. */
@@ -218,6 +226,8 @@ export interface Snapshot {
   readonly activeAt?: number
   /** How many of the type's backfills `state` has had, if any. */
   readonly backfilled?: number
+  /** The last commit that has restored the entity, if any. It lets the owner recognize a repeated restore. */
+  readonly lastRestore?: { readonly revision: number; readonly source: RestoreSource }
 }
 
 /** Marks an entity as suspended. It runs no calls, timers or messages until it is resumed. */

@@ -43,7 +43,7 @@ export async function* rowsNewestFirst(db: Holdfast, entity: EntityKey, upTo?: n
   for (let limit = FIRST_PAGE_ROWS; ; limit = Math.min(PAGE_ROWS_MAX, limit * 2)) {
     let count = 0
     for await (const { key, value, version } of db.scan<Uint8Array>({ start, end, limit, raw: true })) {
-      yield rowOf(key as RowKey, value, version)
+      yield logRowOf(key as RowKey, value, version)
       count++
       if (count === limit) start = [...(key as RowKey), null]
     }
@@ -59,7 +59,7 @@ export async function* rowsOldestFirst(
 ): AsyncGenerator<LogRow> {
   const span = { start: keys.commit(entity, upTo), end: keys.commit(entity, after) }
   for await (const { key, value, version } of db.scan<Uint8Array>({ ...span, limit, reverse: true, raw: true })) {
-    yield rowOf(key as RowKey, value, version)
+    yield logRowOf(key as RowKey, value, version)
   }
 }
 
@@ -80,7 +80,7 @@ export interface StoredEntity {
 export async function readTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await scanTail(db, entity, upTo)
+      return await tailOfRows(entity, rowsNewestFirst(db, entity, upTo))
     } catch (error) {
       // Between two pages, a newer snapshot may have been written and the older rows trimmed.
       if (!(error instanceof LogTrimmedError) || upTo !== undefined || attempt === TAIL_ATTEMPTS_MAX) throw error
@@ -109,12 +109,13 @@ export function entityExists(tail: LogTail | null): boolean {
   return tail !== null && tail.snapshot.createdRevision !== null
 }
 
-async function scanTail(db: Holdfast, entity: EntityKey, upTo?: number): Promise<StoredEntity> {
+/** Like `readTail`, for rows in the order of their keys, from the store or from a backup. */
+export async function tailOfRows(entity: EntityKey, rows: AsyncIterable<LogRow>): Promise<StoredEntity> {
   const commits: Commit[] = []
   let suspension: StoredEntity['suspension'] = null
   let revision = 0
   let commitBytes = 0
-  for await (const row of rowsNewestFirst(db, entity, upTo)) {
+  for await (const row of rows) {
     if (row.rowType === 'suspension') {
       const { ttlMs = Number.POSITIVE_INFINITY, ...stored } = decode<Suspension>(row.bytes)
       suspension = { ...stored, untilMs: versionMs(row.version as Version) + ttlMs }
@@ -167,7 +168,7 @@ export function trimmedError(
   return new LogTrimmedError('COMPACTED', `commit ${revision} of ${entityName(entity)} is no longer kept; ${advice}`)
 }
 
-function rowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
+export function logRowOf(key: RowKey, bytes: Uint8Array, version: number): LogRow {
   return { rowType: rowTypeOf(key), revision: -(key[2] as number), bytes, version }
 }
 

@@ -6,6 +6,7 @@ import type { Version } from '../../../common/base/ids.js'
 import type { Call } from '../../model/entity/machine.js'
 import type { MessagePosition } from '../../model/entity/message.js'
 import { messageOf } from '../../model/entity/outcome.js'
+import type { RestoreRules } from '../../model/entity/restore.js'
 import type { ViewInvocation } from '../../model/entity/view.js'
 import type { Visitor } from '../../model/entity/visitor.js'
 import type { KeyOrigin } from '../../model/workflow/child-protocol.js'
@@ -65,6 +66,14 @@ export interface DiscardMessagesRequest extends EntityAddress {
 export interface RebuildRequest extends EntityAddress {
   readonly op: 'rebuild'
   readonly from: number | null
+  readonly dryRun: boolean
+}
+
+/** Commits an earlier state of an entity, and replies with a `RestoreOutcome`. Repeating it changes nothing. */
+export interface RestoreRequest extends EntityAddress, RestoreRules {
+  readonly op: 'restore'
+  /** An encoded `EntityImage`. */
+  readonly image: Uint8Array
   readonly dryRun: boolean
 }
 
@@ -244,6 +253,7 @@ export type HostRequest =
   | DeadLetterRequest
   | DiscardMessagesRequest
   | RebuildRequest
+  | RestoreRequest
   | (EntityAddress & { readonly op: 'state'; readonly revision: number | null })
   | (EntityAddress & { readonly op: 'resume' })
   /** Deletes the entity that existed at `revision`. A late retry therefore cannot delete a re-created entity. */
@@ -360,6 +370,7 @@ export function requestBytes(request: HostRequest): number {
     const endedBytes = ITEM_BYTES * (request.lapsed.length + request.released.length)
     return request.renewed.reduce((sum, lease) => sum + leaseBytes(lease), bytes + endedBytes)
   }
+  if (request.op === 'restore') return bytes + request.image.length
   if (request.op === 'report') return bytes + request.args.length
   if (request.op !== 'query' && request.op !== 'watch') return bytes
   const viewBytes = bytes + 3 * request.view.length + request.args.length

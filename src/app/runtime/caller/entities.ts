@@ -1,7 +1,10 @@
 import { expectOptions } from '../../../common/base/arguments.js'
 import type { ListEntitiesOptions, RebuildEntityOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'
+import type { LogTail } from '../../model/entity/machine.js'
+import { imageOf, type RestoreOutcome, type RestoreRules } from '../../model/entity/restore.js'
 import { shardNumber } from '../../model/entity/rows.js'
+import { encodeChecked } from '../../model/entity/values.js'
 import { entityExists, readTail } from '../base/log.js'
 import type { EntityAddress } from '../base/messages.js'
 import { entityIds } from '../storage/inspect/lists.js'
@@ -27,6 +30,23 @@ export async function rebuildEntity(context: AppContext, { type, id }: EntityAdd
   const request = { op: 'rebuild', type, id, from, dryRun } as const
   if (dryRun) return context.requests.query(request, context.timeoutMs).promise
   return requestRepair(context, request, `${type}/${id} may have been rebuilt`)
+}
+
+/** Asks the owner of an entity to commit the state at the end of `tail`, which comes from its log or from a backup. */
+export type EntityRestorer = (
+  address: EntityAddress,
+  tail: LogTail,
+  options: RestoreRules & { readonly dryRun: boolean },
+) => Promise<RestoreOutcome>
+
+export function entityRestorer(context: AppContext): EntityRestorer {
+  return async ({ type, id }, tail, { overwrite, dueTimers, dryRun }) => {
+    await requireEntityType(context, 'entity', type)
+    const image = encodeChecked('the state', imageOf(tail), context.limits)
+    const request = { op: 'restore', type, id, image, overwrite, dueTimers, dryRun } as const
+    if (dryRun) return (await context.requests.query(request, context.timeoutMs).promise) as RestoreOutcome
+    return (await requestRepair(context, request, `${type}/${id} may have been restored`)) as RestoreOutcome
+  }
 }
 
 /** Implements `App.deleteEntity`. */

@@ -39,7 +39,7 @@ import { coalesced, every } from '../base/timing.js'
 import type { AppContext } from '../caller/built-in.js'
 import { ConsumerClient } from '../caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from '../caller/dead-letters.js'
-import { deleteEntity, listEntities, rebuildEntity } from '../caller/entities.js'
+import { deleteEntity, type EntityRestorer, entityRestorer, listEntities, rebuildEntity } from '../caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from '../caller/handle.js'
 import { LeaseRenewer } from '../caller/leases.js'
 import { discardOutbox, listOutbox } from '../caller/outbox.js'
@@ -136,6 +136,11 @@ export function stopHostingOf(app: App): Promise<void> {
 /** Returns the component through which the sockets of this process make their callers present. */
 export function leasesOf(app: App): LeaseRenewer {
   return (app as AppImpl).leases
+}
+
+/** Returns the function with which the command line tool restores entities. */
+export function entityRestorerOf(app: App): EntityRestorer {
+  return (app as AppImpl).entityRestorer
 }
 
 /** Returns the component through which the sockets of this process watch views. */
@@ -297,6 +302,10 @@ class AppImpl implements App {
   async deleteEntity(definition: unknown, id: string, ...extra: unknown[]): Promise<boolean> {
     expectNoExtraArguments('app.deleteEntity', extra, ONE_ID)
     return deleteEntity(this.#context, targetOf(definition, id))
+  }
+
+  get entityRestorer(): EntityRestorer {
+    return entityRestorer(this.#context)
   }
 
   async rebuildEntity(definition: unknown, id: string, options: RebuildEntityOptions = {}): Promise<never> {

@@ -48,6 +48,7 @@ import {
   type QueryRequest,
   type RebuildRequest,
   type Respond,
+  type RestoreRequest,
   type RunRequest,
   unavailable,
   type WatchRequest,
@@ -68,6 +69,7 @@ import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
 import { quarantineError } from './quarantine.js'
 import { rebuildState } from './rebuild.js'
+import { restoreImage } from './restore.js'
 import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { HANDLER_BACKOFF, TimerRetries } from './timer-retries.js'
@@ -265,6 +267,8 @@ export class Activation implements ActiveEntity {
         return this.#delete(request.revision, respond)
       case 'rebuild':
         return this.#rebuild(request, respond)
+      case 'restore':
+        return this.#restore(request, respond)
       case 'discardMessages':
         return machine === null
           ? this.#respondWithLoadFailure(respond)
@@ -677,6 +681,29 @@ export class Activation implements ActiveEntity {
       }
     }
     shard.commits.afterCommit(() => shard.read(compute, { done, failed: (error) => finish(failureOf(error)) }))
+  }
+
+  /** Commits an earlier state. Like a rebuild, this works from the stored log, and other requests wait meanwhile. */
+  #restore(request: RestoreRequest, respond: Respond): void {
+    const { shard } = this
+    if (shard.definition.category !== 'entity')
+      return respond(failure(invalidArgument('the type', request.type, 'an entity type')))
+    this.#machine = null
+    this.#waiting = []
+    const finish = (reply: HostReply) => {
+      this.#reload()
+      shard.afterConfirmedCommit(() => respond(reply))
+    }
+    const failed = (error: unknown) => finish(failureOf(error))
+    const done = ({ tail }: StoredEntity) => {
+      const deps = { shard, load: this.#machineAt.bind(this), record: this.#record.bind(this) }
+      try {
+        finish({ type: 'outcomes', outcomes: [encode({ reply: restoreImage(deps, tail, request) })] })
+      } catch (error) {
+        failed(error)
+      }
+    }
+    shard.commits.afterCommit(() => shard.read(() => readEntity(shard.host.ports.db, this.key), { done, failed }))
   }
 
   #respondWithLoadFailure(respond: Respond): void {

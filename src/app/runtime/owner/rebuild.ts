@@ -19,16 +19,20 @@ export interface RebuildDeps {
 
 /**
  * Computes the state that the current reducers give to an entity whose log ends with `tail`. It applies the events after
- * the revision `from` to the state at that revision. Without `from`, it applies all events to the initial state.
+ * the revision `after` to the state at that revision. Without `after`, it applies all events to the initial state. No
+ * events lead to a restored state, so it never starts before the last restore.
  *
  * @throws HoldfastError `COMPACTED` if those commits are no longer kept, `COMMAND_FAILED` if a reducer fails, or
  * `INVALID_ARGUMENT`.
  */
-export async function rebuildState(deps: RebuildDeps, tail: LogTail, from: number | null): Promise<unknown> {
+export async function rebuildState(deps: RebuildDeps, tail: LogTail, after: number | null): Promise<unknown> {
   const { db, key } = deps
   const createdRevision = tail.snapshot.createdRevision!
-  if (from !== null && (from < createdRevision || from > tail.revision))
-    throw invalidArgument('from', from, `a revision of ${entityName(key)} from ${createdRevision} to ${tail.revision}`)
+  const restoredAt = tail.snapshot.lastRestore?.revision ?? 0
+  const lowest = Math.max(createdRevision, restoredAt)
+  const from = after ?? (restoredAt === lowest ? restoredAt : null)
+  if (from !== null && (from < lowest || from > tail.revision))
+    throw invalidArgument('from', from, `a revision of ${entityName(key)} from ${lowest} to ${tail.revision}`)
   const start = from === null ? null : (await readTail(db, key, from)).tail
   if (from !== null && start === null) throw trimmedError(key, from)
   const machine = deps.load(start)

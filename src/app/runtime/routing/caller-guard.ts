@@ -145,6 +145,7 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
       return ['inspect']
     case 'resume':
     case 'rebuild':
+    case 'restore':
     case 'delete':
     case 'resend':
     case 'discard':

@@ -105,6 +105,12 @@ const hasFieldsOfRequest = byOp(
     resume: {},
     delete: { revision: isCount },
     rebuild: { from: orNull(isCount), dryRun: isFlag },
+    restore: {
+      image: isValue,
+      overwrite: isFlag,
+      dueTimers: anyOf(exactly('refuse'), exactly('fire'), exactly('drop')),
+      dryRun: isFlag,
+    },
     resend: { revision: isCount, position: isCount },
     discardMessages: { receiverType: isId, receiverId: orNull(isId), revision: isCount },
     discard: { revision: isCount, position: isCount },

@@ -5,7 +5,7 @@ import type { Entity } from '../../../app/model/entity/types.js'
 import { inCleanContext } from '../../../app/process/async-context.js'
 import type { AppPorts } from '../../../app/runtime/base/ports.js'
 import { retryTransient } from '../../../app/runtime/base/timing.js'
-import { hostLoadOf, leasesOf, openApp, viewPollerOf } from '../../../app/runtime/host/app.js'
+import { entityRestorerOf, hostLoadOf, leasesOf, openApp, viewPollerOf } from '../../../app/runtime/host/app.js'
 import { HoldfastClient } from '../../../client/holdfast.js'
 import type { Holdfast } from '../../../client/types.js'
 import { expectOptions } from '../../../common/base/arguments.js'
@@ -65,6 +65,10 @@ export class SimHost implements SimulatedHost {
   /** Lets `leasesOf` treat this object like the app that it stands for. */
   get leases(): ReturnType<typeof leasesOf> {
     return leasesOf(this.#app)
+  }
+
+  get entityRestorer(): ReturnType<typeof entityRestorerOf> {
+    return entityRestorerOf(this.#app)
   }
 
   get viewPoller(): ReturnType<typeof viewPollerOf> {

@@ -15,8 +15,14 @@ import type { DeliveredCommit, StoredCommit } from '../../storage/consumers/item
 export function decodeBatch(shard: Shard, commits: readonly StoredCommit[]): object[] {
   const { withState } = shard.definition as ConsumerDefinition
   return commits.map((commit) => {
-    const { timeMs, events = [], deleted, initial } = decode<DeliveredCommit>(commit.bytes)
-    const common = { id: commit.id, revision: commit.revision, timestamp: timeMs, events }
+    const { timeMs, events = [], deleted, restored, initial } = decode<DeliveredCommit>(commit.bytes)
+    const common = {
+      id: commit.id,
+      revision: commit.revision,
+      timestamp: timeMs,
+      events,
+      ...(restored && { restored: true }),
+    }
     if (deleted) return { ...common, deleted }
     return withState ? { ...common, ...(initial && { initial }), state: loadState(shard, commit, timeMs) } : common
   })

@@ -129,6 +129,6 @@ export class EventWatchers {
   }
 }
 
-function encodeEvents({ events, deleted }: Commit): Uint8Array {
-  return encode(deleted ? { events, deleted } : { events })
+function encodeEvents({ events, deleted, restored }: Commit): Uint8Array {
+  return encode({ events, ...(deleted && { deleted }), ...(restored && { restored: true }) })
 }

@@ -1,0 +1,93 @@
+import { Option } from 'commander'
+import type { App } from '../../src/app/index.js'
+import { type EntityKey, type EntityTypeRow, entityName, keys, type RowKey } from '../../src/app/model/entity/rows.js'
+import { decode } from '../../src/app/model/entity/values.js'
+import { entityExists, type LogRow, logRowOf, tailOfRows } from '../../src/app/runtime/base/log.js'
+import { entityRestorerOf } from '../../src/app/runtime/host/app.js'
+import { readRegistry } from '../../src/app/runtime/routing/registry.js'
+import { decodeKey, encodeKey } from '../../src/client/data/keys.js'
+import type { Holdfast } from '../../src/client/index.js'
+import { storedSpan } from '../../src/client/scans/spans.js'
+import type { Key } from '../../src/common/base/ids.js'
+import type { BackupExtract } from '../../src/server/backup/extract.js'
+import type { KeySpan } from '../../src/server/backup/source.js'
+import type { Terminal } from '../output/terminal.js'
+import type { RestoreItem } from './types.js'
+
+/** The entities of one type whose ids have a prefix. */
+export interface EntityPrefix {
+  readonly app: string
+  readonly type: string
+  readonly idPrefix: string
+}
+
+export const dueTimersOption = () =>
+  new Option(
+    '--due-timers <action>',
+    "what to do with an entity's timers whose time has passed, and which may have fired",
+  )
+    .choices(['refuse', 'fire', 'drop'])
+    .default('refuse')
+
+/** No events describe a restore, so output that is derived from events alone does not follow it. */
+export async function warnOfConsumers(
+  terminal: Terminal,
+  db: Holdfast,
+  { app, type }: Omit<EntityPrefix, 'idPrefix'>,
+): Promise<void> {
+  for (const [name, { source }] of (await readRegistry(db, app)).entityTypes) {
+    if (source !== type) continue
+    terminal.note(
+      `the consumer ${name} gets no events for a restored ${type}, and its state only if it has withState\n`,
+    )
+  }
+}
+
+export function registrationKeyOf({ app, type }: EntityPrefix): Key {
+  return encodeKey(keys.entityTypes(app, type))
+}
+
+/** Returns the span of the selected logs in each shard. The extract must have the type's registration. */
+export async function logSpansOf(extract: BackupExtract, selected: EntityPrefix): Promise<KeySpan[]> {
+  const { app, type, idPrefix } = selected
+  const registration = await extract.get(registrationKeyOf(selected))
+  if (registration === null) return []
+  const { category, shards } = decode<EntityTypeRow>(registration.value)
+  if (category !== 'entity') return []
+  return Array.from({ length: shards }, (_, shard) => {
+    // Without its terminator, an encoded string is a prefix of all longer ones. No UTF-8 text has the byte 0xff.
+    const start = encodeKey(keys.entity({ shard: [app, type, shard], id: idPrefix })).slice(0, -1)
+    return { start: start as Key, end: `${start}\xff` as Key }
+  })
+}
+
+/** Yields the selected entities that existed at the time of the backup. */
+export async function* entityItems(
+  app: App,
+  extract: BackupExtract,
+  selected: EntityPrefix,
+): AsyncGenerator<RestoreItem> {
+  const { type } = selected
+  for (const [shard, span] of (await logSpansOf(extract, selected)).entries()) {
+    for await (const id of idsIn(extract, span)) {
+      const key: EntityKey = { shard: [selected.app, type, shard], id }
+      const { tail } = await tailOfRows(key, logRows(extract, key))
+      if (!entityExists(tail)) continue
+      yield { name: entityName(key), restore: (options) => entityRestorerOf(app)({ type, id }, tail!, options) }
+    }
+  }
+}
+
+async function* idsIn(extract: BackupExtract, span: KeySpan): AsyncGenerator<string> {
+  let previous: string | null = null
+  for await (const { key } of extract.scan(span)) {
+    const id = (decodeKey(key) as RowKey)[1] as string
+    if (id !== previous) yield id
+    previous = id
+  }
+}
+
+async function* logRows(extract: BackupExtract, entity: EntityKey): AsyncGenerator<LogRow> {
+  for await (const { key, value, version } of extract.scan(storedSpan({ prefix: keys.entity(entity) })))
+    yield logRowOf(decodeKey(key) as RowKey, value, version)
+}

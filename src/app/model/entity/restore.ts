@@ -1,0 +1,80 @@
+/** Restoring an entity: committing an earlier state of it again, from its own log or from a backup (decision 0148). */
+import { HoldfastError } from '../../../common/base/errors.js'
+import { applyDelta } from './delta/format.js'
+import { isEqualValue } from './equality.js'
+import { type EntityMachine, EXPIRY_TIMER, type LogTail } from './machine.js'
+import { PendingWork } from './pending-work.js'
+import { needsReducers, type RestoreSource, type Snapshot } from './rows.js'
+import { decode } from './values.js'
+
+/** An entity as of one commit. It has no messages, because a deletion does not stop their delivery. */
+export interface EntityImage extends Pick<Snapshot, 'schemaVersion' | 'state' | 'timers'> {
+  readonly source: RestoreSource
+  readonly backfilled: number
+}
+
+export interface RestoreRules {
+  /** Whether to replace an entity that exists. */
+  readonly overwrite: boolean
+  /** What to do with timers whose time has passed. They may have fired already, which only an operator can know. */
+  readonly dueTimers: 'refuse' | 'fire' | 'drop'
+}
+
+export type RestoreOutcome =
+  | { readonly status: 'restored' | 'overwritten' | 'unchanged' }
+  | { readonly status: 'conflict'; readonly reason: string }
+
+/** Computes the image at the end of a tail, without the entity's code. It keeps and mutates the tail's objects. */
+export function imageOf(tail: LogTail): EntityImage {
+  const { snapshot, commits, revision, timeMs } = tail
+  if (commits.some(needsReducers))
+    throw new HoldfastError('FAILED_PRECONDITION', 'its commits have no deltas; restore a whole cluster to read it')
+  let { state } = snapshot
+  for (const delta of commits.flatMap(({ deltas }) => deltas ?? []))
+    state = applyDelta(state, decode(delta), { operations: 0 })
+  // A restore counts as activity, so it starts a new expiry timer.
+  const timers = [...PendingWork.after(tail).timers].filter(([name]) => name !== EXPIRY_TIMER)
+  const { schemaVersion, backfilled = 0 } = snapshot
+  return { source: { revision, timeMs }, schemaVersion, backfilled, state, timers }
+}
+
+/** Returns a log with only the image's state. Loading it runs the migrations that the state needs. */
+export function tailOfImage({ source, schemaVersion, backfilled, state }: EntityImage): LogTail {
+  const origin = { createdAt: source.timeMs, createdRevision: source.revision }
+  const snapshot = { schemaVersion, backfilled, state, timers: [], messages: [], wakeAt: null, ...origin }
+  return { snapshot, commits: [], ...source, snapshotBytes: 0, commitBytes: 0 }
+}
+
+/** The entity that a restore would replace. Its `state` is undefined if it cannot be loaded. */
+export type RestoreTarget = Pick<EntityMachine, 'exists' | 'state' | 'pending' | 'lastRestore'>
+
+/** Decides what restoring an image does to an entity. Both states must have been migrated. */
+export function decideRestore(
+  target: RestoreTarget,
+  image: EntityImage,
+  { overwrite, dueTimers }: RestoreRules,
+  nowMs: number,
+): RestoreOutcome {
+  const { exists, lastRestore } = target
+  // Neither a retry nor a repeated command may undo later calls, or fire the same timers again.
+  const isRepeat = lastRestore !== undefined && isEqualValue(lastRestore.source, image.source)
+  const hasSameState = exists && isEqualValue(target.state, image.state)
+  if (hasSameState && (isRepeat || !overwrite || hasSameTimers(target, image))) return { status: 'unchanged' }
+  if (isRepeat) {
+    const advice = `to undo that too, use \`holdfast entity restore\` with --revision ${lastRestore.revision}`
+    return { status: 'conflict', reason: `it was already restored to this state, and has changed since; ${advice}` }
+  }
+  if (exists && !overwrite)
+    return { status: 'conflict', reason: 'it exists with a different state; --overwrite replaces that' }
+  const [due] = image.timers.find(([, dueMs]) => dueMs <= nowMs) ?? []
+  if (due !== undefined && dueTimers === 'refuse') {
+    const advice = 'pass --due-timers fire or --due-timers drop'
+    return { status: 'conflict', reason: `its timer ${due} is due, and may have fired already; ${advice}` }
+  }
+  return { status: exists ? 'overwritten' : 'restored' }
+}
+
+function hasSameTimers({ pending }: RestoreTarget, { timers }: EntityImage): boolean {
+  const names = [...pending.timers.keys()].filter((name) => name !== EXPIRY_TIMER)
+  return names.length === timers.length && timers.every(([name, dueMs]) => pending.timers.get(name) === dueMs)
+}

@@ -1,0 +1,63 @@
+import { isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { isId } from '../../model/entity/definition.js'
+import { type EntityMachine, type LogTail, type Step, withoutState } from '../../model/entity/machine.js'
+import { decideRestore, type EntityImage, type RestoreOutcome, tailOfImage } from '../../model/entity/restore.js'
+import { decode } from '../../model/entity/values.js'
+import type { RestoreRequest } from '../base/messages.js'
+import type { ShardServices } from './services.js'
+
+/** What a restore uses of the entity's activation. */
+export interface RestoreDeps {
+  readonly shard: ShardServices
+  /** Loads the state at the end of a tail, or the initial state. */
+  load(tail: LogTail | null): EntityMachine
+  record(machine: EntityMachine, step: Step): void
+}
+
+const isImage = objectOf({
+  source: objectOf({ revision: isCount, timeMs: Number.isFinite }),
+  schemaVersion: isCount,
+  backfilled: isCount,
+  state: (state) => typeof state === 'object' && state !== null,
+  timers: listOf(tupleOf(isId, Number.isFinite)),
+})
+
+/**
+ * Commits the request's image to the entity whose log ends with `tail`, unless there is a conflict.
+ *
+ * @throws HoldfastError `SUSPENDED` if the image cannot be migrated, `TOO_LARGE` or `INVALID_ARGUMENT`.
+ */
+export function restoreImage(deps: RestoreDeps, tail: LogTail | null, request: RestoreRequest): RestoreOutcome {
+  const { shard } = deps
+  const stored = decode<EntityImage>(request.image)
+  if (!isImage(stored)) throw new HoldfastError('INVALID_ARGUMENT', 'the state to restore is malformed')
+  if (stored.schemaVersion > shard.definition.schemaVersion) {
+    const reason = `its state has version ${stored.schemaVersion}, which is newer than the host's; deploy that version first`
+    return { status: 'conflict', reason }
+  }
+  const image = { ...stored, state: deps.load(tailOfImage(stored)).state }
+  const machine = deps.load(tail && withoutState(tail))
+  if (tail === null) machine.startLogAfter(shard.fence.summary)
+
+  const nowMs = shard.nowMs()
+  const { exists, pending, lastRestore } = machine
+  const outcome = decideRestore({ exists, pending, lastRestore, state: stateOf(deps, tail) }, image, request, nowMs)
+  if (outcome.status === 'conflict' || outcome.status === 'unchanged') return outcome
+
+  const timers = image.timers.filter(([, dueMs]) => dueMs > nowMs || request.dueTimers === 'fire')
+  // A dry run builds the step too, to find out whether it can be stored.
+  const step = machine.restore({ ...image, timers }, nowMs)
+  if (!request.dryRun) deps.record(machine, step)
+  return outcome
+}
+
+/** Returns undefined if the state cannot be loaded, which may be the very reason for the restore. */
+function stateOf(deps: RestoreDeps, tail: LogTail | null): unknown {
+  try {
+    return deps.load(tail).state
+  } catch (error) {
+    if (error instanceof HoldfastError && error.code === 'SUSPENDED') return undefined
+    throw error
+  }
+}
