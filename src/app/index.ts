@@ -53,6 +53,7 @@ export type {
   ConsumerStatus,
 } from './model/consumer/types.js'
 export { entity } from './model/entity/definition.js'
+export type { EntityIndex, Indexed, IndexRow, IndexValues } from './model/entity/indexes/types.js'
 export { RejectedError } from './model/entity/outcome.js'
 export { applyPatch, type Patch, type PatchOperation } from './model/entity/patch/apply.js'
 export type {
@@ -71,6 +72,7 @@ export type {
   ViewContext,
 } from './model/entity/types.js'
 export { cloneValue } from './model/entity/values.js'
+export type { IndexHandle, IndexStatus } from './model/index-types.js'
 export { limit } from './model/limit/limit.js'
 export type { Limit, LimitOptions, Limits, Priority } from './model/limit/types.js'
 export { schedule } from './model/schedule/schedule.js'

@@ -64,7 +64,14 @@ const RULES: Readonly<Record<string, ImportRule>> = {
   'src/app/model/consumer': { imports: ['src/app/model/entity'] },
   'src/app/model/schedule': { imports: ['src/app/model/entity', 'src/app/model/limit', 'src/app/model/workflow'] },
   'src/app/runtime': {
-    imports: ['src/app/model', 'src/client/transactions/callback-scope.ts', 'src/common/protocol/release.ts'],
+    imports: [
+      'src/app/model',
+      'src/client/data/keys.ts',
+      'src/client/scans/at-version.ts',
+      'src/client/scans/cursor.ts',
+      'src/client/transactions/callback-scope.ts',
+      'src/common/protocol/release.ts',
+    ],
     types: ['src/client', 'src/common/access'],
   },
 }
@@ -340,7 +347,8 @@ describe('a real and a simulated node differ only in their ports', () => {
   it('only the simulator uses the simulated ones', () => {
     const onlyTesting = [...testing].filter((path) => !server.has(path))
     // A node needs neither apps, backups nor the JSON form of values, which `checkReplay` reads.
-    const expected = /^src\/(testing\/|app\/|common\/base\/|server\/backup\/|client\/data\/value-json)/
+    const expected =
+      /^src\/(testing\/|app\/|common\/base\/|server\/backup\/|client\/(data\/value-json|scans\/at-version))/
     expect(onlyTesting.filter((path) => !expected.test(path))).toEqual([])
   })
 

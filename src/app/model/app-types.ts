@@ -1,7 +1,9 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from './consumer/types.js'
+import type { Indexed, IndexRow, IndexValues } from './entity/indexes/types.js'
 import type { Patch } from './entity/patch/apply.js'
 import type { Arguments, Entity, EventOf, Immutable, Message, Result } from './entity/types.js'
+import type { IndexHandle } from './index-types.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from './schedule/types.js'
 import type { WorkflowClient } from './workflow/run-types.js'
 import type { AnyTask, Workflow } from './workflow/types.js'
@@ -300,6 +302,29 @@ export interface App extends WorkflowClient {
   entity<S, E, C, V>(definition: Entity<S, E, C, V>, id: string): Handle<S, E, C, V>
   /** Returns an untyped handle, for a caller that does not have the definition. */
   entity(type: string, id: string): Handle<unknown, Untyped, Untyped, Untyped>
+  /**
+   * Returns a handle to one of the indexes that an entity type declares. This does no I/O.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the type declares no such index.
+   * @example
+   * ```ts
+   * const Order = entity(
+   *   'order',
+   *   { initialState: () => ({ status: 'open' }), events: {}, indexes: { byStatus: { on: ['status'] } } },
+   *   { commands: {} },
+   * )
+   * const { rows } = await app.index(Order, 'byStatus').scanPage({ prefix: ['open'], limit: 20 })
+   * ```
+   */
+  index<S, X, Name extends keyof X & string>(
+    definition: Entity<S> & Indexed<X>,
+    name: Name,
+  ): IndexHandle<IndexRow<S, X[Name]>, IndexValues<S, X[Name]>>
+  /** Returns an untyped handle to the index that has this name in the latest release. */
+  index(
+    type: string,
+    name: string,
+  ): IndexHandle<{ readonly id: string; readonly [field: string]: unknown }, readonly unknown[]>
   /** Returns a handle to a consumer, given its definition or its name. This does no I/O. */
   consumer(definition: Consumer | string): ConsumerHandle
   /** Returns a handle to a schedule, given its definition or its name. This does no I/O. */

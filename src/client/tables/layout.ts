@@ -1,6 +1,7 @@
 import { types } from 'node:util'
-import { expectArgument, expectOptions, formatArgument, invalidArgument } from '../../common/base/arguments.js'
+import { expectArgument, expectOptions, formatArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
+import { expectIdentifier, fieldList, hasMissingValue, keyValues } from '../../common/base/index-keys.js'
 import { expectSchema, parsedValue, type Schema, type StandardResult } from '../../common/base/schema.js'
 import { encodeTuple, type TupleElement } from '../../common/base/tuple.js'
 import type { Put } from '../../common/protocol/writes.js'
@@ -22,7 +23,6 @@ export interface AnyDefinition {
 
 /** Tables ignore the client's default codec, so that all writers compute the same index entries from a stored row. */
 export const CODEC = 'msgpack'
-const NAME = /^[A-Za-z][\w.-]{0,63}$/
 
 /**
  * A validated table definition, and the mapping from its rows to keys. After `['$table', name]`, these are:
@@ -41,7 +41,7 @@ export class TableLayout {
   readonly #schema: Schema | undefined
 
   constructor(name: string, definition: AnyDefinition) {
-    expectName('the name of the table', name)
+    expectIdentifier('the name of the table', name)
     expectArgument('the definition', definition, 'an object')
     const { key, indexes = {}, schema } = definition
     // Some libraries' schemas are functions.
@@ -53,7 +53,7 @@ export class TableLayout {
     this.name = name
     this.key = fieldList('key', key)
     this.indexes = Object.entries(indexes).map(([name, index]) => {
-      expectName('the name of an index', name)
+      expectIdentifier('the name of an index', name)
       expectOptions(index, { on: 'an array of strings', unique: 'true or false or undefined' })
       return { name, on: fieldList(`indexes.${name}.on`, index.on), unique: index.unique ?? false }
     })
@@ -92,7 +92,7 @@ export class TableLayout {
   entryKey(index: IndexDescriptor, row: AnyRow | undefined): Tuple | null | HoldfastError {
     if (row === undefined) return null
     const values = fieldsOf(row, index.on)
-    if (values.some((value) => value === null || value === undefined)) return null
+    if (hasMissingValue(values)) return null
     const key = this.keyOf(row)
     try {
       const entry = [...this.indexPrefix(index), ...keyValues(index.on, values), ...(index.unique ? [] : key)]
@@ -151,50 +151,12 @@ function differsFromStored(name: string, value: unknown, expected: string): Hold
   return new HoldfastError('FAILED_PRECONDITION', `${name} is ${formatArgument(value)}; expected ${expected}`)
 }
 
-/** Converts the values of `fields`, or with `isPrefix` those of the leading fields, to elements of a key. */
-export function keyValues(fields: readonly string[], values: unknown, { isPrefix = false } = {}): Tuple {
-  if (!Array.isArray(values) || values.length > fields.length || (values.length < fields.length && !isPrefix))
-    throw invalidArgument(
-      'the key',
-      values,
-      `an array with ${isPrefix ? 'leading' : 'the'} values of ${fields.join(', ')}`,
-    )
-  return Array.from(values, (value: unknown, at) => {
-    const element = types.isDate(value) ? value.getTime() : value
-    if (isKeyElement(element)) return element
-    throw invalidArgument(
-      `the field ${fields[at]}`,
-      value,
-      'a string, number, bigint, boolean, Date, Uint8Array or tuple',
-    )
-  })
-}
-
 export function isSameTuple(a: unknown, b: unknown): boolean {
   return Array.isArray(a) && Array.isArray(b) && encodeTuple(a) === encodeTuple(b)
 }
 
-function isKeyElement(value: unknown): value is TupleElement {
-  try {
-    encodeTuple([value as TupleElement])
-    return value !== null
-  } catch {
-    return false
-  }
-}
-
 function fieldsOf(row: AnyRow, fields: readonly string[]): unknown[] {
   return fields.map((field) => (Object.hasOwn(row, field) ? row[field] : undefined))
-}
-
-function expectName(what: string, name: unknown): void {
-  if (typeof name === 'string' && NAME.test(name)) return
-  throw invalidArgument(what, name, 'a letter, followed by up to 63 letters, digits, dots, dashes or underscores')
-}
-
-function fieldList(what: string, fields: readonly string[]): readonly string[] {
-  if (fields.length > 0 && new Set(fields).size === fields.length) return [...fields]
-  throw invalidArgument(what, fields, 'one or more different field names')
 }
 
 function expectNoPromise(what: string, value: unknown): void {

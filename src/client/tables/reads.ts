@@ -1,5 +1,12 @@
-import { expectOptions, invalidArgument } from '../../common/base/arguments.js'
-import type { Key } from '../../common/base/ids.js'
+import { invalidArgument } from '../../common/base/arguments.js'
+import {
+  type AnyQuery,
+  checkQuery,
+  keyValues,
+  PAGE_ROWS,
+  pageLimitOf,
+  querySpan,
+} from '../../common/base/index-keys.js'
 import type { Entry } from '../data/entries.js'
 import { decodeKey } from '../data/keys.js'
 import { storedSpan } from '../scans/spans.js'
@@ -7,14 +14,9 @@ import type { ScanQuery } from '../scans/types.js'
 import { awaitedLater } from '../transactions/row-reader.js'
 import type { Reader } from '../transactions/types.js'
 import type { IndexDescriptor } from './descriptor.js'
-import { type AnyRow, type DefinedIndex, isSameTuple, keyValues, type TableLayout, type Tuple } from './layout.js'
-import type { RowPage, RowQuery, UniqueIndex } from './types.js'
+import { type AnyRow, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
+import type { RowPage, UniqueIndex } from './types.js'
 
-export const PAGE_ROWS = 100
-/** A page is read in one transaction, and each of its rows can cause a conflict. */
-const PAGE_ROWS_MAX = 500
-
-export type AnyQuery = RowQuery<readonly unknown[]>
 export type AnyIndex = UniqueIndex<AnyRow, readonly unknown[]>
 
 /** A table in one consistent state: that of a transaction or a snapshot. Null stands for the primary key. */
@@ -61,9 +63,7 @@ export class IndexReader implements AnyIndex {
   }
 
   async #scanPage(query: AnyQuery): Promise<RowPage<AnyRow>> {
-    checkQuery(query)
-    const { limit = PAGE_ROWS } = query
-    if (limit > PAGE_ROWS_MAX) throw invalidArgument('limit', limit, `at most ${PAGE_ROWS_MAX} for a page`)
+    const limit = pageLimitOf(query)
     const index = await this.#state.open(this.#defined)
     const { entries, cursor } = await this.#state.reader.scanPage({ ...this.#scanOf(index, query), limit })
     return { rows: await this.#rowsOf(index, entries), cursor }
@@ -87,28 +87,12 @@ export class IndexReader implements AnyIndex {
     return [...layout.indexPrefix(index), ...keyValues(index.on, values, options)]
   }
 
-  #scanOf(index: IndexDescriptor | null, { prefix = [], start = [], end, ...rest }: AnyQuery): ScanQuery {
+  #scanOf(index: IndexDescriptor | null, query: AnyQuery): ScanQuery {
+    const { prefix: _, ...rest } = query
     const spanOf = (values: unknown) => storedSpan({ prefix: this.#keyOf(index, values, { isPrefix: true }) })
-    const within = spanOf(prefix)
-    const clamp = (key: Key): Key => (key < within.start ? within.start : key > within.end ? within.end : key)
-    const from = clamp(spanOf(start).start)
-    const to = end === undefined ? within.end : clamp(spanOf(end).start)
-    if (from > to) throw invalidArgument('start', start, 'values below end; for descending order use reverse')
-    return { ...rest, start: decodeKey(from), end: decodeKey(to) }
+    const { start, end } = querySpan(query, spanOf)
+    return { ...rest, start: decodeKey(start), end: decodeKey(end) }
   }
-}
-
-/** As for a scan of keys, an explicit undefined is refused where ignoring it would select more rows. */
-export function checkQuery(query: AnyQuery): void {
-  const bound = (name: string) => (name in Object(query) ? 'an array' : 'an array or undefined')
-  expectOptions(query?.cursor === null ? { ...query, cursor: undefined } : query, {
-    prefix: bound('prefix'),
-    start: bound('start'),
-    end: bound('end'),
-    reverse: 'true or false or undefined',
-    limit: 'limit' in Object(query) ? 'a positive integer' : 'a positive integer or undefined',
-    cursor: 'a string or undefined',
-  })
 }
 
 /** Groups items into arrays of `size`. The last one is shorter, and may be empty. */

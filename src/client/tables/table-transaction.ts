@@ -1,6 +1,7 @@
 import { expectArgument, invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
+import { keyValues } from '../../common/base/index-keys.js'
 import { processWide } from '../../common/base/process-wide.js'
 import type { ValueWrite } from '../../common/protocol/writes.js'
 import { encodeKey } from '../data/keys.js'
@@ -10,15 +11,7 @@ import { type IndexDescriptor, indexesInForce, nextPossibleChange } from './desc
 import type { DescriptorCache } from './descriptor-cache.js'
 import { formatRowKey, UniqueViolationError } from './errors.js'
 import { bufferChanges, indexChanges, type RowChange } from './index-writes.js'
-import {
-  type AnyRow,
-  CODEC,
-  type DefinedIndex,
-  isSameTuple,
-  keyValues,
-  type TableLayout,
-  type Tuple,
-} from './layout.js'
+import { type AnyRow, CODEC, type DefinedIndex, isSameTuple, type TableLayout, type Tuple } from './layout.js'
 import type { TableState } from './reads.js'
 import { withUnknownFields } from './unknown-fields.js'
 

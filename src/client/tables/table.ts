@@ -4,6 +4,7 @@ import {
   invalidArgument,
   ONE_OPTIONS_OBJECT,
 } from '../../common/base/arguments.js'
+import { type AnyQuery, checkQuery, PAGE_ROWS } from '../../common/base/index-keys.js'
 import type { Schema } from '../../common/base/schema.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
@@ -17,7 +18,7 @@ import type { TableDescriptor } from './descriptor.js'
 import { DescriptorCache } from './descriptor-cache.js'
 import { type AnyDefinition, type AnyRow, type DefinedIndex, TableLayout } from './layout.js'
 import { Migration } from './migration.js'
-import { type AnyIndex, type AnyQuery, checkQuery, IndexReader, PAGE_ROWS, type TableState } from './reads.js'
+import { type AnyIndex, IndexReader, type TableState } from './reads.js'
 import { TableTransaction } from './table-transaction.js'
 import type { IndexDefinitions, KeyField, MigrateOptions, Table, TableDefinition } from './types.js'
 

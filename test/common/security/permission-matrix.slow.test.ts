@@ -158,6 +158,7 @@ function hostRows(): Row[] {
     calls: [{ id: name, issuedAt: host.nowMs(), name, caller, args }],
   })
   const watch = { view: 'n', args, cursors: [[null, null, 0, null]] }
+  const index = (action: string) => ({ action, name: 'byN', signature: null, args })
   const cases: Record<HostRequest['op'], [what: string, verb: string, fields: object][]> = {
     calls: [
       ['a command', 'call', calls('add', null)],
@@ -173,6 +174,13 @@ function hostRows(): Row[] {
     watch: [
       ['watch a view', 'view', { ...watch, isLive: false }],
       ['watch a live view', 'view', { ...watch, isLive: true }],
+    ],
+    index: [
+      ['read an index', 'view', index('page')],
+      ['count in an index', 'view', index('count')],
+      ['the status of an index', 'view', index('status')],
+      ['rebuild an index', 'repair', index('rebuild')],
+      ['drop an index', 'repair', index('drop')],
     ],
     events: [['watch events', 'inspect', { after: 0, isFirst: true }]],
     leases: [['make callers present', 'call', { server: 'a', sequence: 1, renewed: [], lapsed: [], released: [] }]],

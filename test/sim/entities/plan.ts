@@ -56,6 +56,7 @@ export const smallLimits: Readonly<
   outboxBytesTarget: [100, 600],
   commitBytesMax: [300, 1_000],
   commitRowsMax: [1, 4],
+  indexBuildPageEntities: [1, 3],
   shardCallsMax: [2, 8],
   hostBytesMax: [2_000],
   callerCallsMax: [12],

@@ -10,6 +10,8 @@ import { durationMs, parseDuration } from '../../../common/base/duration.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Schema } from '../../../common/base/schema.js'
 import type { Backfill } from './fields.js'
+import { type IndexSpec, indexSpecsOf } from './indexes/definition.js'
+import type { Indexed } from './indexes/types.js'
 import { liveDefinitionOf } from './live/definition.js'
 import type { LiveDefinition } from './live/types.js'
 import { type Outcome, RejectedError } from './outcome.js'
@@ -53,6 +55,7 @@ export interface EntityDefinition {
   readonly migrations: ReadonlyMap<string, Handler>
   /** A host takes these from the type's registration. They exist only in a cluster of `holdfast dev`. */
   readonly backfills?: readonly Backfill[]
+  readonly indexes: readonly IndexSpec[]
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>
@@ -130,13 +133,14 @@ export function entity<
   I = unknown,
   LV extends Views<W> = Views<W>,
   Type extends string = string,
+  const X = unknown,
 >(
   type: Type,
   // As a constraint of `E`, the reducers would be typed before `S` is inferred from `initialState: (id) => …`.
   // `Reducers` comes first in the intersection, so that a truncated type error about a reducer still mentions it.
-  model: { readonly events: Reducers<S> } & EntityModel<S, E>,
+  model: { readonly events: Reducers<S> } & EntityModel<S, E> & { readonly indexes?: X },
   behavior: EntityBehavior<S, E, C, V, W, I, LV>,
-): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type }
+): Entity<S, E, C, V, LiveTypes<W, I, LV>> & { readonly type: Type } & Indexed<X>
 export function entity<
   S,
   E extends Reducers<S>,
@@ -156,6 +160,7 @@ export function entity<
   expectOptions(model, {
     initialState: 'a function',
     events: 'an object',
+    indexes: 'an object or undefined',
     version: 'a positive integer or undefined',
     migrations: 'an object or undefined',
     retention: 'a string or a number or undefined',
@@ -197,6 +202,7 @@ export function entity<
         : durationMs('expireAfter', model.expireAfter, { minMs: 1_000 }),
     initialState: model.initialState as Handler,
     migrations: handlerMap('migrations', migrations),
+    indexes: indexSpecsOf(model.indexes ?? {}, model.initialState),
     events: handlerMap('events', model.events),
     commands: handlerMap('commands', commands),
     commandSchemas: new Map([...schemas].filter(([name]) => Object.hasOwn(commands, name))),

@@ -16,7 +16,10 @@ const defaults = {
   outboxBytesMax: 32 * MiB,
   /** Maximum size of one write batch of a shard. A single step that is larger gets a batch of its own. */
   commitBytesMax: 1 * MiB,
-  commitRowsMax: 990,
+  /** The store's limit also has to cover the shard's record, and a row for each index whose readiness changes. */
+  commitRowsMax: 940,
+  /** An index build loads this many entities of a shard at a time, and then stores its position. */
+  indexBuildPageEntities: 32,
   /** Maximum number of calls and queries waiting in one shard. Further ones are rejected with OVERLOADED. */
   shardCallsMax: 10_000,
   /**

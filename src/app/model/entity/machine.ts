@@ -7,6 +7,7 @@ import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from '
 import { applyDelta } from './delta/format.js'
 import { isEqualValue } from './equality.js'
 import { applyBackfills } from './fields.js'
+import { EntryCache } from './indexes/entries.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { type ReducerCost, reduce } from './isolation/draft.js'
 import { FrozenState } from './isolation/frozen-state.js'
@@ -165,6 +166,8 @@ export class EntityMachine {
   #packed: Uint8Array | null = null
   /** The copy for views. It is valid only while its source is `#state`. */
   #frozen: FrozenState | null = null
+  /** Whatever replaces the state must discard this. */
+  #indexEntries: EntryCache | null = null
   /**
    * The encoded state before its migration, until a handler succeeds. Snapshots store this one meanwhile, so a version
    * that has acknowledged nothing leaves the entity loadable by the previous version.
@@ -223,6 +226,16 @@ export class EntityMachine {
     return this.limits.exceeds('outboxBytesMax', this.pending.messageBytes)
   }
 
+  get indexEntries(): EntryCache {
+    this.#indexEntries ??= new EntryCache(this)
+    return this.#indexEntries
+  }
+
+  /** Whether the state may come from a migration whose result is not stored, so that other code may load another. */
+  get isMigratedInMemory(): boolean {
+    return this.#unmigrated !== null
+  }
+
   get nextRevision(): number {
     return Math.max(this.revision + 1, this.firstRevision)
   }
@@ -268,6 +281,7 @@ export class EntityMachine {
     if (this.definition.category === 'entity') {
       const delta = reduce(this.state as object, this.#cost, reducer)
       if (delta !== null) this.#frozen?.onChanged(delta)
+      if (delta !== null) this.#indexEntries?.onChanged(delta)
       return delta
     }
     reducer(this.state as object)
@@ -292,6 +306,8 @@ export class EntityMachine {
     this.#state = state
     this.#packed = null
     this.#unmigrated = null
+    this.#indexEntries = null
+    this.#expectIndexable()
     return this.#buildStep({ timeMs: this.#nextCommitTime(nowMs), rebuilt: true, setsState: true }, true)
   }
 
@@ -309,6 +325,7 @@ export class EntityMachine {
     const timers = new Map<string, number | null>([...current.map((name) => [name, null] as const), ...earlier.timers])
     if (timers.size > 0) commit.timers = [...timers]
     this.#state = earlier.state
+    this.#indexEntries = null
     this.lastRestore = { revision: this.nextRevision, source }
     return this.#buildHandlerStep(commit)
   }
@@ -579,6 +596,7 @@ export class EntityMachine {
 
   #reset(): void {
     this.#packed = null
+    this.#indexEntries = null
     this.pending = new PendingWork()
     this.isStale = false
     if (this.definition.listing !== undefined) {
@@ -644,6 +662,13 @@ export class EntityMachine {
     this.snapshotBytes = snapshotBytes
     if (snapshot.state === null || stateVersion === snapshot.schemaVersion) this.#commitBytes = commitBytes
     if (snapshot.state !== null) this.#applyBackfills(snapshot.backfilled ?? 0)
+    if (this.exists && definition.indexes.length > 0) this.indexEntries.tolerateUnfit(definition.indexes)
+  }
+
+  /** Only the indexes that this code declares can fail a step. */
+  #expectIndexable(): void {
+    const { indexes } = this.definition
+    if (indexes.length > 0) this.indexEntries.expectFit(indexes)
   }
 
   /** The next step writes a snapshot, so that a backfill is applied once, and later deltas find its field. */
@@ -723,6 +748,7 @@ export class EntityMachine {
   #buildHandlerStep(commit: Commit): Step {
     const refused = this.#gate && commit.sends?.find((each) => this.isOutboxExhausted || this.#gate!.isFull(each))
     if (refused) throw new ReceiverFullError(refused)
+    if (!commit.deleted) this.#expectIndexable()
     const existed = this.exists
     this.#maybeDeleteCheckpoint(commit)
     if (commit.deleted) this.#applyDeletion(commit)
@@ -757,6 +783,7 @@ export class EntityMachine {
     if (!this.exists && commit.events === undefined) return void delete commit.deleted
     // Watchers and consumers receive the commits that have `events`.
     commit.events ??= []
+    this.#indexEntries = null
     this.#state = this.#initialState()
     this.createdRevision = null
   }

@@ -33,26 +33,31 @@
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
  * | `[S, ['failedCommits'], id, revision, 'state']` | the `Snapshot` as of that commit, for a consumer `withState` |
  * | `[S, ['rows'], ...key]` | a row written by a consumer's handler |
+ * | `[S, ['entries'], indexId, id]` | `Entries`: what the entity has in one of its type's declared indexes |
+ * | `[['$app', app, type, 'index', indexId], shard]` | null, while the shard's entries in that index are complete |
+ * | `[['$app', app, type, 'index', indexId, ...values, id]]` | an entry: the id, and the indexed and included fields |
  * | `[A, 'blockedJobs']` | the most recent `BlockedJob`s |
  * | `[A, 'blockingHandlers', type, handler, token?]` | true, for an hour after the handler has blocked a host |
  * | `[A, 'deletedConsumers', name]` | the `EntityTypeRow` of a deleted consumer, until its rows are purged |
  * | `[A, 'epoch']` | null: rewritten whenever a shard is claimed |
  * | `[A, 'heartbeats', name]` | `HeartbeatRow` |
+ * | `[A, 'hostedIndexes', type]` | `IndexCatalog` |
  * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
  * | `[A, 'hosts', name]` | `HostRow` |
- * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedTypes` or `hosts` |
+ * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedIndexes`, `hostedTypes` or `hosts` |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
  * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
  * | `[['$app', app, null, 'values', workflow, …]]` | the bucket for the large values of the workflow's runs |
  * | `[['$app'], app]` | null: index of apps |
  *
- * The three tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
+ * The tables whose names start with `host` are adjacent, so that `readRegistry` reads them in one scan.
  */
 import { APP_KEY_TAG, appKeys } from '../../../common/base/app-keys.js'
 import { utf8FromText } from '../../../common/base/text.js'
 import type { TupleElement } from '../../../common/base/tuple.js'
 import type { EntityCategory } from './definition.js'
 import type { Backfill, Field } from './fields.js'
+import type { IndexProgress } from './indexes/progress.js'
 import type { Outcome } from './outcome.js'
 import type { Message } from './types.js'
 import { encode } from './values.js'
@@ -89,6 +94,8 @@ export interface StoredShardSummary {
   readonly counts?: Readonly<Record<string, number>>
   /** The number of entities with each kind of `EntityFailure`. */
   readonly failures?: Readonly<Partial<Record<FailureKind, number>>> | undefined
+  /** The declared indexes that every owner must maintain, and how far they are built. */
+  readonly indexes?: IndexProgress | undefined
   /** Index entries that have not been written as rows yet. Read these before scanning an index. */
   readonly bufferedEntries?: readonly RunIndexEntry[]
 }
@@ -274,7 +281,12 @@ export interface HostRow {
   readonly address: string
   /** The versions of the host protocol that it serves. Hosts of Holdfast 0.3 do not list them. */
   readonly protocols?: readonly number[]
-  readonly entityTypes: readonly { readonly type: string; readonly schemaVersion: number }[]
+  readonly entityTypes: readonly {
+    readonly type: string
+    readonly schemaVersion: number
+    /** The signatures of the indexes that the host's code declares, if any. */
+    readonly indexes?: readonly string[]
+  }[]
   /** The tasks that the host can execute. */
   readonly taskIds: readonly string[]
   /** For a host that a runner has started, its id in the plan and its generation. */
@@ -340,6 +352,7 @@ export interface RowWrite {
 export type ShardIndex =
   | 'all'
   | 'deadLetters'
+  | 'entries'
   | 'failures'
   | 'idempotency'
   | 'intents'

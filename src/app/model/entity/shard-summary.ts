@@ -1,4 +1,5 @@
 import type { Listing } from './definition.js'
+import { readinessWrites } from './indexes/rows.js'
 import type { AppLimits } from './limits.js'
 import { keys, NO_VALUE, type RowWrite, type RunIndexEntry, type ShardKey, type StoredShardSummary } from './rows.js'
 
@@ -39,8 +40,11 @@ export class ShardSummary {
   purgedRevision: number
   expireAfterMs: number
   failures: StoredShardSummary['failures']
+  indexes: StoredShardSummary['indexes']
   #changes: number
   #batches = 0
+  /** The indexes that were ready as of the last batch. */
+  #readyIndexes: readonly number[]
   readonly #shard: ShardKey
   readonly #counts: Map<string, number>
   /** The buffered index entries, oldest first. */
@@ -56,6 +60,7 @@ export class ShardSummary {
       expireAfterMs = Number.POSITIVE_INFINITY,
       failures,
       counts = {},
+      indexes,
       bufferedEntries = [],
     }: StoredShardSummary = {},
   ) {
@@ -66,6 +71,8 @@ export class ShardSummary {
     this.failures = failures
     this.#changes = changes
     this.#shard = shard
+    this.indexes = indexes
+    this.#readyIndexes = indexes?.ready ?? []
     this.#counts = new Map(Object.entries(counts))
     this.#buffered = new Map(bufferedEntries.map((entry) => [entryIdOf(entry), { entry, batch: 0 }]))
   }
@@ -75,6 +82,7 @@ export class ShardSummary {
     const common = {
       lastCommitAt,
       changes: this.#changes,
+      ...(this.indexes && { indexes: this.indexes }),
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(this.failures && { failures: this.failures }),
@@ -82,6 +90,14 @@ export class ShardSummary {
     if (this.#counts.size + this.#buffered.size === 0) return common
     const bufferedEntries = [...this.#buffered.values()].map(({ entry }) => entry)
     return { ...common, counts: Object.fromEntries(this.#counts), bufferedEntries }
+  }
+
+  /** Returns the rows that tell readers what the next batch's record says about the readiness of indexes. */
+  takeReadinessRows(): RowWrite[] {
+    const before = this.#readyIndexes
+    const after = this.indexes?.ready ?? before
+    this.#readyIndexes = after
+    return before === after ? [] : readinessWrites(this.#shard, { before, after })
   }
 
   /** Updates the summary for the next batch. Returns the index rows to write with that batch, at most one per key. */

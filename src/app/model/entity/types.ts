@@ -1,5 +1,6 @@
 import type { Duration } from '../../../common/base/duration.js'
 import type { Schema } from '../../../common/base/schema.js'
+import type { EntityIndex } from './indexes/types.js'
 import type { RejectedError } from './outcome.js'
 
 /** `T`, read-only at every depth. */
@@ -156,6 +157,14 @@ export interface EntityModel<S, E> {
    * fails if it leaves a value that cannot be stored, or one object in two places of the state.
    */
   readonly events: E
+  /**
+   * Indexes by name, through which `app.index` finds entities by their state. They can be added at any time, and are
+   * built in the background. A type has at most 16, and an entity at most 400 entries of 256 KiB in all of them. A
+   * command fails if it exceeds that, or gives an indexed field a value that cannot be a key.
+   *
+   * @defaultValue none
+   */
+  readonly indexes?: NoInfer<Readonly<Record<string, EntityIndex<S>>>>
   /**
    * The version of the state and events. Increase it when you add or change a field, an event or a timer. A host with a
    * lower version cannot load an entity once a handler of this version has succeeded on it.

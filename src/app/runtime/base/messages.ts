@@ -77,6 +77,20 @@ export interface RestoreRequest extends EntityAddress, RestoreRules {
   readonly dryRun: boolean
 }
 
+/** Names an index. Without a signature, it is the one that has the name in the latest release. */
+export interface IndexSelector {
+  readonly name: string
+  readonly signature: string | null
+}
+
+/** A call of an `IndexHandle`. Any host of the type serves it, and `id` only spreads such requests over the hosts. */
+export interface IndexRequest extends EntityAddress, IndexSelector {
+  readonly op: 'index'
+  readonly action: 'page' | 'count' | 'status' | 'rebuild' | 'drop'
+  /** The query, in an encoded array. */
+  readonly args: Uint8Array
+}
+
 export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly op: 'query'
   readonly isStale: boolean
@@ -247,6 +261,7 @@ export type HostRequest =
   | RunRequest
   | CallsRequest
   | QueryRequest
+  | IndexRequest
   | EventsRequest
   | WatchRequest
   | LeasesRequest
@@ -371,7 +386,7 @@ export function requestBytes(request: HostRequest): number {
     return request.renewed.reduce((sum, lease) => sum + leaseBytes(lease), bytes + endedBytes)
   }
   if (request.op === 'restore') return bytes + request.image.length
-  if (request.op === 'report') return bytes + request.args.length
+  if (request.op === 'report' || request.op === 'index') return bytes + request.args.length
   if (request.op !== 'query' && request.op !== 'watch') return bytes
   const viewBytes = bytes + 3 * request.view.length + request.args.length
   if (request.op === 'query') return viewBytes + 3 * (request.caller?.length ?? 0)

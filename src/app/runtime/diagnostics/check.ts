@@ -9,6 +9,7 @@ import {
   expectName,
   listedDefinitions,
 } from '../../model/entity/definition.js'
+import { INDEX_TAG } from '../../model/entity/indexes/rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import {
   type Commit,
@@ -126,7 +127,7 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
       const key = shardOfRow(row.key as RowKey)
       const [, type, number] = key
       const stored = entityTypes.get(type)
-      if (stored === undefined) continue
+      if (stored === undefined || (number as unknown) === INDEX_TAG) continue
       if (shard?.key[1] !== type || shard.key[2] !== number) {
         shard?.finish()
         const definition = stored.category === 'workflow' ? genericWorkflow(type) : definitions.get(type)

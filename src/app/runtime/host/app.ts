@@ -23,6 +23,7 @@ import {
   listedDefinitions,
 } from '../../model/entity/definition.js'
 import { newHostId } from '../../model/entity/host-name.js'
+import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { keys } from '../../model/entity/rows.js'
 import { schedulesIn } from '../../model/schedule/schedule.js'
@@ -41,6 +42,7 @@ import { ConsumerClient } from '../caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from '../caller/dead-letters.js'
 import { deleteEntity, type EntityRestorer, entityRestorer, listEntities, rebuildEntity } from '../caller/entities.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from '../caller/handle.js'
+import { IndexClient } from '../caller/index-handle.js'
 import { LeaseRenewer } from '../caller/leases.js'
 import { discardOutbox, listOutbox } from '../caller/outbox.js'
 import { RequestTracker } from '../caller/requests.js'
@@ -246,6 +248,7 @@ class AppImpl implements App {
     await router.directory.poll()
     // Ignore a failure: a store that rejects writes may still serve queries.
     if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
+    else await this.#hosting.owner.indexRegistrar.register()
     router.setLocal(this.#hosting?.owner ?? null)
     const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
     this.#timerCancels.push(
@@ -281,6 +284,11 @@ class AppImpl implements App {
 
   listRuns(filter: RunFilter): RunList {
     return new RunQuery(this.#context, filter)
+  }
+
+  index(definition: unknown, name: string, ...extra: unknown[]): never {
+    expectNoExtraArguments('app.index', extra, 'pass the query to scanPage, scan or count')
+    return new IndexClient(this.#context, definition, name) as never
   }
 
   consumer(of: unknown): ConsumerHandle {
@@ -415,7 +423,11 @@ class AppImpl implements App {
   async #publish(): Promise<void> {
     if (this.#hasLeft || this.#hosting === null) return
     const { owner, listener } = this.#hosting
-    const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion }) => ({ type, schemaVersion }))
+    const entityTypes = [...owner.definitions.values()].map(({ type, schemaVersion, indexes }) => ({
+      type,
+      schemaVersion,
+      ...(indexes.length > 0 && { indexes: indexes.map(signatureOf) }),
+    }))
     const sizes = { shards: owner.shards.size, activations: owner.memory.activations }
     const tasks = owner.worker.taskStats
     const taskIds = Object.keys(tasks)

@@ -16,8 +16,9 @@ export class LoadSampler {
   sample(isClosing: boolean): Omit<HostLoad, 'utilization'> {
     const { name, ports, worker, dispatcher, load, requestsServed } = this.#owner
     const nowMs = ports.clock.monotonicMs()
-    const activity = requestsServed + worker.jobsAccepted
+    const activity = requestsServed + worker.jobsAccepted + this.#owner.indexService.requestsServed
     if (activity !== this.#activity || load.bytes + load.watchers > 0 || !worker.isIdle) this.#activeMs = nowMs
+    if (this.#isIndexing()) this.#activeMs = nowMs
     this.#activity = activity
     const running = Object.entries(worker.taskStats).flatMap(([id, task]) =>
       task.running > 0 ? [[id, task.running]] : [],
@@ -30,6 +31,11 @@ export class LoadSampler {
       queued: dispatcher.queued,
       isDraining: isClosing && this.hasHandedOver(),
     }
+  }
+
+  #isIndexing(): boolean {
+    const { indexRegistrar, shards } = this.#owner
+    return indexRegistrar.isWorking || [...shards].some(({ indexBuilder }) => indexBuilder.isWorking)
   }
 
   /** Whether this host owns only shards that no other host can take. */

@@ -1,5 +1,6 @@
 import { backoffMs } from '../../../common/base/backoff.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
+import { hasIndexWork } from '../../model/entity/indexes/progress.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { type ShardKey, type ShardRecord, shardNumber } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
@@ -16,6 +17,8 @@ import { BlockingHandlers } from '../owner/blocking-handlers.js'
 import { CpuQuotas } from '../owner/cpu-quotas.js'
 import { FencedError } from '../owner/fence.js'
 import { IncomingHandover, OutgoingHandovers } from '../owner/handover.js'
+import { BuildPacer } from '../owner/indexes/pacer.js'
+import { indexingCodeOf } from '../owner/indexes/shard-indexes.js'
 import { hasExpiredCommits, needsExpiryBackfill } from '../owner/log-cleaner.js'
 import { MemoryManager } from '../owner/memory.js'
 import { OwnershipChecker } from '../owner/ownership-checker.js'
@@ -23,6 +26,8 @@ import { Shard, type ShardHost, scanTimerIndex } from '../owner/shard.js'
 import { HostLink } from '../routing/link.js'
 import type { LocalHost, Router } from '../routing/router.js'
 import type { Worker } from '../worker/worker.js'
+import { IndexRegistrar } from './index-registrar.js'
+import { IndexService } from './index-service.js'
 
 /** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
 const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
@@ -66,6 +71,9 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly ownership: OwnershipChecker
   readonly worker: Worker
   readonly dispatcher: Dispatcher
+  readonly buildPacer: BuildPacer
+  readonly indexRegistrar: IndexRegistrar = new IndexRegistrar(this)
+  readonly indexService: IndexService = new IndexService(this, this.indexRegistrar)
   requestsServed = 0
   readonly #slots = new Map<string, readonly ShardSlot[]>()
   readonly #outgoing: OutgoingHandovers
@@ -100,6 +108,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.cpuQuotas = new CpuQuotas(ports)
     this.blockingHandlers = new BlockingHandlers(ports, router.directory.app)
     void this.blockingHandlers.refresh()
+    this.buildPacer = new BuildPacer(ports.clock, () => this.requestsServed)
     this.slice = new TimeSlice(ports.clock)
     this.memory = new MemoryManager(ports, this.shards)
     for (const [type, definition] of definitions) {
@@ -121,6 +130,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.#timerCancels = [
       every(ports.clock, ports.limits.recentCallsMs, () => {
         this.memory.sweep()
+        this.indexRegistrar.tick()
         void this.blockingHandlers.refresh()
         this.cpuQuotas.sweep()
       }),
@@ -134,6 +144,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     const needsLease = request.op !== 'report' && !('isStale' in request && request.isStale)
     if (needsLease && this.ports.assignment?.hasLease() === false)
       return respond(unavailable('the host cannot reach the store to confirm that it has not been replaced'))
+    if (request.op === 'index') return this.indexService.serve(request, respond)
     this.requestsServed++
     this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
   }
@@ -221,7 +232,16 @@ export class ShardOwner implements LocalHost, ShardHost {
     return host instanceof HostLink && host.state === 'up'
   }
 
+  /** A blocked build counts too, because this host may have the code that ends it. */
+  #hasIndexWork({ definition }: ShardSlot, record: ShardRecord | undefined): boolean {
+    const catalog = this.router.directory.indexes.get(definition.type)
+    if (catalog === undefined) return false
+    const progress = record?.indexes
+    return progress?.builds.length !== 0 || hasIndexWork(progress, catalog, indexingCodeOf(this, definition))
+  }
+
   readonly #rebalance = coalesced(async () => {
+    for (const shard of this.shards) shard.onRegistryChanged()
     for (const shard of this.shards) if (this.#hasSuccessor(shard)) this.#outgoing.add(shard)
     for (const slots of this.#slots.values()) for (const slot of slots) this.#unchecked.add(slot)
     void this.#checkShards()
@@ -253,7 +273,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     const { category } = slot.definition
     const isDriven = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
     // A new owner may have the code that ends a failure, and finds that out by trying.
-    const hasWork = isDriven || record?.failures !== undefined
+    const hasWork = isDriven || record?.failures !== undefined || this.#hasIndexWork(slot, record)
     if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
     if (record === undefined) return
     this.router.raiseMinVersion(type, index, record.schemaVersion)

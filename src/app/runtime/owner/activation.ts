@@ -62,6 +62,8 @@ import { DeadLetterRepairs } from './dead-letters.js'
 import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
+import { EntityEntries } from './indexes/entity-entries.js'
+import type { ShardIndexes } from './indexes/shard-indexes.js'
 import { LiveLoop } from './live/loop.js'
 import type { Ticker } from './live/ticker.js'
 import { EntityOutbox } from './outbox.js'
@@ -119,6 +121,7 @@ export interface ParentShard extends ShardServices {
   readonly driver: ShardDriver | null
   readonly activations: ReadonlyMap<string, Activation>
   readonly failures: FailureIndex
+  readonly indexes: ShardIndexes
   readonly presenceSweeper: PresenceSweeper
   readonly ticker: Ticker
   readonly justCommitted: Set<Activation>
@@ -155,6 +158,7 @@ export class Activation implements ActiveEntity {
   uses = 0
   /** Null if the entity type has no live state. */
   readonly #live: LiveLoop | null
+  readonly #entries: EntityEntries
   #machine: EntityMachine | null = null
   /** Why the last load produced no machine, for example because the entity is suspended. */
   #loadFailure: Failure | null = null
@@ -187,6 +191,7 @@ export class Activation implements ActiveEntity {
     const { presence } = shard.definition
     this.presence = presence === undefined ? null : new EntityPresence(this, presence.graceMs)
     this.#live = shard.definition.live === undefined ? null : new LiveLoop(this)
+    this.#entries = new EntityEntries(shard, { isNew: load === 'none' })
     if (load === 'none') this.#install(NEW_ENTITY)
     else this.#load(load === 'last')
   }
@@ -200,7 +205,7 @@ export class Activation implements ActiveEntity {
   get isIdle(): boolean {
     if (this.#waiting !== null || this.#searches !== null || this.isWatched || (this.#outbox?.inFlight ?? 0) > 0)
       return false
-    if (this.#deadLetters?.isIdle === false) return false
+    if (this.#deadLetters?.isIdle === false || !this.#entries.isCommitted) return false
     if (this.#machine === null) return true
     return this.#machine.revision === this.committed && this.#machine.pending.present.size === 0
   }
@@ -224,7 +229,9 @@ export class Activation implements ActiveEntity {
 
   get bytes(): number {
     if (this.#machine === null) return 0
-    return this.#machine.memoryBytes + this.#machine.pending.messageBytes + (this.#live?.bytes ?? 0)
+    return (
+      this.#machine.memoryBytes + this.#machine.pending.messageBytes + (this.#live?.bytes ?? 0) + this.#entries.bytes
+    )
   }
 
   serve(request: HostRequest, respond: Respond): void {
@@ -260,6 +267,8 @@ export class Activation implements ActiveEntity {
         if (machine === null) return this.#respondWithLoadFailure(respond)
         if (this.shard.driver?.serve) return this.shard.driver.serve(this, request, respond)
         return respond(failure(invalidArgument('the type', request.type, 'a workflow')))
+      case 'index':
+        return respond(unavailable('an index is not served by the owner of a shard'))
       case 'resume':
         this.#setSuspension(null)
         return this.shard.commits.afterCommit(() => respond({ type: 'outcomes', outcomes: [encode({})] }))
@@ -286,6 +295,14 @@ export class Activation implements ActiveEntity {
   whenLoaded(action: () => void): void {
     if (this.#waiting !== null) this.#waiting.push(action)
     else if (this.shard.phase === 'owned') action()
+  }
+
+  /** Brings the entity's index entries up to date for a build. No load may be in progress. */
+  reindex(): void {
+    if (this.#machine !== null) return this.#entries.reconcile(this.#machine)
+    this.#entries.onUnloadable(this.key.id, this.#loadFailure!.message)
+    // The next sweep then retries the load.
+    this.usedMs = Number.POSITIVE_INFINITY
   }
 
   onCommitted(): void {
@@ -555,7 +572,7 @@ export class Activation implements ActiveEntity {
       failed: (error: unknown) => finish(failureOf(error)),
     }
     this.shard.read(
-      () => readEntity(this.shard.host.ports.db, this.key),
+      () => this.#entries.readWith(this.key, readEntity(this.shard.host.ports.db, this.key)),
       callbacks,
       isForWatcher ? this.key.id : undefined,
     )
@@ -591,6 +608,7 @@ export class Activation implements ActiveEntity {
     if (tail === null) this.#machine.startLogAfter(this.shard.fence.summary)
     this.committed = this.#machine.revision
     this.shard.failures.onProgress(this.key.id, this.#machine.pending)
+    this.#entries.reconcile(this.#machine)
     this.shard.host.memory.grow(0, this.bytes)
     if (this.#recent === null) {
       const commits = tail?.commits ?? []
@@ -962,6 +980,7 @@ export class Activation implements ActiveEntity {
     if (commit.sends !== undefined) this.#backpressure ??= new Backpressure()
     this.usedMs = Number.POSITIVE_INFINITY
     shard.driver?.beforeCommit?.(this, step)
+    this.#entries.addTo(step, machine)
     shard.commits.addStep(step)
     shard.failures.onProgress(this.key.id, machine.pending)
     shard.commits.afterCommit(() => {

@@ -4,7 +4,10 @@ import { type BatchStats, indexRowsMaxOf, type ListingChange } from '../../model
 import type { AppPorts } from '../base/ports.js'
 import type { Fence } from './fence.js'
 
-/** The assumed size of a key. Longer keys are safe, because batches stay far below the store's size limit. */
+/**
+ * The assumed size of a key. Only the keys of index entries can be long enough to matter, and their `dedupKey` is the
+ * encoded key.
+ */
 const KEY_BYTES = 64
 
 interface Batch extends BatchStats {
@@ -65,7 +68,7 @@ export class CommitBatcher {
 
   /** Adds rows that must be written atomically. Returns the stats of their batch, for the caller to update. */
   add(rows: readonly RowWrite[], listingChange: ListingChange | null = null): BatchStats {
-    const bytes = rows.reduce((sum, { value }) => sum + KEY_BYTES + (value?.length ?? 0), 0)
+    const bytes = rows.reduce((sum, row) => sum + rowBytes(row), 0)
     const listingRows = listingChange === null ? 0 : indexRowsMaxOf(listingChange)
     const batch = this.#batchWithCapacity(rows.length + listingRows, bytes)
     batch.listingRows += listingRows
@@ -140,6 +143,7 @@ export class CommitBatcher {
     if (batch === undefined) return
     this.#inFlight = batch
     batch.rows.push(...this.#fence.summary.applyBatch(batch, this.#ports.limits))
+    batch.rows.push(...this.#fence.summary.takeReadinessRows())
     try {
       await this.#fence.commit(batch.rows)
     } finally {
@@ -151,4 +155,8 @@ export class CommitBatcher {
     if (this.hasQueuedBatch) this.#sendSoon()
     this.#events.onCommitted()
   }
+}
+
+function rowBytes({ value, dedupKey = '' }: RowWrite): number {
+  return Math.max(KEY_BYTES, dedupKey.length) + (value?.length ?? 0)
 }

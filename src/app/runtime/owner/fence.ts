@@ -1,5 +1,6 @@
 import type { BatchOperation, Entry } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { maintainedIds } from '../../model/entity/indexes/progress.js'
 import { keys, type RowWrite, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import { ShardSummary } from '../../model/entity/shard-summary.js'
 import { encode } from '../../model/entity/values.js'
@@ -19,6 +20,11 @@ export class FencedError extends Error {
 
 /** A claim is retried because the previous owner's last batches may commit between reading and writing the record. */
 const CLAIM_ATTEMPTS_MAX = 5
+/**
+ * A host of Holdfast 0.3 would change states without their index entries, and checks no format that could tell it so.
+ * But it iterates over this field before it writes a claim, and so fails on a number (decision 0136).
+ */
+const UNREADABLE_BY_0_3 = { overrunConsumers: 0 }
 
 /**
  * Guarantees that a shard has a single writer. An instance represents one claim of the shard by this host.
@@ -94,13 +100,16 @@ export class Fence {
   /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
   async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
+    const { indexes } = this.summary
     const record: ShardRecord = {
       claimId: this.claimId,
       sequence: ++this.#sequence,
       schemaVersion: this.#schemaVersion,
       ...this.summary.stored,
+      ...(indexes !== undefined && maintainedIds(indexes).length > 0 && UNREADABLE_BY_0_3),
     }
     const recordKey = keys.shardRecord(this.#shard)
+    // The record is the first write, so its range decides a batch that spans ranges, and is never locked by one.
     const operations: BatchOperation[] = [
       { check: recordKey, ifVersion: this.#recordVersion },
       operationOf({ key: recordKey, value: encode(record) }),

@@ -16,6 +16,9 @@ import { Activation, type LoadPriority, type ParentShard, type ShardDriver } fro
 import { CommitBatcher } from './commit-batcher.js'
 import { FailureIndex } from './failures.js'
 import { Fence } from './fence.js'
+import { IndexBuilder } from './indexes/builder.js'
+import type { BuildPacer } from './indexes/pacer.js'
+import { ShardIndexes } from './indexes/shard-indexes.js'
 import { Ticker } from './live/ticker.js'
 import { startLogCleaner } from './log-cleaner.js'
 import type { MemoryManager } from './memory.js'
@@ -28,6 +31,7 @@ import { StoredIds } from './stored-ids.js'
 export interface ShardHost extends HostServices {
   readonly memory: MemoryManager
   readonly ownership: OwnershipChecker
+  readonly buildPacer: BuildPacer
   createDriver(shard: Shard): ShardDriver | null
   /** Called when a claim ends. `error` is null if the shard was released voluntarily. */
   onEnded(shard: Shard, error: unknown): void
@@ -48,6 +52,8 @@ export class Shard implements ParentShard {
   readonly storedIds: StoredIds
   readonly presenceSweeper: PresenceSweeper
   readonly failures: FailureIndex = new FailureIndex(this)
+  readonly indexes: ShardIndexes = new ShardIndexes(this, () => this.indexBuilder.wake())
+  readonly indexBuilder: IndexBuilder
   readonly ticker: Ticker = new Ticker(this)
   readonly activations = new Map<string, Activation>()
   /** Entities take steps only in the phase 'owned'. */
@@ -92,6 +98,7 @@ export class Shard implements ParentShard {
         this.justCommitted = new Set()
       },
     })
+    this.indexBuilder = new IndexBuilder(this, host.buildPacer)
     this.storedIds = new StoredIds(this)
     this.presenceSweeper = new PresenceSweeper(host.ports, this.end)
     this.driver = host.createDriver(this)
@@ -102,10 +109,12 @@ export class Shard implements ParentShard {
     const claim = async () => {
       await this.fence.claim((claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
       await this.host.ownership.announceClaim()
+      if (this.indexes.isCatalogOutdated) await this.indexes.refreshCatalog()
       if (this.phase !== 'claiming') return
       this.phase = 'owned'
       this.#claimedAtMs = this.nowMs()
       this.#unloadedCreatedByMs = this.fence.summary.lastCommitAt
+      this.indexes.followCatalog()
       this.#startReads()
       this.scheduleFromTimerIndex()
       this.failures.load((id) => this.#recheckFailures(id))
@@ -157,6 +166,14 @@ export class Shard implements ParentShard {
     load.bytes += bytes
     try {
       this.activation(request.id, this.#loadPriorityFor(request)).serve(request, respondOnce)
+    } catch (error) {
+      this.end(error)
+    }
+  }
+
+  onRegistryChanged(): void {
+    try {
+      if (this.phase === 'owned') this.indexes.followCatalog()
     } catch (error) {
       this.end(error)
     }
@@ -297,6 +314,7 @@ export class Shard implements ParentShard {
     this.fence.hasEnded = true
     this.#cancelClaim()
     this.#stopLogCleaner()
+    this.indexBuilder.stop()
     this.storedIds.close()
     this.presenceSweeper.stop()
     this.ticker.stop()

@@ -140,6 +140,8 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'published':
     case 'output':
       return ['view']
+    case 'index':
+      return request.action === 'rebuild' || request.action === 'drop' ? ['repair'] : ['view']
     case 'events':
     case 'state':
       return ['inspect']

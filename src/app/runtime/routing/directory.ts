@@ -37,6 +37,7 @@ export class Directory {
   /** The hosts that run tasks or consumers. Each stays listed for its liveness timeout after it has left `hosts`. */
   workers: Registry['hosts'] = new Map()
   entityTypes: Registry['entityTypes'] = new Map()
+  indexes: Registry['indexes'] = new Map()
   /** Updates the view of the registry. Resolves after a read that started after this call. */
   readonly refresh = coalesced(() => this.#refresh())
   readonly #ports: AppPorts
@@ -48,7 +49,7 @@ export class Directory {
   #newestMs = 0
   /** The monotonic time of the last sample, or of the last attempt to take one. */
   #sampledMs = Number.POSITIVE_INFINITY
-  #registry: Registry = { hosts: new Map(), entityTypes: new Map(), version: 0 }
+  #registry: Registry = { hosts: new Map(), entityTypes: new Map(), indexes: new Map(), version: 0 }
   /** The store version at which this host last registered, or null before its first heartbeat. */
   #registeredAt: number | null = null
   #hasWithdrawn = false
@@ -187,6 +188,7 @@ export class Directory {
     // A new version counts even if the hosts are the same: one may have come and gone, and left timers in its shards.
     const hasChanged = version !== before.version || hosts.size !== before.hosts.size
     this.entityTypes = entityTypes
+    this.indexes = this.#registry.indexes
     if (!hasChanged && workers.length === this.workers.size) return
     this.hosts = new Map([...hosts].filter(([, { silentSinceMs }]) => silentSinceMs === null))
     this.workers = new Map(workers)

@@ -82,6 +82,12 @@ const hasFieldsOfRequest = byOp(
       isStale: isFlag,
       visitor: isOptionalVisitor,
     },
+    index: {
+      action: anyOf(...['page', 'count', 'status', 'rebuild', 'drop'].map(exactly)),
+      name: isText,
+      signature: orNull(isText),
+      args: isArguments,
+    },
     events: { after: orNull(isCount), isFirst: isFlag },
     watch: {
       view: isText,

@@ -1,8 +1,10 @@
 /**
- * The registry of an app lists its hosts and entity types. It changes rarely, and every change also rewrites one marker
+ * The registry of an app lists its hosts, entity types and indexes. It changes rarely, and every change also rewrites one marker
  * row. Processes poll the marker, and scan the registry only when it has changed (decision 0053).
  */
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import type { IndexCatalog } from '../../model/entity/indexes/catalog.js'
+import { indexKeys } from '../../model/entity/indexes/rows.js'
 import { type EntityTypeRow, type HostRow, keys, type RowKey } from '../../model/entity/rows.js'
 
 /** A host's row with its store version. */
@@ -12,6 +14,8 @@ export interface Registry {
   /** All registered hosts, including expired ones, ordered by name. */
   readonly hosts: ReadonlyMap<string, RegisteredHost>
   readonly entityTypes: ReadonlyMap<string, EntityTypeRow>
+  /** The indexes of each entity type that has ever had one. */
+  readonly indexes: ReadonlyMap<string, IndexCatalog>
   /** The store version of the marker, or 0 if there is no marker. */
   readonly version: number
 }
@@ -24,13 +28,15 @@ export function registryChange(app: string): BatchOperation {
 export async function readRegistry(db: Holdfast, app: string): Promise<Registry> {
   const hosts = new Map<string, RegisteredHost>()
   const entityTypes = new Map<string, EntityTypeRow>()
-  const span = { start: keys.entityTypes(app), end: [...keys.registryChanged(app), 0] }
+  const indexes = new Map<string, IndexCatalog>()
+  const span = { start: indexKeys.catalog(app), end: [...keys.registryChanged(app), 0] }
   let markerVersion = 0
   for await (const { key, value, version } of db.scan(span)) {
     const [, table, name] = key as RowKey
+    if (table === 'hostedIndexes') indexes.set(name as string, value as IndexCatalog)
     if (table === 'hostedTypes') entityTypes.set(name as string, value as EntityTypeRow)
     if (table === 'hosts') hosts.set(name as string, { ...(value as HostRow), version })
     if (table === 'hostsChanged') markerVersion = version
   }
-  return { hosts, entityTypes, version: markerVersion }
+  return { hosts, entityTypes, indexes, version: markerVersion }
 }

@@ -93,7 +93,8 @@ export class Router {
     const { type, id } = request
     const placement = this.#placementOf(type)
     const shard = shardNumber(id, placement?.shards ?? 1)
-    const host = this.hostOf(type, shard)
+    const isLocal = request.op === 'index' && this.#local?.definitions.has(type)
+    const host = isLocal ? this.#local : this.hostOf(type, shard)
     if (host === null) void this.#onNoHost(type, shard).then(respond)
     else if (!(host instanceof HostLink)) host.serve(request, shard, respond)
     else {

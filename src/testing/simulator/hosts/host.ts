@@ -83,6 +83,7 @@ export class SimHost implements SimulatedHost {
     this.#app.invoke(of as string, input, options) as never
   readonly getRun: App['getRun'] = (...args: unknown[]) => this.#app.getRun(...(args as [string, string])) as never
   readonly listRuns: App['listRuns'] = (filter) => this.#app.listRuns(filter)
+  readonly index: App['index'] = (...args: unknown[]) => this.#app.index(...(args as [string, string])) as never
   readonly consumer: App['consumer'] = (of) => this.#app.consumer(of)
   readonly schedule: App['schedule'] = (of) => this.#app.schedule(of)
   readonly listSchedules: App['listSchedules'] = () => this.#app.listSchedules()

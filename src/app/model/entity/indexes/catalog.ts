@@ -1,0 +1,104 @@
+/** The registry's list of one entity type's indexes, and its transitions (decision 0135). */
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { isEqualValue } from '../equality.js'
+import { DECLARED_INDEXES_MAX, type IndexSpec, signatureOf } from './definition.js'
+
+/** Covers all rows of a type's indexes. Raise it if an earlier release would maintain them wrongly. */
+const INDEX_FORMAT = 1
+/** There is room for the indexes of the current release, the previous one, and one whose hosts are still running. */
+const REGISTERED_INDEXES_MAX = 3 * DECLARED_INDEXES_MAX
+
+export interface RegisteredIndex extends IndexSpec {
+  /** It is never reused, so the rows of a dropped index cannot be mistaken for those of another. */
+  readonly id: number
+  /** The lowest version of the entity type that has declared the index. */
+  readonly minVersion: number
+}
+
+/** What the catalog knows of the code that a host runs. */
+export interface IndexRelease {
+  /** Null for a self-managed host. */
+  readonly generation: number | null
+  readonly schemaVersion: number
+  readonly signatures: readonly string[]
+}
+
+export interface IndexCatalog {
+  readonly format: number
+  /** Increases whenever `indexes` changes. A shard never goes back to a lower revision. */
+  readonly revision: number
+  readonly nextId: number
+  /** The indexes that every shard must maintain, oldest first. */
+  readonly indexes: readonly RegisteredIndex[]
+  /** The ids of the dropped indexes whose rows have not been purged yet. */
+  readonly dropped: readonly number[]
+  /** The release of the host that has started last. */
+  readonly current: IndexRelease
+  /** The signatures of the release before it. */
+  readonly previous: readonly string[]
+}
+
+export const EMPTY_CATALOG: IndexCatalog = {
+  format: INDEX_FORMAT,
+  revision: 0,
+  nextId: 1,
+  indexes: [],
+  dropped: [],
+  current: { generation: null, schemaVersion: 1, signatures: [] },
+  previous: [],
+}
+
+export function expectIndexFormat(type: string, { format }: IndexCatalog): void {
+  if (format === INDEX_FORMAT) return
+  const problem = `the indexes of ${type} are stored in format ${format}, but this release reads format ${INDEX_FORMAT}`
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; upgrade Holdfast in this process`)
+}
+
+export function isCurrentIndex({ current }: IndexCatalog, index: IndexSpec): boolean {
+  return current.signatures.includes(signatureOf(index))
+}
+
+export function withRelease(catalog: IndexCatalog, release: IndexRelease): IndexCatalog {
+  if (isEqualValue(catalog.current, release)) return catalog
+  return { ...catalog, current: release, previous: catalog.current.signatures }
+}
+
+/** Registers the indexes that code of this version declares, unless they are registered already. */
+export function withDeclared(catalog: IndexCatalog, specs: readonly IndexSpec[], minVersion: number): IndexCatalog {
+  const indexes = [...catalog.indexes]
+  let { nextId } = catalog
+  for (const spec of specs) {
+    const at = indexes.findIndex((each) => signatureOf(each) === signatureOf(spec))
+    const known = indexes[at]
+    if (known === undefined) {
+      const id = nextId++
+      indexes.push({ ...spec, id, minVersion })
+    } else if (minVersion < known.minVersion) indexes[at] = { ...known, minVersion }
+  }
+  if (indexes.length > REGISTERED_INDEXES_MAX) {
+    const problem = `the running releases declare ${indexes.length} different indexes of one entity type`
+    const advice = `expected at most ${REGISTERED_INDEXES_MAX}: stop the hosts of older releases first`
+    throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
+  }
+  if (isEqualValue(indexes, catalog.indexes)) return catalog
+  return { ...catalog, revision: catalog.revision + 1, nextId, indexes }
+}
+
+export function withDropped(catalog: IndexCatalog, isDropped: (index: RegisteredIndex) => boolean): IndexCatalog {
+  const ids = catalog.indexes.filter(isDropped).map(({ id }) => id)
+  if (ids.length === 0) return catalog
+  const indexes = catalog.indexes.filter(({ id }) => !ids.includes(id))
+  return { ...catalog, revision: catalog.revision + 1, indexes, dropped: [...catalog.dropped, ...ids] }
+}
+
+/** Drops the indexes that neither of the last two releases declares, nor a running host. */
+export function withoutUnused(catalog: IndexCatalog, hostedSignatures: readonly string[]): IndexCatalog {
+  const used = new Set([...catalog.current.signatures, ...catalog.previous, ...hostedSignatures])
+  return withDropped(catalog, (index) => !used.has(signatureOf(index)))
+}
+
+/** Replaces an index with an empty one of the same declaration. Repeating this changes nothing. */
+export function withRebuilt(catalog: IndexCatalog, index: RegisteredIndex): IndexCatalog {
+  const without = withDropped(catalog, ({ id }) => id === index.id)
+  return without === catalog ? catalog : withDeclared(without, [index], index.minVersion)
+}

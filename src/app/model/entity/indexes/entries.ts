@@ -1,0 +1,132 @@
+/** Computes the index entries of one entity's state. */
+import { formatArgument } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { hasMissingValue, keyValues } from '../../../../common/base/index-keys.js'
+import { encodeTuple } from '../../../../common/base/tuple.js'
+import { DeltaTag } from '../delta/format.js'
+import { decode, encode } from '../values.js'
+import type { IndexSpec } from './definition.js'
+import { isCollection, valueAt, valuesAt } from './paths.js'
+
+/** These two limit all indexes of an entity together, so that a step that replaces every entry fits into one batch. */
+const ENTRIES_MAX = 400
+const ENTRIES_BYTES_MAX = 256 * 1024
+const KEY_BYTES_MAX = 1024
+const INCLUDED_BYTES_MAX = 16 * 1024
+
+/** The entries of one entity in one index. It is stored in this form, and shares no object with the state. */
+export interface Entries {
+  /** The values of the `on` fields for each entry, in key order. */
+  readonly values: readonly (readonly unknown[])[]
+  readonly included: Readonly<Record<string, unknown>>
+  /** An estimate of the size of all entries. */
+  readonly bytes: number
+}
+
+export const NO_ENTRIES: Entries = { values: [], included: {}, bytes: 0 }
+
+/** The error says why the state does not fit the index. */
+export type EntriesOrError = Entries | HoldfastError
+
+/** Remembers a state's entries in each index until a reducer changes a top-level field that the index uses. */
+export class EntryCache {
+  readonly #source: { readonly state: unknown }
+  readonly #known = new Map<IndexSpec, EntriesOrError>()
+  #unfit: readonly IndexSpec[] = []
+
+  constructor(source: { readonly state: unknown }) {
+    this.#source = source
+  }
+
+  onChanged(encodedDelta: Uint8Array): void {
+    const delta = decode<unknown>(encodedDelta)
+    const isEdit = Array.isArray(delta) && delta[0] === DeltaTag.edit && !isCollection(this.#source.state)
+    if (!isEdit) return this.#known.clear()
+    const names = delta.filter((_, at) => at % 2 === 1).map(String)
+    const isChanged = (field: string) => names.includes(field.split('.', 1)[0]!)
+    for (const spec of this.#known.keys())
+      if (spec.on.some(isChanged) || spec.include.some(isChanged)) this.#known.delete(spec)
+  }
+
+  /** Returns the entries in each index. If they exceed an entity's limits together, the later indexes get the error. */
+  entriesOf(specs: readonly IndexSpec[]): EntriesOrError[] {
+    const accepted: Entries[] = []
+    return specs.map((spec) => {
+      const entries = this.#known.get(spec) ?? computeEntries(spec, this.#source.state)
+      this.#known.set(spec, entries)
+      if (entries instanceof HoldfastError) return entries
+      const excess = excessOf([...accepted, entries])
+      if (excess !== null) return doesNotFit(spec, excess)
+      accepted.push(entries)
+      return entries
+    })
+  }
+
+  /** Notes which indexes a stored state does not fit. It may be older than they are, and its commands must still work. */
+  tolerateUnfit(specs: readonly IndexSpec[]): void {
+    const results = this.entriesOf(specs)
+    this.#unfit = specs.filter((_, at) => results[at] instanceof HoldfastError)
+  }
+
+  /** Throws if the state has stopped fitting one of the indexes. */
+  expectFit(specs: readonly IndexSpec[]): void {
+    for (const [at, result] of this.entriesOf(specs).entries())
+      if (result instanceof HoldfastError && !this.#unfit.includes(specs[at]!)) throw result
+    if (this.#unfit.length > 0) this.tolerateUnfit(specs)
+  }
+}
+
+function computeEntries(spec: IndexSpec, state: unknown): EntriesOrError {
+  try {
+    const byKey = distinctValues(spec, state)
+    if (byKey.size === 0) return NO_ENTRIES
+    const included = encodeIncluded(spec, state)
+    const keys = [...byKey.keys()].sort()
+    const bytes = keys.reduce((sum, key) => sum + key.length + included.length, 0)
+    return { values: decode(encode(keys.map((key) => byKey.get(key)))), included: decode(included), bytes }
+  } catch (error) {
+    if (!(error instanceof HoldfastError)) throw error
+    return doesNotFit(spec, error)
+  }
+}
+
+/** Returns the values of each entry, by their encoding as a key. */
+function distinctValues({ on }: IndexSpec, state: unknown): Map<string, unknown[]> {
+  const byKey = new Map<string, unknown[]>()
+  for (const values of valuesAt(state, on)) {
+    if (hasMissingValue(values)) continue
+    const key = encodeTuple(keyValues(on, values))
+    if (key.length > KEY_BYTES_MAX) {
+      const problem = `the values ${formatArgument(values)} of ${on.join(', ')} take ${key.length} bytes`
+      throw new HoldfastError('TOO_LARGE', `${problem}; expected at most ${KEY_BYTES_MAX}: index a prefix or a hash`)
+    }
+    byKey.set(key, values)
+  }
+  return byKey
+}
+
+function encodeIncluded({ include }: IndexSpec, state: unknown): Uint8Array {
+  const fields = include.map((field) => [field, valueAt(state, field)])
+  const bytes = encode(Object.fromEntries(fields.filter(([, value]) => value !== undefined)))
+  if (bytes.length <= INCLUDED_BYTES_MAX) return bytes
+  const problem = `the included fields ${include.join(', ')} take ${bytes.length} bytes`
+  throw new HoldfastError(
+    'TOO_LARGE',
+    `${problem}; expected at most ${INCLUDED_BYTES_MAX}: read large ones with a view`,
+  )
+}
+
+/** Returns an error if these entries are more than one entity may have. */
+export function excessOf(all: readonly Entries[]): HoldfastError | null {
+  const count = all.reduce((sum, { values }) => sum + values.length, 0)
+  const bytes = all.reduce((sum, entries) => sum + entries.bytes, 0)
+  if (count <= ENTRIES_MAX && bytes <= ENTRIES_BYTES_MAX) return null
+  const problem = `the entity would have ${count} entries of ${bytes} bytes in its indexes`
+  const advice = 'index or include less, or make each item an entity of its own'
+  const expected = `at most ${ENTRIES_MAX} entries and ${ENTRIES_BYTES_MAX} bytes`
+  return new HoldfastError('TOO_LARGE', `${problem}; expected ${expected}: ${advice}`)
+}
+
+function doesNotFit({ name }: IndexSpec, { code, message }: HoldfastError): HoldfastError {
+  return new HoldfastError(code, `the state does not fit the index ${name}: ${message}`)
+}

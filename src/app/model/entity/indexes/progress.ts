@@ -1,0 +1,110 @@
+/** What a shard's record says about its indexes, and the transitions of that. */
+import { type IndexCatalog, isCurrentIndex } from './catalog.js'
+
+/** An entity that cannot be indexed. */
+export interface Blocker {
+  readonly id: string
+  readonly error: string
+}
+
+/** An index that is complete only for the entities whose ids are below `from`. */
+export interface Build {
+  readonly id: number
+  readonly from: string
+  /** The number of entities that the build has passed. */
+  readonly entities: number
+  readonly blockedBy: Blocker | null
+}
+
+/** The code that has turned stored states into the states that were indexed. */
+export interface IndexingCode {
+  readonly schemaVersion: number
+  readonly backfills: number
+  /** The generation of a deployed host. A self-managed host uses its name, because any new process may have new code. */
+  readonly release: number | string
+}
+
+export interface IndexProgress {
+  /** The revision of the catalog that the shard follows. */
+  readonly revision: number
+  /** Every owner maintains the indexes in `ready` and `builds`. */
+  readonly ready: readonly number[]
+  readonly builds: readonly Build[]
+  /** Indexes that are no longer maintained, but to which batches that are already queued may write. */
+  readonly dropping: readonly number[]
+  readonly code: IndexingCode
+  /** Whether some entries may depend on a migration whose result is not stored. */
+  readonly usesMigrations: boolean
+  /** While entries are being recomputed with `code`, the lowest id that is left. */
+  readonly refreshFrom: string | null
+}
+
+export function initialProgress(code: IndexingCode): IndexProgress {
+  return { revision: 0, ready: [], builds: [], dropping: [], code, usesMigrations: false, refreshFrom: null }
+}
+
+export function maintainedIds({ ready, builds }: IndexProgress): number[] {
+  return [...ready, ...builds.map(({ id }) => id)]
+}
+
+/** Starts a build for each index that is new to the shard, and stops maintaining those that were dropped. */
+export function withCatalog(progress: IndexProgress, { revision, indexes }: IndexCatalog): IndexProgress {
+  const known = maintainedIds(progress)
+  const isKept = (id: number) => indexes.some((index) => index.id === id)
+  const added = indexes.filter(({ id }) => !known.includes(id))
+  return {
+    ...progress,
+    revision,
+    ready: progress.ready.filter(isKept),
+    builds: [
+      ...progress.builds.filter(({ id }) => isKept(id)),
+      ...added.map(({ id }) => ({ id, from: '', entities: 0, blockedBy: null })),
+    ],
+    dropping: [...progress.dropping, ...known.filter((id) => !isKept(id))],
+  }
+}
+
+/** Starts a refresh if this code may see other states than those that were indexed. */
+export function withCode(progress: IndexProgress, code: IndexingCode): IndexProgress {
+  if (!needsRefresh(progress, code)) return { ...progress, code }
+  return { ...progress, code, usesMigrations: false, refreshFrom: '' }
+}
+
+/** Records how far an index is complete. Null means that it is ready. */
+export function withBuild(progress: IndexProgress, id: number, build: Build | null): IndexProgress {
+  const ready = progress.ready.filter((each) => each !== id)
+  const builds = progress.builds.filter((each) => each.id !== id)
+  if (build === null) ready.push(id)
+  else builds.push(build)
+  return { ...progress, ready, builds: builds.sort((a, b) => a.id - b.id) }
+}
+
+/** Whether the shard can never again write to the indexes that the catalog has dropped. */
+export function hasCaughtUp(progress: IndexProgress | undefined, { revision }: IndexCatalog): boolean {
+  return progress !== undefined && progress.revision >= revision && progress.dropping.length === 0
+}
+
+/**
+ * Whether an owner would make progress on the shard's indexes. It runs `code`, by default that of the current release. A
+ * blocked build does not count.
+ */
+export function hasIndexWork(progress: IndexProgress | undefined, catalog: IndexCatalog, code?: IndexingCode): boolean {
+  if (progress === undefined || !hasCaughtUp(progress, catalog)) return true
+  const isCurrent = (id: number) => catalog.indexes.some((index) => index.id === id && isCurrentIndex(catalog, index))
+  if (progress.builds.some(({ id, blockedBy }) => blockedBy === null && isCurrent(id))) return true
+  return isRefreshing(progress, catalog, code)
+}
+
+/** Whether a refresh is running, or has yet to start. */
+export function isRefreshing(progress: IndexProgress, { current }: IndexCatalog, code?: IndexingCode): boolean {
+  const release = current.generation ?? progress.code.release
+  const wanted = code ?? { ...progress.code, schemaVersion: current.schemaVersion, release }
+  return progress.refreshFrom !== null || needsRefresh(progress, wanted)
+}
+
+function needsRefresh(progress: IndexProgress, { schemaVersion, backfills, release }: IndexingCode): boolean {
+  const { code, usesMigrations } = progress
+  if (maintainedIds(progress).length === 0) return false
+  if (code.schemaVersion !== schemaVersion || code.backfills !== backfills) return true
+  return usesMigrations && code.release !== release
+}

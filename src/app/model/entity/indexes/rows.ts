@@ -1,0 +1,77 @@
+/** The rows of indexes over entity state. The table in ../rows.ts lists them among the other rows of an app. */
+import { APP_KEY_TAG } from '../../../../common/base/app-keys.js'
+import { type BoundedSpan, keyValues } from '../../../../common/base/index-keys.js'
+import { KEYSPACES, storedKey } from '../../../../common/base/keyspace.js'
+import { encodeTuple } from '../../../../common/base/tuple.js'
+import { isEqualValue } from '../equality.js'
+import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite, type ShardKey } from '../rows.js'
+import { encode } from '../values.js'
+import type { RegisteredIndex } from './catalog.js'
+import type { Entries } from './entries.js'
+
+type TypeKey = readonly [app: string, type: string, ...rest: unknown[]]
+
+/** Stands where the keys of a shard's rows have the shard's number. */
+export const INDEX_TAG = 'index'
+
+export const indexKeys = {
+  catalog: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedIndexes', ...type],
+  /** The key is wholly nested, so each entry is a key group of its own, and a range can split between any two. */
+  entry: ([app, type]: TypeKey, indexId: number, ...rest: RowKey): RowKey => [
+    [APP_KEY_TAG, app, type, INDEX_TAG, indexId, ...rest],
+  ],
+  /** These rows form one key group, just before the index's entries. */
+  readiness: ([app, type]: TypeKey, indexId: number, ...shard: [number] | []): RowKey => [
+    [APP_KEY_TAG, app, type, INDEX_TAG, indexId],
+    ...shard,
+  ],
+  entriesOf: ({ shard, id }: EntityKey, indexId: number): RowKey => keys.index(shard, 'entries', indexId, id),
+}
+
+/** Returns the stored keys of the entries that begin with these values. */
+export function entrySpan(type: TypeKey, indexId: number, values: RowKey): BoundedSpan {
+  // The slice drops the byte that closes the nested tuple. The next element begins with a byte from 1 to 254.
+  const open = encodeTuple(indexKeys.entry(type, indexId, ...values)).slice(0, -1)
+  return { start: storedKey(KEYSPACES.tuple, `${open}\x01`), end: storedKey(KEYSPACES.tuple, `${open}\xff`) }
+}
+
+/** Returns an entity's rows in an index, by their encoded keys. A row's value is what a reader gets. */
+export function entryRows({ shard, id }: EntityKey, index: RegisteredIndex, { values, included }: Entries) {
+  const rows = new Map<string, { readonly key: RowKey; readonly value: object }>()
+  for (const each of values) {
+    const key = indexKeys.entry(shard, index.id, ...keyValues(index.on, each), id)
+    const indexed = Object.fromEntries(index.on.map((field, at) => [field, each[at]]))
+    rows.set(encodeTuple(key), { key, value: { id, ...indexed, ...included } })
+  }
+  return rows
+}
+
+/** Returns the writes that change an entity's entries in an index. There are none if the entries are equal. */
+export function entryWrites(
+  entity: EntityKey,
+  index: RegisteredIndex,
+  { before, after }: { readonly before: Entries; readonly after: Entries },
+): RowWrite[] {
+  if (isEqualValue(before, after)) return []
+  const oldRows = entryRows(entity, index, before)
+  const newRows = entryRows(entity, index, after)
+  const writes: RowWrite[] = []
+  for (const [dedupKey, { key }] of oldRows) if (!newRows.has(dedupKey)) writes.push({ key, value: null, dedupKey })
+  for (const [dedupKey, { key, value }] of newRows)
+    if (!isEqualValue(oldRows.get(dedupKey)?.value, value)) writes.push({ key, value: encode(value), dedupKey })
+  const value = after.values.length === 0 ? null : encode(after)
+  writes.push({ key: indexKeys.entriesOf(entity, index.id), value, dedupKey: `entries ${index.id} ${entity.id}` })
+  return writes
+}
+
+/** Returns the writes that tell readers of a change in the ids of a shard's complete indexes. */
+export function readinessWrites(
+  shard: ShardKey,
+  { before, after }: { readonly before: readonly number[]; readonly after: readonly number[] },
+): RowWrite[] {
+  const changed = [...before, ...after].filter((id) => before.includes(id) !== after.includes(id))
+  return changed.map((id) => ({
+    key: indexKeys.readiness(shard, id, shard[2]),
+    value: after.includes(id) ? NO_VALUE : null,
+  }))
+}

@@ -1,0 +1,119 @@
+import type { RowPage } from '../../../client/tables/types.js'
+import { expectNoExtraArguments, expectOptions, invalidArgument } from '../../../common/base/arguments.js'
+import { nominalBackoffMs } from '../../../common/base/backoff.js'
+import { type Duration, durationMs } from '../../../common/base/duration.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { type AnyQuery, checkQuery, expectIdentifier, PAGE_ROWS } from '../../../common/base/index-keys.js'
+import { definitionOf, expectName } from '../../model/entity/definition.js'
+import { signatureOf } from '../../model/entity/indexes/definition.js'
+import { encodeChecked } from '../../model/entity/values.js'
+import type { IndexHandle, IndexStatus } from '../../model/index-types.js'
+import type { IndexRequest, IndexSelector } from '../base/messages.js'
+import type { AnyIndexRow } from '../storage/indexes/read.js'
+import { describeNotReady } from '../storage/indexes/status.js'
+import { type AppContext, requestRepair } from './built-in.js'
+
+/** This covers the build of a small index, so the first read after a start or a deploy usually succeeds. */
+const BUILD_WAIT_MS = 3_000
+const BACKOFF = { initialMs: 20, maxMs: 500 }
+const ONE_QUERY = 'it takes one object, with the bounds and the options'
+
+/** Implements `App.index`. */
+export class IndexClient implements IndexHandle<AnyIndexRow, readonly unknown[]> {
+  readonly #context: AppContext
+  readonly #target: IndexSelector & { readonly type: string }
+
+  constructor(context: AppContext, entity: unknown, name: string) {
+    this.#context = context
+    this.#target = targetOf(entity, name)
+  }
+
+  async scanPage(query: AnyQuery = {}, ...extra: unknown[]): Promise<RowPage<AnyIndexRow>> {
+    expectNoExtraArguments('scanPage', extra, ONE_QUERY)
+    return this.#read('page', query)
+  }
+
+  async *scan(query: AnyQuery = {}, ...extra: unknown[]): AsyncIterable<AnyIndexRow> {
+    expectNoExtraArguments('scan', extra, ONE_QUERY)
+    checkQuery(query)
+    let { cursor, limit: remaining = Number.POSITIVE_INFINITY } = query
+    do {
+      const page = await this.scanPage({ ...query, cursor, limit: Math.min(remaining, PAGE_ROWS) })
+      yield* page.rows
+      remaining -= page.rows.length
+      cursor = page.cursor
+    } while (cursor !== null && remaining > 0)
+  }
+
+  async count(bounds: Pick<AnyQuery, 'prefix' | 'start' | 'end'> = {}, ...extra: unknown[]): Promise<number> {
+    expectNoExtraArguments('count', extra, 'it takes one object, with the bounds')
+    const bound = 'an array or undefined'
+    expectOptions(bounds, { prefix: bound, start: bound, end: bound })
+    return this.#read('count', bounds)
+  }
+
+  status(): Promise<IndexStatus> {
+    return this.#send(this.#request('status'))
+  }
+
+  async ready(options: { readonly timeout?: Duration | undefined } = {}): Promise<void> {
+    expectOptions(options, { timeout: 'a duration or undefined' })
+    await this.#retryWhileBuilding(durationMs('timeout', options.timeout ?? '1h'), async () => {
+      const status = await this.status()
+      if (status.state !== 'ready')
+        throw new HoldfastError('FAILED_PRECONDITION', describeNotReady(this.#target.type, status))
+    })
+  }
+
+  async rebuild(): Promise<void> {
+    await requestRepair(this.#context, this.#request('rebuild'), `the rebuild of ${this.#target.name} may have begun`)
+  }
+
+  async drop(): Promise<void> {
+    await requestRepair(this.#context, this.#request('drop'), `the index ${this.#target.name} may have been dropped`)
+  }
+
+  #read<T>(action: 'page' | 'count', query: AnyQuery): Promise<T> {
+    checkQuery(query)
+    const request = this.#request(action, query)
+    return this.#retryWhileBuilding(Math.min(BUILD_WAIT_MS, this.#context.timeoutMs), () => this.#send(request))
+  }
+
+  /** The time counts from the first refusal, because a sleeping app has to start before it can build. */
+  async #retryWhileBuilding<T>(waitMs: number, operation: () => Promise<T>): Promise<T> {
+    const { clock } = this.#context
+    let untilMs: number | null = null
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await operation()
+      } catch (error) {
+        untilMs ??= clock.monotonicMs() + waitMs
+        const delayMs = Math.min(nominalBackoffMs(attempt, BACKOFF), untilMs - clock.monotonicMs())
+        if ((error as HoldfastError).code !== 'FAILED_PRECONDITION' || delayMs <= 0) throw error
+        await new Promise<void>((resolve) => clock.setTimer(delayMs, resolve))
+      }
+    }
+  }
+
+  #request(action: IndexRequest['action'], query: AnyQuery = {}): IndexRequest {
+    const args = encodeChecked('the query', [query], this.#context.limits)
+    return { op: 'index', ...this.#target, id: this.#context.newCallId(), action, args }
+  }
+
+  async #send<T>(request: IndexRequest): Promise<T> {
+    return (await this.#context.requests.query(request, this.#context.timeoutMs).promise) as T
+  }
+}
+
+function targetOf(entity: unknown, name: string): IndexSelector & { readonly type: string } {
+  if (typeof entity === 'string') {
+    expectName('the entity type', entity)
+    expectIdentifier('the name of the index', name)
+    return { type: entity, name, signature: null }
+  }
+  const { type, indexes } = definitionOf(entity)
+  const spec = indexes.find((each) => each.name === name)
+  if (spec !== undefined) return { type, name, signature: signatureOf(spec) }
+  const names = indexes.map((each) => each.name).join(', ') || 'there is none'
+  throw invalidArgument('the index', name, `one that ${type} declares in its option indexes (${names})`)
+}

@@ -1,0 +1,112 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { EntityDefinition } from '../../model/entity/definition.js'
+import {
+  type IndexCatalog,
+  withDeclared,
+  withDropped,
+  withoutUnused,
+  withRebuilt,
+  withRelease,
+} from '../../model/entity/indexes/catalog.js'
+import { type IndexSpec, signatureOf } from '../../model/entity/indexes/definition.js'
+import { messageOf } from '../../model/entity/outcome.js'
+import type { IndexSelector } from '../base/messages.js'
+import type { HostServices } from '../owner/services.js'
+import type { LocalHost } from '../routing/router.js'
+import { purgeDropped, updateCatalog } from '../storage/indexes/catalog.js'
+import type { StoredIndex } from '../storage/indexes/read.js'
+
+/** Keeps the registry's catalogs of indexes in line with the code that the app's hosts run. */
+export class IndexRegistrar {
+  readonly #host: HostServices & LocalHost
+  /** The types whose catalogs are being updated or purged. */
+  readonly #busyTypes = new Set<string>()
+  #lastWarning = ''
+
+  constructor(host: HostServices & LocalHost) {
+    this.#host = host
+  }
+
+  get isWorking(): boolean {
+    return this.#busyTypes.size > 0
+  }
+
+  /** Records this host's release and its indexes. The host must be in the registry, so that no other drops them. */
+  async register(): Promise<void> {
+    const { definitions, router, ports } = this.#host
+    for (const definition of definitions.values()) {
+      const { type, schemaVersion, indexes } = definition
+      if (indexes.length === 0 && !router.directory.indexes.has(type)) continue
+      const signatures = indexes.map(signatureOf).sort()
+      const release = { generation: ports.generation ?? null, schemaVersion, signatures }
+      await this.#update(definition, (catalog) => this.#reconciled(definition, withRelease(catalog, release)))
+    }
+  }
+
+  /** Drops and purges unused indexes, and registers again those that were dropped while this host seemed dead. */
+  tick(): void {
+    const { definitions, router } = this.#host
+    for (const [type, catalog] of router.directory.indexes) {
+      const definition = definitions.get(type)
+      if (definition === undefined || this.#busyTypes.has(type)) continue
+      this.#busyTypes.add(type)
+      void this.#maintain(definition, catalog)
+        .catch((error) => this.#warn(`the unused indexes of ${type} will be removed later: ${messageOf(error)}`))
+        .finally(() => this.#busyTypes.delete(type))
+    }
+  }
+
+  rebuild(stored: StoredIndex): Promise<void> {
+    return this.#update(stored, (catalog) => withRebuilt(catalog, stored.index))
+  }
+
+  /** Drops the selected indexes that no running host declares. A name can stand for several. */
+  drop(stored: StoredIndex, { name, signature }: IndexSelector): Promise<void> {
+    const hosted = this.#hostedSignatures(stored.type)
+    const isSelected = (index: IndexSpec) =>
+      signature === null ? index.name === name : signatureOf(index) === signature
+    return this.#update(stored, (catalog) => {
+      const next = withDropped(catalog, (index) => isSelected(index) && !hosted.includes(signatureOf(index)))
+      if (next !== catalog || !catalog.indexes.some(isSelected)) return next
+      const problem = `a running host declares the index ${name} of ${stored.type}`
+      throw new HoldfastError('FAILED_PRECONDITION', `${problem}; remove it from the code, and deploy that first`)
+    })
+  }
+
+  async #maintain(definition: EntityDefinition, catalog: IndexCatalog): Promise<void> {
+    const { router, ports, name } = this.#host
+    const { type, shards } = definition
+    // While the others think that this host is dead, they would drop whatever it registers.
+    if (!router.directory.hosts.has(name)) return
+    if (this.#reconciled(definition, catalog) !== catalog)
+      return this.#update(definition, (latest) => this.#reconciled(definition, latest))
+    if (catalog.dropped.length === 0 || router.hostOf(type, 0) !== this.#host) return
+    await purgeDropped(ports.db, { app: router.directory.app, type, shards }, catalog)
+    await router.directory.refresh()
+  }
+
+  #reconciled({ type, indexes, schemaVersion }: EntityDefinition, catalog: IndexCatalog): IndexCatalog {
+    return withDeclared(withoutUnused(catalog, this.#hostedSignatures(type)), indexes, schemaVersion)
+  }
+
+  #hostedSignatures(type: string): string[] {
+    const { router, definitions } = this.#host
+    const hosted = [...router.directory.hosts.values()].flatMap(({ entityTypes }) => entityTypes)
+    const own = definitions.get(type)!.indexes.map(signatureOf)
+    return [...own, ...hosted.filter((each) => each.type === type).flatMap(({ indexes = [] }) => indexes)]
+  }
+
+  async #update(
+    { type, shards }: Pick<EntityDefinition, 'type' | 'shards'>,
+    change: (catalog: IndexCatalog) => IndexCatalog,
+  ): Promise<void> {
+    const { ports, router } = this.#host
+    await updateCatalog(ports.db, { app: router.directory.app, type, shards }, change)
+    await router.directory.refresh()
+  }
+
+  #warn(message: string): void {
+    if (message !== this.#lastWarning) this.#host.ports.logger.log('warn', message)
+    this.#lastWarning = message
+  }
+}

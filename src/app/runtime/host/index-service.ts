@@ -1,0 +1,79 @@
+import { assertNever } from '../../../common/base/assert.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import type { AnyQuery } from '../../../common/base/index-keys.js'
+import { decodeArguments, encode } from '../../model/entity/values.js'
+import type { IndexStatus } from '../../model/index-types.js'
+import { rethrowExpiredScan } from '../base/log.js'
+import { failureOf, type IndexRequest, overloaded, type Respond } from '../base/messages.js'
+import type { HostServices } from '../owner/services.js'
+import {
+  countIndex,
+  currentIndexVersion,
+  readIndexPage,
+  resolveIndex,
+  type StoredIndex,
+} from '../storage/indexes/read.js'
+import { readIndexStatuses } from '../storage/indexes/status.js'
+import type { IndexRegistrar } from './index-registrar.js'
+
+/** Each request may hold a page in memory. Callers retry the ones that are refused. */
+const REQUESTS_PER_TYPE_MAX = 128
+
+/** Serves the requests about indexes. Any host of the entity type can do that, without owning a shard. */
+export class IndexService {
+  requestsServed = 0
+  readonly #host: HostServices
+  readonly #registrar: IndexRegistrar
+  /** It counts by type, so that the readers of an unavailable range do not keep out those of other types. */
+  readonly #inFlight = new Map<string, number>()
+
+  constructor(host: HostServices, registrar: IndexRegistrar) {
+    this.#host = host
+    this.#registrar = registrar
+  }
+
+  serve(request: IndexRequest, respond: Respond): void {
+    const { type } = request
+    const inFlight = this.#inFlight.get(type) ?? 0
+    if (inFlight >= REQUESTS_PER_TYPE_MAX) return respond(overloaded(type))
+    this.requestsServed++
+    this.#inFlight.set(type, inFlight + 1)
+    this.#execute(request)
+      .catch(rethrowExpiredScan)
+      .finally(() => this.#inFlight.set(type, this.#inFlight.get(type)! - 1))
+      .then(
+        (reply) => respond({ type: 'outcomes', outcomes: [encode({ reply })] }),
+        (error) => respond(failureOf(error)),
+      )
+  }
+
+  async #execute(request: IndexRequest): Promise<unknown> {
+    const { action, type, args } = request
+    const { db } = this.#host.ports
+    const { directory } = this.#host.router
+    // A read needs no fresh registry, because it checks its index at its own version.
+    if (action !== 'page' && action !== 'count') await directory.refresh()
+    const stored = await resolveIndex(directory, type, request)
+    const query = decodeArguments(args)[0] as AnyQuery
+    switch (action) {
+      case 'page':
+        return readIndexPage(db, stored, query, await currentIndexVersion(db, stored))
+      case 'count':
+        return countIndex(db, stored, query, await currentIndexVersion(db, stored))
+      case 'status':
+        return this.#readStatus(stored)
+      case 'rebuild':
+        return this.#registrar.rebuild(stored)
+      case 'drop':
+        return this.#registrar.drop(stored, request)
+      default:
+        return assertNever(action)
+    }
+  }
+
+  async #readStatus(stored: StoredIndex): Promise<IndexStatus> {
+    const status = (await readIndexStatuses(this.#host.ports.db, stored)).find(({ id }) => id === stored.index.id)
+    if (status !== undefined) return status
+    throw new HoldfastError('UNAVAILABLE', `the index ${stored.index.name} was just dropped or rebuilt`)
+  }
+}

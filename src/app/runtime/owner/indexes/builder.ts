@@ -1,0 +1,146 @@
+import { type Build, withBuild } from '../../../model/entity/indexes/progress.js'
+import { compareIds, keys, type RowKey } from '../../../model/entity/rows.js'
+import { coalesced } from '../../base/timing.js'
+import type { Activation, LoadPriority, ParentShard } from '../activation.js'
+import type { BuildPacer } from './pacer.js'
+
+const BLOCKED_RETRY_MS = 2_000
+/** The `usedMs` of an entity that only background work has used. */
+const NEVER_USED = Number.NEGATIVE_INFINITY
+
+/** What the builder uses of a `Shard`, which documents the members. */
+interface BuiltShard extends ParentShard {
+  fetch<T>(read: () => Promise<T>): Promise<T>
+  activation(id: string, priority: LoadPriority): Activation
+}
+
+/** The entities from the id `from` up to `next`, which is null at the end of the shard. */
+interface Page {
+  readonly from: string
+  readonly ids: readonly string[]
+  readonly next: string | null
+}
+
+/**
+ * Builds and refreshes the indexes of an owned shard, by visiting its entities in the order of their ids. A visit writes
+ * through the entity's activation, and so is ordered with its commands. The next owner resumes after the last page.
+ */
+export class IndexBuilder {
+  isWorking = false
+  readonly #shard: BuiltShard
+  readonly #pacer: BuildPacer
+  #cancelRetry = () => {}
+  #cancelTurn = () => {}
+
+  constructor(shard: BuiltShard, pacer: BuildPacer) {
+    this.#shard = shard
+    this.#pacer = pacer
+  }
+
+  wake(): void {
+    this.#run().catch(this.#shard.end)
+  }
+
+  stop(): void {
+    this.#cancelRetry()
+    this.#cancelTurn()
+  }
+
+  readonly #run = coalesced(async () => {
+    const { indexes, host } = this.#shard
+    const { clock, limits } = host.ports
+    this.#cancelRetry()
+    const blocked = new Set(indexes.builds.filter(({ blockedBy }) => blockedBy !== null).map(({ from }) => from))
+    for (const from of blocked) await this.#indexPage(from, 1)
+    this.isWorking = true
+    for (let from = this.#nextId(); from !== undefined; from = this.#nextId())
+      await this.#indexPage(from, limits.indexBuildPageEntities)
+    this.isWorking = false
+    if (indexes.builds.length > 0 && this.#shard.phase === 'owned')
+      this.#cancelRetry = clock.setTimer(BLOCKED_RETRY_MS, () => this.wake())
+  })
+
+  /** Whatever is furthest behind goes first, so that it catches up with the rest, and then shares its loads. */
+  #nextId(): string | undefined {
+    const { builds, progress } = this.#shard.indexes
+    const positions = builds.filter(({ blockedBy }) => blockedBy === null).map(({ from }) => from)
+    if (progress.refreshFrom !== null) positions.push(progress.refreshFrom)
+    return positions.sort(compareIds)[0]
+  }
+
+  /** The promise never settles once the shard is no longer owned. */
+  async #indexPage(from: string, limit: number): Promise<void> {
+    const shard = this.#shard
+    const { indexes } = shard
+    // An index that is adopted from now on may miss some of this page's visits.
+    const served = indexes.builds.map(({ id }) => id)
+    indexes.blockers.clear()
+    // The scan must find the entities that were created before their indexes were adopted.
+    await shard.commits.flushed()
+    const page = await shard.fetch(() => this.#readPage(from, limit))
+    if (page.ids.length > 0) await this.#waitForTurn(page.ids.length)
+    const visited = await Promise.all(page.ids.map((id) => this.#visit(id)))
+    await shard.commits.flushed()
+    for (const activation of visited) this.#maybeEvict(activation)
+    for (const build of indexes.builds) {
+      if (served.includes(build.id) && covers(page, build.from))
+        indexes.save(withBuild(indexes.progress, build.id, this.#advanced(build, page)))
+    }
+    const { refreshFrom } = indexes.progress
+    if (refreshFrom !== null && covers(page, refreshFrom)) indexes.save({ ...indexes.progress, refreshFrom: page.next })
+  }
+
+  async #readPage(from: string, limit: number): Promise<Page> {
+    const { key: shard, host } = this.#shard
+    // A nested tuple sorts after every string, and so after every id.
+    const span = { start: keys.index(shard, 'all', from), end: keys.index(shard, 'all', []) }
+    const ids: string[] = []
+    for await (const { key } of host.ports.db.scan({ ...span, limit: limit + 1, keysOnly: true }))
+      ids.push((key as RowKey)[2] as string)
+    if (ids.length > limit) host.ports.limits.onHit('indexBuildPageEntities')
+    return { from, ids: ids.slice(0, limit), next: ids[limit] ?? null }
+  }
+
+  #waitForTurn(entities: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#cancelTurn = this.#shard.host.ports.clock.setTimer(this.#pacer.reserve(entities), resolve)
+    })
+  }
+
+  #visit(id: string): Promise<Activation> {
+    return new Promise((resolve) => {
+      if (this.#shard.phase !== 'owned') return
+      const wasInMemory = this.#shard.activations.has(id)
+      const activation = this.#shard.activation(id, 'last')
+      if (!wasInMemory) activation.usedMs = NEVER_USED
+      activation.whenLoaded(() => {
+        activation.reindex()
+        resolve(activation)
+      })
+    })
+  }
+
+  /** A build must not displace the entities that are in use. */
+  #maybeEvict(activation: Activation): boolean {
+    const shard = this.#shard
+    const isUnused = activation.usedMs === NEVER_USED && activation.isIdle
+    if (!isUnused || shard.activations.get(activation.key.id) !== activation) return false
+    shard.evict(activation)
+    shard.host.memory.grow(-1, -activation.bytes)
+    return true
+  }
+
+  /** Moves a build past a page, or up to the page's first entity that lacks its entries. Null means that it is complete. */
+  #advanced(build: Build, page: Page): Build | null {
+    const blocker = this.#shard.indexes.blockers.get(build.id)
+    const blockedBy = blocker !== undefined && covers(page, blocker.id) ? blocker : null
+    const from = blockedBy?.id ?? page.next
+    if (from === null) return null
+    const passed = page.ids.filter((id) => covers({ from: build.from, next: from }, id))
+    return { id: build.id, from, entities: build.entities + passed.length, blockedBy }
+  }
+}
+
+function covers({ from, next }: Pick<Page, 'from' | 'next'>, id: string): boolean {
+  return compareIds(from, id) <= 0 && (next === null || compareIds(id, next) < 0)
+}

@@ -1,0 +1,198 @@
+import { assert } from '../../../../common/base/assert.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { EntityDefinition } from '../../../model/entity/definition.js'
+import { isEqualValue } from '../../../model/entity/equality.js'
+import {
+  EMPTY_CATALOG,
+  expectIndexFormat,
+  type IndexCatalog,
+  isCurrentIndex,
+  type RegisteredIndex,
+} from '../../../model/entity/indexes/catalog.js'
+import { findUnknownField, type IndexSpec, signatureOf } from '../../../model/entity/indexes/definition.js'
+import { type Entries, type EntriesOrError, excessOf, NO_ENTRIES } from '../../../model/entity/indexes/entries.js'
+import {
+  type Blocker,
+  type Build,
+  type IndexingCode,
+  type IndexProgress,
+  initialProgress,
+  withBuild,
+  withCatalog,
+  withCode,
+} from '../../../model/entity/indexes/progress.js'
+import { entryWrites, indexKeys } from '../../../model/entity/indexes/rows.js'
+import type { EntityMachine } from '../../../model/entity/machine.js'
+import { compareIds, type EntityKey, type RowWrite } from '../../../model/entity/rows.js'
+import { retryTransient } from '../../base/timing.js'
+import type { HostServices, ShardServices } from '../services.js'
+
+/** The text is part of the shard's record, which every batch rewrites. */
+const ERROR_LENGTH_MAX = 400
+
+/** An entity's entries by index id, as they will be stored once the queued batches are committed. */
+export type StoredEntries = ReadonlyMap<number, Entries>
+export const NOTHING_STORED: StoredEntries = new Map()
+
+export function indexingCodeOf({ ports, router }: HostServices, definition: EntityDefinition): IndexingCode {
+  const { schemaVersion, backfills = [] } = definition
+  return { schemaVersion, backfills: backfills.length, release: ports.generation ?? router.directory.self ?? '' }
+}
+
+/**
+ * Keeps the index entries of a shard's entities in step with their states (decision 0135).
+ *
+ * Invariant: each change of a state either updates the entity's entries in the same batch, or removes them and makes the
+ * index incomplete from that entity on. Progress lives in the shard's record, which is written with the *next* batch,
+ * possibly ahead of rows that are already queued. So progress may be taken back at any time, but may advance only after
+ * the rows that it covers are committed.
+ */
+export class ShardIndexes {
+  /** For each index, the entity with the lowest id that has lost its entries since the builder last cleared this. */
+  readonly blockers = new Map<number, Blocker>()
+  readonly #shard: ShardServices
+  readonly #onWork: () => void
+  #catalog = EMPTY_CATALOG
+  /** The indexes whose entries this code can compute. Its own come first, so that no other uses up an entity's limits. */
+  #computable: { readonly index: RegisteredIndex; readonly spec: IndexSpec }[] = []
+
+  /** `onWork` is called when there may be something new to build. */
+  constructor(shard: ShardServices, onWork: () => void) {
+    this.#shard = shard
+    this.#onWork = onWork
+  }
+
+  get isEmpty(): boolean {
+    return this.#catalog.indexes.length === 0
+  }
+
+  get progress(): IndexProgress {
+    const { fence, host, definition } = this.#shard
+    return fence.summary.indexes ?? initialProgress(indexingCodeOf(host, definition))
+  }
+
+  /** The builds that this owner works on. An index that is kept only for a rollback is left to its own release. */
+  get builds(): Build[] {
+    const wanted = this.#computable.filter(
+      ({ spec }) => this.#shard.definition.indexes.includes(spec) || isCurrentIndex(this.#catalog, spec),
+    )
+    return this.progress.builds.filter(({ id }) => wanted.some(({ index }) => index.id === id))
+  }
+
+  /** Whether the shard lists indexes that this host has not heard of. No entity may be loaded until it has. */
+  get isCatalogOutdated(): boolean {
+    return this.#latestCatalog.revision < this.progress.revision
+  }
+
+  get #latestCatalog(): IndexCatalog {
+    return this.#shard.host.router.directory.indexes.get(this.#shard.definition.type) ?? EMPTY_CATALOG
+  }
+
+  refreshCatalog(): Promise<void> {
+    const { host, fence } = this.#shard
+    return retryTransient(host.ports, () => !fence.hasEnded, host.router.directory.refresh)
+  }
+
+  /** Adopts the registry's catalog. Call it before the first load, and whenever the registry has changed. */
+  followCatalog(): void {
+    const { definition, host, commits } = this.#shard
+    const catalog = this.#latestCatalog
+    assert(!this.isCatalogOutdated, "a shard's indexes must be in the registry")
+    if (isEqualValue(catalog, this.#catalog)) return
+    expectIndexFormat(definition.type, catalog)
+    this.#catalog = catalog
+    this.#computable = computableIndexes(definition, catalog)
+    this.save(withCatalog(withCode(this.progress, indexingCodeOf(host, definition)), catalog))
+    const { dropping } = this.progress
+    commits.afterCommit(() => {
+      this.save({ ...this.progress, dropping: this.progress.dropping.filter((id) => !dropping.includes(id)) })
+    })
+    this.#onWork()
+  }
+
+  save(progress: IndexProgress): void {
+    const { fence, commits, phase } = this.#shard
+    if (phase === 'ended' || isEqualValue(progress, fence.summary.indexes)) return
+    fence.summary.indexes = progress
+    commits.add([])
+  }
+
+  /** An index that the shard adopts during this read has no rows of the entity yet, since only a loaded entity writes them. */
+  async read(entity: EntityKey): Promise<StoredEntries> {
+    const ids = this.#catalog.indexes.map(({ id }) => id)
+    const rows = await this.#shard.host.ports.db.getMany<Entries>(ids.map((id) => indexKeys.entriesOf(entity, id)))
+    return new Map(rows.flatMap((entries, at) => (entries === undefined ? [] : [[ids[at]!, entries]])))
+  }
+
+  /** Returns the rows that make an entity's entries match its state. `hasChanged` is false if it was merely loaded. */
+  update(machine: EntityMachine, stored: StoredEntries, hasChanged: boolean) {
+    const computed = this.#compute(machine)
+    if (!hasChanged) this.#keepUncomputable(computed, stored)
+    const rows: RowWrite[] = []
+    const next = new Map<number, Entries>()
+    for (const index of this.#catalog.indexes) {
+      const before = stored.get(index.id) ?? NO_ENTRIES
+      let after = machine.exists ? computed.get(index.id) : NO_ENTRIES
+      if (after === undefined || after instanceof HoldfastError) {
+        const error = after?.message ?? `version ${machine.definition.schemaVersion} of its type cannot index it`
+        this.#invalidate(index.id, { id: machine.key.id, error })
+        after = NO_ENTRIES
+      }
+      rows.push(...entryWrites(machine.key, index, { before, after }))
+      if (after.values.length > 0) next.set(index.id, after)
+    }
+    if (machine.isMigratedInMemory) this.#noteMigration()
+    return { rows, stored: next }
+  }
+
+  /** An entity that cannot be loaded keeps its entries. It blocks the builds of the indexes in which it has none. */
+  onUnloadable(blocker: Blocker, stored: StoredEntries): void {
+    // The next release may be able to load it, and must then refresh its entries.
+    this.#noteMigration()
+    for (const { id, from } of this.progress.builds)
+      if (!stored.has(id) && compareIds(from, blocker.id) <= 0) this.#invalidate(id, blocker)
+  }
+
+  #compute(machine: EntityMachine) {
+    const results = machine.exists ? machine.indexEntries.entriesOf(this.#computable.map(({ spec }) => spec)) : []
+    return new Map(results.map((result, at) => [this.#computable[at]!.index.id, result]))
+  }
+
+  /** The entries that other code has computed stay right until the state changes. They count toward the limits too. */
+  #keepUncomputable(computed: Map<number, EntriesOrError>, stored: StoredEntries): void {
+    for (const { id } of this.#catalog.indexes.filter((index) => !computed.has(index.id))) {
+      const kept = stored.get(id) ?? NO_ENTRIES
+      const others = [...computed.values()].filter((each): each is Entries => !(each instanceof HoldfastError))
+      computed.set(id, excessOf([...others, kept]) ?? kept)
+    }
+  }
+
+  #noteMigration(): void {
+    if (!this.progress.usesMigrations) this.save({ ...this.progress, usesMigrations: true })
+  }
+
+  #invalidate(indexId: number, { id, error }: Blocker): void {
+    const lowest = this.blockers.get(indexId)
+    if (lowest === undefined || compareIds(id, lowest.id) <= 0)
+      this.blockers.set(indexId, { id, error: error.slice(0, ERROR_LENGTH_MAX).toWellFormed() })
+    const build = this.progress.builds.find((each) => each.id === indexId)
+    if (build !== undefined && compareIds(build.from, id) <= 0) return
+    this.save(withBuild(this.progress, indexId, { id: indexId, from: id, entities: 0, blockedBy: null }))
+    this.#onWork()
+  }
+}
+
+/**
+ * Code can compute the entries of an index that it does not declare, unless the index needs a later migration, or a
+ * migration has removed one of its fields.
+ */
+function computableIndexes(definition: EntityDefinition, { indexes }: IndexCatalog) {
+  const { schemaVersion, initialState } = definition
+  const declared = definition.indexes.flatMap((spec) =>
+    indexes.filter((index) => signatureOf(index) === signatureOf(spec)).map((index) => ({ index, spec })),
+  )
+  const others = indexes
+    .filter((index) => !declared.some((each) => each.index === index) && index.minVersion <= schemaVersion)
+    .filter((index) => index.minVersion === schemaVersion || findUnknownField(index, initialState) === null)
+  return [...declared, ...others.map((index) => ({ index, spec: index }))]
+}

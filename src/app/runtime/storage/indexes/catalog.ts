@@ -1,0 +1,48 @@
+/** Changes the stored catalog of a type's indexes, and purges the rows of dropped ones. */
+import type { Holdfast } from '../../../../client/types.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import { EMPTY_CATALOG, expectIndexFormat, type IndexCatalog } from '../../../model/entity/indexes/catalog.js'
+import { hasCaughtUp } from '../../../model/entity/indexes/progress.js'
+import { indexKeys } from '../../../model/entity/indexes/rows.js'
+import { keys } from '../../../model/entity/rows.js'
+import { registryChange } from '../../routing/registry.js'
+import { readShardRecords, type StoredEntityType, shardsOf } from '../inspect/lists.js'
+
+/** Applies a change atomically. `change` may be called several times, and returns its argument to write nothing. */
+export async function updateCatalog(
+  db: Holdfast,
+  { app, type }: StoredEntityType,
+  change: (catalog: IndexCatalog) => IndexCatalog,
+): Promise<void> {
+  const key = indexKeys.catalog(app, type)
+  for (;;) {
+    const { value: before = EMPTY_CATALOG, version = 0 } = (await db.getEntry<IndexCatalog>(key)) ?? {}
+    expectIndexFormat(type, before)
+    const value = change(before)
+    if (value === before) return
+    try {
+      await db.batch([{ put: key, value, codec: 'msgpack', ifVersion: version }, registryChange(app)])
+      return
+    } catch (error) {
+      if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    }
+  }
+}
+
+/**
+ * Deletes the rows of the dropped indexes, unless some shard may still write them. The deletes need no fence, because
+ * nobody uses those ids again. It can be interrupted, and several hosts may run it at once.
+ */
+export async function purgeDropped(db: Holdfast, stored: StoredEntityType, catalog: IndexCatalog): Promise<void> {
+  const records = await readShardRecords(db, stored)
+  if (!records.every((record) => hasCaughtUp(record?.indexes, catalog))) return
+  const type = [stored.app, stored.type] as const
+  for (const id of catalog.dropped) {
+    await db.deleteRange({ start: indexKeys.readiness(type, id), end: indexKeys.readiness(type, id + 1) })
+    for (const shard of shardsOf(stored)) await db.deleteRange({ prefix: keys.index(shard, 'entries', id) })
+  }
+  await updateCatalog(db, stored, (latest) => {
+    const dropped = latest.dropped.filter((id) => !catalog.dropped.includes(id))
+    return dropped.length === latest.dropped.length ? latest : { ...latest, dropped }
+  })
+}

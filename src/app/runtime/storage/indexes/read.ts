@@ -1,0 +1,135 @@
+/**
+ * Reads an index at one version (decision 0135). The rows that say which shards are complete are read at the same
+ * version as the entries, and are written atomically with them. So a page never comes from a partly filled index.
+ */
+import { decodeKey } from '../../../../client/data/keys.js'
+import { countAtVersion, latestVersionOf, scanAtVersion } from '../../../../client/scans/at-version.js'
+import { encodeScanCursor } from '../../../../client/scans/cursor.js'
+import type { RowPage } from '../../../../client/tables/types.js'
+import type { Holdfast } from '../../../../client/types.js'
+import { notFound } from '../../../../common/base/arguments.js'
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { Key, Version } from '../../../../common/base/ids.js'
+import { type AnyQuery, checkQuery, keyValues, pageLimitOf, querySpan } from '../../../../common/base/index-keys.js'
+import {
+  EMPTY_CATALOG,
+  expectIndexFormat,
+  type IndexCatalog,
+  isCurrentIndex,
+  type RegisteredIndex,
+} from '../../../model/entity/indexes/catalog.js'
+import { signatureOf } from '../../../model/entity/indexes/definition.js'
+import { entrySpan, indexKeys } from '../../../model/entity/indexes/rows.js'
+import { keys } from '../../../model/entity/rows.js'
+import { decode } from '../../../model/entity/values.js'
+import type { IndexSelector } from '../../base/messages.js'
+import type { Directory } from '../../routing/directory.js'
+import type { StoredEntityType } from '../inspect/lists.js'
+import { describeNotReady, readIndexStatuses } from './status.js'
+
+const PAGE_BYTES_TARGET = 512 * 1024
+
+export interface StoredIndex extends StoredEntityType {
+  readonly index: RegisteredIndex
+}
+
+export type AnyIndexRow = { readonly id: string } & Readonly<Record<string, unknown>>
+
+export class IndexNotReadyError extends HoldfastError {
+  constructor(message: string) {
+    super('FAILED_PRECONDITION', message)
+  }
+}
+
+/**
+ * Looks up an index in the registry.
+ *
+ * @throws HoldfastError `NOT_FOUND` if no host has declared it, or it has been dropped.
+ */
+export async function resolveIndex(directory: Directory, type: string, selector: IndexSelector): Promise<StoredIndex> {
+  const catalog = () => directory.indexes.get(type) ?? EMPTY_CATALOG
+  if (selectIndex(catalog(), selector) === undefined) await directory.refresh()
+  expectIndexFormat(type, catalog())
+  const index = selectIndex(catalog(), selector)
+  if (index !== undefined) return { app: directory.app, type, shards: directory.entityTypes.get(type)!.shards, index }
+  const names = [...new Set(catalog().indexes.map(({ name }) => name))]
+  const expected = names.includes(selector.name)
+    ? 'the fields with which the hosts declare it; run the same code in the hosts and in this process'
+    : `one that a host declares (${names.join(', ') || 'there is none'}); deploy a new index before reading it`
+  throw notFound(`the index of ${type}`, selector.name, expected)
+}
+
+/**
+ * Returns a version at which the type's indexes show every command that has been acknowledged. A commit gets its version
+ * from its shard's range, and the index's range may not know it yet. So this asks the ranges of the shards.
+ */
+export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredEntityType): Promise<Version> {
+  const last = keys.shardRecord([app, type, shards - 1])
+  return latestVersionOf(db, { start: keys.shardRecord([app, type, 0]), end: [...last, null] })
+}
+
+/** Returns the spans on which the result of a query depends. */
+export function indexSpans({ app, type, index }: StoredIndex, query: AnyQuery) {
+  const { start, end } = querySpan(query, (values) =>
+    entrySpan([app, type], index.id, keyValues(index.on, values, { isPrefix: true })),
+  )
+  return {
+    entries: { start: decodeKey(start), end: decodeKey(end) },
+    readiness: { prefix: indexKeys.readiness([app, type], index.id) },
+  }
+}
+
+/** @throws IndexNotReadyError if the index was incomplete at this version. */
+export async function readIndexPage(
+  db: Holdfast,
+  stored: StoredIndex,
+  query: AnyQuery,
+  at: Version,
+): Promise<RowPage<AnyIndexRow>> {
+  const [page] = await Promise.all([readRows(db, stored, query, at), expectReady(db, stored, at)])
+  return page
+}
+
+/** @throws IndexNotReadyError if the index was incomplete at this version. */
+export async function countIndex(db: Holdfast, stored: StoredIndex, query: AnyQuery, at: Version): Promise<number> {
+  checkQuery(query)
+  const { entries } = indexSpans(stored, query)
+  await expectReady(db, stored, at)
+  return countAtVersion(db, entries, at)
+}
+
+async function readRows(db: Holdfast, stored: StoredIndex, query: AnyQuery, at: Version) {
+  const limit = pageLimitOf(query)
+  const { cursor, reverse = false } = query
+  // One more row shows whether another page follows.
+  const scan = { ...indexSpans(stored, query).entries, cursor, reverse, limit: limit + 1 }
+  const rows: AnyIndexRow[] = []
+  let bytes = 0
+  let lastKey = '' as Key
+  for await (const page of scanAtVersion(db, scan, at)) {
+    for (const { key, value } of page) {
+      const isFull = rows.length === limit || bytes >= PAGE_BYTES_TARGET
+      if (isFull) return { rows, cursor: encodeScanCursor(lastKey, reverse) }
+      rows.push(decode(value))
+      bytes += value.length
+      lastKey = key
+    }
+  }
+  return { rows, cursor: null }
+}
+
+async function expectReady(db: Holdfast, stored: StoredIndex, at: Version): Promise<void> {
+  const { type, index, shards } = stored
+  const readyShards = await countAtVersion(db, indexSpans(stored, {}).readiness, at)
+  if (readyShards === shards) return
+  const status = (await readIndexStatuses(db, stored)).find(({ id }) => id === index.id)
+  if (status !== undefined) throw new IndexNotReadyError(describeNotReady(type, { ...status, readyShards }))
+  throw new IndexNotReadyError(`the index ${index.name} of ${type} is not ready: it was just dropped or rebuilt; retry`)
+}
+
+/** A name alone stands for the index of the current release, or else for the newest one. */
+function selectIndex(catalog: IndexCatalog, { name, signature }: IndexSelector): RegisteredIndex | undefined {
+  const named = catalog.indexes.filter((index) => index.name === name)
+  if (signature !== null) return named.find((index) => signatureOf(index) === signature)
+  return named.find((index) => isCurrentIndex(catalog, index)) ?? named.at(-1)
+}
