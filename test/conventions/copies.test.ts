@@ -56,8 +56,7 @@ const UNBRANDED_CLASSES = {
     'UnstorableResultError',
   ],
   "created and tested by the workflow's copy": ['Ref'],
-  "created and tested by the table's copy": ['BuildSuperseded'],
-  "created and tested by the table's copy": ['DryRunEnded'],
+  "created and tested by the table's copy": ['BuildSuperseded', 'DryRunEnded'],
 }
 
 /** The files that read a private field of another object, by the reason. Others need a `Symbol.for` method. */
