@@ -24,6 +24,7 @@ const STATE_PER_COPY = {
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy makes a workflow's ctx": ['inspectorSession', 'scopeStorage'],
+  'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],
   "only the host's copy trims output": ['lastTrims'],
   "only the host's copy runs batches of consumers": ['probed'],
   'each copy guards the user code that it calls': [

@@ -26,6 +26,9 @@ const PORT_MODULES = [
   'test/sim/store',
 ]
 
+/** SHA-256 is a pure function, and reducers, which have no ports, need it. */
+const HASH_MODULE = 'src/app/model/workflow/digest.ts'
+
 const CLOCK = 'use the injected Clock'
 const bannedEverywhere: Readonly<Record<string, string>> = {
   'Date.now': CLOCK,
@@ -102,6 +105,7 @@ describe('pure folders', () => {
     const violations = readSources(module).flatMap((source) =>
       source.imports
         .filter(({ specifier }) => !specifier.startsWith('.'))
+        .filter(({ specifier }) => !(source.path === HASH_MODULE && specifier === 'node:crypto'))
         .map(({ specifier, line }) => `${source.path}:${line} imports ${specifier}: take it as a port`),
     )
     expect(violations).toEqual([])

@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/app/model/workflow/steps/children.ts
     text: |-
-      return `${childIdFrom(`${startedAt}.${node}.${attempt}.${parent}`)}.${item}`
+      actionAt(run, node).cause, attempt)
     replacement: |-
-      return `${childIdFrom(`${startedAt}.${node}.${Math.sign(attempt)}.${parent}`)}.${item}`
+      actionAt(run, node).cause, Math.sign(attempt))

@@ -15,7 +15,10 @@ import { checkBackups, describeDifference } from './check-backups.js'
 export async function startRestoredCluster(
   original: SimCluster,
   { store }: BackupWorkload,
-  { version, ...options }: { version: Version | null } & Pick<SimClusterOptions, 'seed' | 'limits'>,
+  {
+    version,
+    ...options
+  }: { version: Version | null } & Pick<SimClusterOptions, 'seed' | 'limits' | 'nodes' | 'replicas'>,
 ): Promise<SimCluster> {
   const repository = store.snapshotRepository()
   const plan = await planRestore(repository, version === null ? null : { version })

@@ -12,10 +12,9 @@ import {
   type TaskContext,
   task,
 } from '../../../src/app/index.js'
-import { stepKeyOf } from '../../../src/app/runtime/base/step-key.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { APP, ON_PURPOSE } from '../entities/model.js'
+import { ON_PURPOSE } from '../entities/model.js'
 import type { World } from '../entities/world.js'
 import { compute, NODES_MAX, type NodeModel, oracle, randomGraph, SKIPPED } from './oracle.js'
 
@@ -116,7 +115,7 @@ export class GraphWorkload {
   }
 
   *#compare(
-    { id, status, input, nodes, startedAt }: RunGraph,
+    { id, status, input, nodes }: RunGraph,
     history: readonly HistoryEvent[],
     result: unknown,
   ): Generator<string> {
@@ -126,15 +125,20 @@ export class GraphWorkload {
         .filter(({ type }) => steps.includes(type))
         .map(({ node, value }): [number, unknown] => [Number(node!.slice(1)), value])
     const [signals, restarts] = [valuesOf('signaled', 'overridden'), valuesOf('restarted')]
-    for (const { node, key, args } of this.#calls.filter((call) => call.id === id)) {
-      const keyOf = (execution: number) => stepKeyOf(APP, { type: 'graph', id }, { startedAt, node, execution })
-      const execution = [...restarts.keys(), restarts.length].find((each) => keyOf(each) === key)
-      if (execution === undefined) yield `${nodes[node]!.name} ran with the idempotency key of another step`
-      const argsAfter = (count: number) =>
-        oracle(graph, new Map(signals.slice(0, count)), restarts.slice(0, execution))[node]!.args
-      const isRight = [...signals.keys(), signals.length].some((count) => isEqual(argsAfter(count), args))
-      if (!isRight)
-        yield `${nodes[node]!.name} ran with ${JSON.stringify(args)}, not ${JSON.stringify(argsAfter(signals.length))}`
+    const calls = this.#calls.filter((call) => call.id === id)
+    const isRight = ({ node, args }: (typeof calls)[number], execution: number) =>
+      [...signals.keys(), signals.length].some((count) =>
+        isEqual(oracle(graph, new Map(signals.slice(0, count)), restarts.slice(0, execution))[node]!.args, args),
+      )
+    for (const { node, key, args } of calls) {
+      const { name } = nodes[node]!
+      const attempts = calls.filter((call) => call.key === key)
+      const keys = new Set(calls.filter((call) => call.node === node).map((call) => call.key))
+      if (attempts.some((call) => call.node !== node)) yield `${name} ran with the idempotency key of another step`
+      if (keys.size > restarts.length + 1) yield `${name} got a new idempotency key without a restart`
+      const executions = [...restarts.keys(), restarts.length]
+      if (!executions.some((execution) => attempts.every((call) => isRight(call, execution))))
+        yield `${name} ran with ${JSON.stringify(args)}, which are not the arguments of one execution`
     }
     const completions = history
       .filter(({ type }) => type === 'completed')

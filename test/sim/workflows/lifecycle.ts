@@ -73,7 +73,7 @@ export class LifecycleWorkload {
   /** Registers the consumer, so that it holds back trimming even if its host starts much later. */
   async registerConsumer(): Promise<void> {
     const logger = { log: (_: string, message: string) => this.#world.report([message]) }
-    await registerEntityType({ db: this.#db, logger }, APP, definitionOf(this.consumer))
+    await registerEntityType({ db: this.#db, logger, random: this.#random }, APP, definitionOf(this.consumer))
   }
 
   async drive(app: App): Promise<void> {

@@ -69,7 +69,8 @@ export interface ConsumedCommit<E> {
   readonly id: string
   /**
    * The entity's revision, which increases with each commit. To update an external database exactly once, store the
-   * last `revision` of each `id` there.
+   * last `timestamp` and `revision` of each `id` there, and compare them in that order: after a restore from a backup,
+   * other commits get the revisions that were lost.
    */
   readonly revision: number
   /** When the commit was made: cluster time, in milliseconds since the Unix epoch. */

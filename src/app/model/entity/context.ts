@@ -26,6 +26,7 @@ import {
   type MessageContent,
   type PendingMessage,
   type RowWrite,
+  type UseCounts,
 } from './rows.js'
 import { decode, encodeChecked, expectSynchronous } from './values.js'
 
@@ -38,6 +39,7 @@ interface ContextEntity {
   readonly exists: boolean
   readonly nextRevision: number
   readonly pending: PendingWork
+  readonly erasedRuns: UseCounts
   /** The rows that the current step has written with `Sender.write`. */
   readonly extraRows: RowWrite[]
   changeState(reducer: (state: object) => void): Uint8Array | null
@@ -59,6 +61,8 @@ export interface Sender {
   send(message: MessageContent): void
   /** The host's definition of the entity's type. */
   readonly definition: EntityDefinition
+  /** See `StoredShardSummary.erasedRuns`. */
+  readonly erasedRuns: UseCounts
   /** Where the entity is stored. */
   readonly key: EntityKey
   /** Writes or deletes a row of the entity's shard, atomically with the commit of the current step. */
@@ -150,6 +154,7 @@ export class HandlerContext {
       revision: entity.nextRevision,
       definition: entity.definition,
       key: entity.key,
+      erasedRuns: entity.erasedRuns,
       write: (row: RowWrite) => void entity.extraRows.push(row),
       outboxBytes: messageBytes - (settled?.bytes ?? 0) + commitBytes,
       commitBytes,

@@ -56,6 +56,10 @@ export interface EntityDefinition {
   /** A host takes these from the type's registration. They exist only in a cluster of `holdfast dev`. */
   readonly backfills?: readonly Backfill[]
   readonly indexes: readonly IndexSpec[]
+  /** See `EntityTypeRow.salt`, from which a host takes it. */
+  readonly salt?: string
+  /** For a workflow, returns `RunState.generation`. */
+  readonly generationOf?: (state: unknown) => number | undefined
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>

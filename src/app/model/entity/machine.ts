@@ -40,6 +40,7 @@ import {
 import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
 import type { ListingChange } from './shard-summary.js'
+import { NO_USES } from './use-counts.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 import { callView, type TimeLimit, type ViewCall } from './view.js'
 import type { Visitor } from './visitor.js'
@@ -159,6 +160,8 @@ export class EntityMachine {
   snapshotBytes = 0
   /** Null unless the entity is a workflow run with at least one commit. */
   listing: Listing | null = null
+  /** The shard's `erasedRuns` as of the current call. */
+  erasedRuns = NO_USES
   /** The rows that the current step has written with `Sender.write`. */
   readonly extraRows: RowWrite[] = []
   /** The state is held as objects (`#state`), in encoded form (`#packed`), or both. */

@@ -78,12 +78,20 @@ export type RunIndexEntry =
   | readonly ['label', label: string, status: string, ms: number, id: string, ...otherLabels: string[]]
   | readonly ['busy', key: string, id: string]
 
+/** See use-counts.ts. `recent` has a short hash for each use that was counted in this generation. */
+export interface UseCounts {
+  readonly generation: number
+  readonly recent: readonly number[]
+}
+
 /** The stored form of `ShardSummary`. Omitted fields are 0 or empty. */
 export interface StoredShardSummary {
   /** The latest timestamp of any commit in the shard. */
   readonly lastCommitAt?: number
   /** The latest timestamp of any commit of an entity that has since been erased. */
   readonly erasedAt?: number
+  /** Counts the ids of erased runs, so that a later run with such an id gets other idempotency keys. */
+  readonly erasedRuns?: UseCounts
   /** The highest revision of any entity whose log has been purged. New logs start above it. */
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
@@ -339,6 +347,8 @@ export interface EntityTypeRow {
   readonly migrations?: readonly number[]
   /** The same for `live.migrations`. */
   readonly liveMigrations?: readonly number[]
+  /** For a workflow, a random text that never changes. It keeps idempotency keys apart from those of other clusters. */
+  readonly salt?: string
 }
 
 /** A row to put, with its encoded value, or to delete (null). */

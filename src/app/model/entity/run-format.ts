@@ -4,7 +4,7 @@ import type { Commit, EntityKey, Snapshot } from './rows.js'
 import { entityName } from './rows.js'
 
 /** Raise this whenever the state, the events or the journal of a run change their shape or meaning. */
-export const RUN_FORMAT = 4
+export const RUN_FORMAT = 5
 /** Runs of Holdfast 0.3.0 mark their first commit with `isOrigin`, and not with a version. */
 const UNMARKED_FORMAT = 3
 

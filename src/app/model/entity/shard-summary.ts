@@ -1,7 +1,16 @@
 import type { Listing } from './definition.js'
 import { readinessWrites } from './indexes/rows.js'
 import type { AppLimits } from './limits.js'
-import { keys, NO_VALUE, type RowWrite, type RunIndexEntry, type ShardKey, type StoredShardSummary } from './rows.js'
+import {
+  keys,
+  NO_VALUE,
+  type RowWrite,
+  type RunIndexEntry,
+  type ShardKey,
+  type StoredShardSummary,
+  type UseCounts,
+} from './rows.js'
+import { NO_USES, withUse } from './use-counts.js'
 
 /** An index entry that has been buffered in the shard record for this many batches is written out as a row. */
 const BATCHES_MAX = 32
@@ -38,6 +47,7 @@ export class ShardSummary {
   lastCommitAt: number
   erasedAt: number
   purgedRevision: number
+  erasedRuns: UseCounts
   expireAfterMs: number
   failures: StoredShardSummary['failures']
   indexes: StoredShardSummary['indexes']
@@ -56,6 +66,7 @@ export class ShardSummary {
       lastCommitAt = 0,
       changes = 0,
       erasedAt = 0,
+      erasedRuns = NO_USES,
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
       failures,
@@ -66,6 +77,7 @@ export class ShardSummary {
   ) {
     this.lastCommitAt = lastCommitAt
     this.erasedAt = erasedAt
+    this.erasedRuns = erasedRuns
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
     this.failures = failures
@@ -84,6 +96,7 @@ export class ShardSummary {
       changes: this.#changes,
       ...(this.indexes && { indexes: this.indexes }),
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
+      ...(this.erasedRuns !== NO_USES && { erasedRuns: this.erasedRuns }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(this.failures && { failures: this.failures }),
     }
@@ -98,6 +111,14 @@ export class ShardSummary {
     const after = this.indexes?.ready ?? before
     this.#readyIndexes = after
     return before === after ? [] : readinessWrites(this.#shard, { before, after })
+  }
+
+  /**
+   * Makes sure that the next run with this id gets another ordinal. That already holds if the run has started in an earlier
+   * generation, so retention starts at most one generation per retention period.
+   */
+  onRunErased(id: string, generation: number): void {
+    if (generation === this.erasedRuns.generation) this.erasedRuns = withUse(this.erasedRuns, id)
   }
 
   /** Updates the summary for the next batch. Returns the index rows to write with that batch, at most one per key. */

@@ -16,7 +16,6 @@
  * OUTCOME_UNKNOWN while the parent still waits, the child does not exist, and the start can be sent again.
  */
 
-import { hash } from '../entity/rows.js'
 import type { Message } from '../entity/types.js'
 import type { Priority } from '../limit/types.js'
 import type { ValueKey } from './large-values.js'
@@ -51,7 +50,7 @@ export type ChildOutcome =
       readonly isUndone: boolean
       readonly needsUndo?: true
       /** Set along with `needsUndo`, if the child is a graph. */
-      readonly startedAt?: number
+      readonly keyOrigin?: KeyOrigin
       /** Names the steps whose effects a new child would repeat, if there are any. */
       readonly repeatedSteps?: string
     }
@@ -75,9 +74,9 @@ export interface LateResultNotice {
   readonly isHandled: boolean
 }
 
-/** The run from whose id and start time the idempotency keys of another run are derived. */
+/** The run from whose cause the idempotency keys of another run are derived. */
 export interface KeyOrigin {
-  readonly id: string
+  readonly cause: string
   readonly startedAt: number
 }
 
@@ -89,6 +88,8 @@ export type ChildTag = number | { readonly node: number; readonly generatedId: s
 
 export interface ChildOptions {
   readonly reuseId?: IdReuse
+  /** See `childCauseOf`. A child whose id was chosen, by its parent or a schedule, is its own cause. */
+  readonly inheritedCause?: string | undefined
   /** Without this, the child uses the newest code. */
   readonly pins?: VersionPins
   /** The failed child that this one repeats, if its effects were not undone. Other systems can then deduplicate. */
@@ -112,18 +113,4 @@ export interface ChildStart extends ChildOptions, Pick<ParentLink, 'depth' | 'ta
 
 export function startChildMessage({ workflow, id, input, fairnessKey, depth, tag, ...options }: ChildStart): Message {
   return { type: workflow, to: id, name: 'startChild', args: [input, fairnessKey, depth, tag, options] }
-}
-
-/** Derives an id of fixed length. A collision cannot mix up results, because a child rejects a second parent. */
-export function childIdFrom(text: string): string {
-  return (
-    CHILD_ID_PREFIX +
-    ['a', 'bb', 'ccc', 'dddd']
-      .map((salt) =>
-        hash(salt + text)
-          .toString(36)
-          .padStart(7, '0'),
-      )
-      .join('')
-  )
 }

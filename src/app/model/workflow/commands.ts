@@ -12,6 +12,7 @@ import { isEqualValue } from '../entity/equality.js'
 import { RejectedError } from '../entity/outcome.js'
 import type { Context } from '../entity/types.js'
 import { expectPriority } from '../limit/priority.js'
+import { isReusableId, runCauseOf } from './causes.js'
 import type { ChildTag } from './child-protocol.js'
 import { CHILD_ID_PREFIX, type ParentLink } from './child-protocol.js'
 import { compensationChangedBy } from './compensation.js'
@@ -56,6 +57,7 @@ export type RunContext = Context<RunEntityState, typeof reducers>
 export interface BuiltGraph {
   readonly graph: Graph
   readonly versions: RunState['versions']
+  readonly inheritedCause?: string | undefined
   readonly keyOrigin?: RunState['keyOrigin']
   readonly priority?: RunState['priority']
   readonly owner?: string | null | undefined
@@ -96,7 +98,7 @@ export function start(
     throw rejection('ALREADY_STARTED', `${problem}; use another id, or the option reuseId once it has ended`)
   }
   if (fairnessKey !== '') expectId('fairnessKey', fairnessKey)
-  const { graph, versions, keyOrigin, parentScope, priority, owner, labels, ancestorLimits } = build()
+  const { graph, versions, inheritedCause, keyOrigin, parentScope, priority, owner, labels, ancestorLimits } = build()
   expectPriority(priority)
   expectLabels(labels)
   const blocked = inAcquisitionOrder(graph.limits, fairnessKey).find(({ id }) => ancestorLimits?.includes(id))
@@ -106,12 +108,21 @@ export function start(
   const bytes = sizeOf('the graph and input', stored) + permitBytes
   if (bytes > VALUES_BYTES_MAX) throw tooLarge('the graph and input', bytes, VALUES_BYTES_MAX)
   const traceparent = HandlerContext.traceparentOf(ctx)
+  const sender = HandlerContext.senderOf(ctx)
+  const cause = runCauseOf(sender, ctx.state as RunEntityState, {
+    input,
+    fairnessKey,
+    owner: owner ?? undefined,
+    inheritedCause,
+  })
   ctx.emit('started', {
     at: ctx.nowMs,
+    cause,
     graph,
     fairnessKey,
     value: input,
     bytes,
+    ...(isReusableId(ctx.id) && { generation: sender.erasedRuns.generation }),
     ...(versions && { versions }),
     ...(keyOrigin && { keyOrigin }),
     ...(priority && { priority }),
@@ -318,7 +329,7 @@ function expectNoDecisionBelow(ctx: RunContext, run: RunState, node: NodeState):
 
 /** A value or a decision concerns one particular step, so it is not passed on to descendants. */
 function expectNoStuckDescendant(ctx: RunContext, run: RunState, node: NodeState): void {
-  const cause = descendantCauseOf(HandlerContext.senderOf(ctx).name, run, node)
+  const cause = descendantCauseOf(run, node)
   if (cause === undefined) return
   const name = `${cause.workflow}/${cause.id}`
   const advice = `repair that run, and ${ctx.id} continues: see holdfast workflow describe '${name}'`

@@ -154,6 +154,7 @@ export function defineWorkflow(
       withEffects(ctx, () => onSettled(ctx, message, outcome)),
     warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
     traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
+    generationOf: (state) => (state as RunEntityState).run?.generation,
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     runLimits,

@@ -1,15 +1,18 @@
 /**
  * Starts a new run under the id of one that has ended. The entity and its log stay, so a repeated call is still
- * recognized. The new run has a later `startedAt`, and so its own journal, children and idempotency keys.
+ * recognized. The new run has a later `startedAt`, and so its own journal. It also has another cause, and so its own
+ * children and idempotency keys.
  */
 
 import { HandlerContext } from '../entity/context.js'
 import { isEqualValue } from '../entity/equality.js'
 import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
+import { NO_USES, withUse } from '../entity/use-counts.js'
 import type { ParentLink } from './child-protocol.js'
 import { type RunContext, rejection, requireRun } from './commands.js'
 import { isUndone, stepsNotUndone } from './compensation.js'
+import { hashOfHeldValue } from './digest.js'
 import { indexOf } from './node-index.js'
 import { hasResult, isFinished, type RunEntityState, type RunState, stopOf } from './run.js'
 import type { IdReuse } from './types.js'
@@ -29,7 +32,7 @@ export function policyForChild(run: Pick<RunState, 'parent'>, link: ParentLink, 
 
 /** Removes the run if the policy allows it. The same command must then start the next one. */
 export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): boolean {
-  const { run } = ctx.state as RunEntityState
+  const { run, predecessor } = ctx.state as RunEntityState
   if (run === undefined || !allowsReuse(policy, run)) return false
   const { outboxBytes, revision } = HandlerContext.senderOf(ctx)
   // The replies to the run's last messages would reach the steps of its successor.
@@ -40,7 +43,8 @@ export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): bool
     const advice = 'wait for it or cancel it, or start such runs with ctx.send instead of ctx.child'
     throw rejection('INVALID_STATE', `${ctx.id} has ended, but a child of it is still open; ${advice}`)
   }
-  ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput === true })
+  const inputs = withUse(predecessor?.inputs ?? NO_USES, hashOfHeldValue(run.input))
+  ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput === true, inputs })
   return true
 }
 

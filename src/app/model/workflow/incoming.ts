@@ -16,13 +16,10 @@ import { onLimiterResponse } from './permits.js'
 import { placeValue } from './results.js'
 import { actionAt, asKind, feedsCommand, isStopping, nodeAt, type RunEntityState, type RunState } from './run.js'
 import { sizeLimitError, sizeOf } from './sizes.js'
-import { type ChildResult, generatedChildId, largeBytesOf } from './steps/children.js'
+import { type ChildResult, childIdPrefixOf, generatedChildId, largeBytesOf } from './steps/children.js'
 import { type ActionNode, type ChildrenNode, FUNCTION_NODE } from './steps/node.js'
 import { childrenOf, isActionNode, isRefused } from './steps/status.js'
 import { VERSION_CHANGED } from './versions.js'
-
-/** A run no longer knows how often a step was retried once that has left its state. */
-const FORGOTTEN_ATTEMPTS_MAX = 100
 
 export function onSettled(ctx: RunContext, message: PendingMessage, outcome: Outcome): void {
   if (message.type === LIMITER.type) return onLimiterResponse(ctx, message, outcome)
@@ -70,7 +67,7 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, tag: ChildTag
       ...failed,
       ...(outcome.isUndone && { isDefinite: true }),
       ...(outcome.needsUndo && { needsUndo: true }),
-      ...(outcome.startedAt !== undefined && { childStartedAt: outcome.startedAt }),
+      ...(outcome.keyOrigin && { keyOrigin: outcome.keyOrigin }),
       ...(outcome.repeatedSteps && { repeatedSteps: outcome.repeatedSteps }),
       ...(isExpected && { isExpected }),
     })
@@ -177,7 +174,7 @@ function openChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
   if (run === undefined || node?.kind !== 'children' || node.status !== 'running') return null
   const open = node.children.open.find(([each]) => each === item)
   if (open === undefined) return null
-  const generatedId = generatedChildId(HandlerContext.senderOf(ctx).name, run, index, open)
+  const generatedId = generatedChildId(run, index, open)
   return name === `${node.spec.target}/${generatedId}` ? { at: ctx.nowMs, node: index, item, child } : null
 }
 
@@ -192,14 +189,9 @@ function anyChildEvent(ctx: RunContext, tag: ChildTag, sender: string) {
   const item = itemOf(name)
   if (run === undefined) return null
   const hasLeft = node === undefined && run.function !== undefined
-  const workflow = node?.spec.target ?? name.slice(0, name.indexOf('/'))
-  const lastAttempt = isActionNode(node) ? node.jobNumber : 0
-  for (let attempt = hasLeft ? FORGOTTEN_ATTEMPTS_MAX : lastAttempt; attempt > 0; attempt--) {
-    const generatedId = generatedChildId(HandlerContext.senderOf(ctx).name, run, index, [item, attempt])
-    if (name === `${workflow}/${generatedId}`)
-      return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
-  }
-  return null
+  const isOwnChild = name.startsWith(childIdPrefixOf(run), name.indexOf('/') + 1)
+  if (!isOwnChild || !(hasLeft || node?.kind === 'children')) return null
+  return { at: ctx.nowMs, node: hasLeft ? FUNCTION_NODE : index, item, child }
 }
 
 /** `sender` is a child's `workflow/id`. In the returned `name`, a chosen id is replaced with the generated one. */

@@ -8,16 +8,17 @@ import { HoldfastError } from '../../../common/base/errors.js'
 import { HandlerContext } from '../entity/context.js'
 import { expectId } from '../entity/definition.js'
 import { isEqualValue } from '../entity/equality.js'
+import { childCauseOf } from './causes.js'
 import {
   type ChildOptions,
   type ChildOutcome,
-  type KeyOrigin,
   type LateResultNotice,
   type ParentLink,
   startChildMessage,
 } from './child-protocol.js'
 import type { RunContext } from './commands.js'
 import { compensationsOf, handlesLateResult, isUndone, stepsNotUndone } from './compensation.js'
+import { isEdge } from './graph.js'
 import { isLargeValue, scopeOf } from './large-values.js'
 import { hasOrders } from './node-groups.js'
 import { indexOf } from './node-index.js'
@@ -149,8 +150,9 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
   const input = childInput(run, node, item)
   const bytes = checked(() => payloadBytes(`the input of ${node.name}`, input))
   if (typeof bytes === 'number' && !room.fits(bytes, node.spec.target)) return false
-  const id = childId(sender.name, run, node.number, [item, node.jobNumber])
+  const id = childId(run, node.number, [item, node.jobNumber])
   const event = { at: ctx.nowMs, node: node.number, item, child: id }
+  const inheritedCause = node.spec.childId === undefined ? childCauseOf(run, node, item) : undefined
   ctx.emit('childStarted', event)
   if (bytes instanceof HoldfastError) ctx.emit('childFailed', { ...event, ...definiteFailure(bytes) })
   else {
@@ -158,7 +160,8 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
     const labels = node.spec.labels === undefined ? run.labels : { ...run.labels, ...node.spec.labels }
     const options = {
       pins: pinsOf(run, node),
-      keyOrigin: keyOriginOf(sender.name, run, node, item),
+      inheritedCause,
+      keyOrigin: node.children.keyOrigins?.find(([each]) => each === item)?.[1],
       ...inheritedFrom(run),
       ...(labels && { labels }),
       ...(node.spec.reuseId && { reuseId: node.spec.reuseId }),
@@ -170,7 +173,7 @@ function maybeStartChild(ctx: RunContext, room: OutboxRoom, run: RunState, node:
       input,
       fairnessKey: run.fairnessKey,
       depth,
-      tag: childTag(sender.name, run, node, [item, node.jobNumber]),
+      tag: childTag(run, node, [item, node.jobNumber]),
       ...options,
     }
     sender.send({ node: node.number, ...startChildMessage(start) })
@@ -192,13 +195,6 @@ function pinsOf(run: RunState, { spec, children }: ChildrenNode): VersionPins {
   return children.isUnpinned ? {} : { workflow: spec.version, atStart: run.versions }
 }
 
-function keyOriginOf(parent: string, run: RunState, node: ChildrenNode, item: number): KeyOrigin | undefined {
-  const origin = node.children.keyOrigins?.find(([each]) => each === item)
-  if (origin === undefined) return undefined
-  const [, attempt, startedAt] = origin
-  return { id: childId(parent, run, node.number, [item, attempt]), startedAt }
-}
-
 /** Tells open children to retry or to stop. A retry that is still unsent goes first, as the operator gave it first. */
 function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node: ChildrenNode): boolean {
   const { sender } = room
@@ -212,9 +208,9 @@ function maybeSendOrders(ctx: RunContext, room: OutboxRoom, run: RunState, node:
     if (!room.fits(0, spec.target)) break
     sender.send({
       type: spec.target,
-      to: childId(sender.name, run, node.number, child),
+      to: childId(run, node.number, child),
       name,
-      args: spec.childId === undefined ? [] : [childTag(sender.name, run, node, child)],
+      args: spec.childId === undefined ? [] : [childTag(run, node, child)],
       node: node.number,
     })
     count++
@@ -233,7 +229,7 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
     // A function may take another path the next time, on which the same key would belong to another step.
     const keepsKeys = needsUndo && run.function === undefined
     // A task that gets its idempotency key again can be deduplicated, like any retry of a task.
-    const repeated = stepsNotUndone(run).filter(({ spec }) => !keepsKeys || spec.type !== 'task')
+    const repeated = stepsNotUndone(run).filter((step) => !keepsKeys || !hasRepeatableKey(step))
     const { firstEffect } = run.function ?? {}
     const names = [...(firstEffect === undefined ? [] : [firstEffect]), ...repeated.map((step) => step.name)]
     return {
@@ -241,7 +237,7 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
       error,
       isUndone: false,
       ...(needsUndo && { needsUndo }),
-      ...(keepsKeys && { startedAt: run.startedAt }),
+      ...(keepsKeys && { keyOrigin: { cause: run.cause, startedAt: run.startedAt } }),
       ...(names.length > 0 && { repeatedSteps: listOf(names) }),
     }
   }
@@ -252,6 +248,11 @@ function childOutcomeOf(name: string, run: RunState): ChildOutcome {
   if (bytes instanceof HoldfastError)
     return { status: 'completed', error: { step: '', ...definiteFailure(bytes).failure } }
   return { status: 'completed', value }
+}
+
+/** A key depends on the arguments, and the result of another step may differ the next time. */
+function hasRepeatableKey({ spec }: ActionNode): boolean {
+  return spec.type === 'task' && spec.inputs.every((input) => !isEdge(input) || input.after)
 }
 
 function listOf(names: readonly string[]): string {

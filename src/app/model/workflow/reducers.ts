@@ -1,6 +1,7 @@
 /** The events of a workflow run. Each reducer records what has happened, and `advance` derives the rest. */
 
 import { advance, requestStop } from './advance.js'
+import { forgetValueHash } from './causes.js'
 import type { StuckReport } from './child-protocol.js'
 import { noteLateResult } from './compensation.js'
 import { functionReducers, newFunctionRun } from './functions/reducers.js'
@@ -48,7 +49,7 @@ interface LateResultEvent extends NodeEvent, AttemptInfo, Partial<Pick<ChildEven
 
 interface StartEvent
   extends SizedValue,
-    Pick<RunState, 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
+    Pick<RunState, 'cause' | 'generation' | 'fairnessKey' | 'parent' | 'traceparent' | 'versions' | 'keyOrigin'>,
     Pick<RunState, 'priority' | 'owner' | 'labels' | 'ancestorLimits' | 'parentScope'> {
   readonly at: number
   readonly graph: Graph
@@ -78,6 +79,7 @@ export const reducers = {
       version,
       input,
       fairnessKey,
+      cause: e.cause,
       // This time identifies the run, so it must differ even if its predecessor started in the same millisecond.
       startedAt: state.predecessor === undefined ? at : Math.max(at, state.predecessor.startedAt + 1),
       ...(state.predecessor?.hasOutput && { hasOutput: true }),
@@ -89,6 +91,7 @@ export const reducers = {
       restarts: 0,
       ...(graph.timeoutMs !== undefined && { deadline: at + graph.timeoutMs }),
       ...(graph.cleanupTimeoutMs !== undefined && { cleanupTimeoutMs: graph.cleanupTimeoutMs }),
+      ...(e.generation !== undefined && { generation: e.generation }),
       ...(e.traceparent && { traceparent: e.traceparent }),
       ...(e.versions && { versions: e.versions }),
       ...(e.parentScope && { parentScope: e.parentScope }),
@@ -123,6 +126,7 @@ export const reducers = {
   }),
   /** The result of a step was moved to the bucket, to make room in the run. */
   offloaded: bookkeeping((node, { value, bytes }: NodeEvent & SizedValue) => {
+    forgetValueHash(node)
     node.value = value
     node.bytes = bytes
   }),
@@ -209,6 +213,8 @@ function timerFired(node: NodeState, { at }: NodeEvent, run: RunState): void {
 function overridden(node: NodeState, e: NodeEvent & SizedValue, run: RunState): void {
   node.value = e.value
   node.bytes = e.bytes
+  for (const each of dependentsOf(run, e.node))
+    if (each.kind === 'children' && each.children.next > 0) each.children.isOverridden = true
   for (const each of dependentsOf(run, e.node).filter(isSafeToRetry)) {
     resetAction(each, e.at)
     if (runsOnWorker(each)) delete each.progress

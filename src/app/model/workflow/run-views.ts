@@ -83,7 +83,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   const stop = stopOf(run)
   const { warnings = [], published = [] } = run.function ?? {}
   const result = hasResult(run) ? resultOf(run) : undefined
-  const nodes = nodesOf(run).map((node) => nodeOf(`${workflow}/${id}`, run, node))
+  const nodes = nodesOf(run).map((node) => nodeOf(run, node))
   return {
     workflow,
     id,
@@ -113,7 +113,7 @@ export function graphOf(workflow: string, id: string, run: RunState): RunGraph {
   }
 }
 
-export function nodeOf(runName: string, run: RunState, node: NodeState): GraphNode {
+export function nodeOf(run: RunState, node: NodeState): GraphNode {
   const { name, spec, updatedAt, execution, startedAt, value, asked } = node
   const inputs = spec.inputs.filter(isEdge).map(({ node: from, optional = false }) => {
     const source = nodeAt(run, from)
@@ -129,7 +129,7 @@ export function nodeOf(runName: string, run: RunState, node: NodeState): GraphNo
     execution,
     failures: node.kind === 'wait' ? 0 : node.failures,
     ...omitUndefined({ startedAt, value, dueAt: node.dueAt ?? undefined }),
-    ...(node.kind === 'wait' ? waitFieldsOf(node) : actionFieldsOf(runName, run, node)),
+    ...(node.kind === 'wait' ? waitFieldsOf(node) : actionFieldsOf(run, node)),
   }
 }
 
@@ -141,15 +141,15 @@ function waitFieldsOf({ spec, status, bytes }: WaitNode): Partial<GraphNode> {
   })
 }
 
-function actionFieldsOf(runName: string, run: RunState, node: ActionNode): Partial<GraphNode> {
+function actionFieldsOf(run: RunState, node: ActionNode): Partial<GraphNode> {
   const { spec } = node
   const entityId = node.kind === 'command' ? inputValues(run, node)[0] : undefined
   const progress = runsOnWorker(node) ? node.progress : undefined
-  const cause = descendantCauseOf(runName, run, node)
+  const cause = descendantCauseOf(run, node)
   return omitUndefined({
     task: spec.type === 'task' ? spec.target : undefined,
     entity: typeof entityId === 'string' ? { type: spec.target, id: entityId } : undefined,
-    children: node.kind === 'children' && node.startedAt !== undefined ? childRunsOf(runName, run, node) : undefined,
+    children: node.kind === 'children' && node.startedAt !== undefined ? childRunsOf(run, node) : undefined,
     compensates: spec.compensates === undefined ? undefined : undoneBy(run, node).name,
     waitingFor: awaitedLimitOf(run, node.number),
     progress: progress && { value: progress.value, updatedAt: progress.at },
@@ -175,10 +175,10 @@ function functionStatusOf({ stop, isWaiting }: RunState, { status }: NodeState):
   return status === 'cancelled' && stop?.status === 'failed' ? 'failed' : status
 }
 
-function childRunsOf(runName: string, run: RunState, node: ChildrenNode): ChildRuns {
+function childRunsOf(run: RunState, node: ChildrenNode): ChildRuns {
   const { spec, children } = node
   const { total, completed, open, failed, lastCompleted } = children
-  const idOf = (child: Child) => childId(runName, run, node.number, child)
+  const idOf = (child: Child) => childId(run, node.number, child)
   const undoesMap = spec.type === 'map' && spec.compensates !== undefined
   const stuckItems = new Set(stuckChildren(run, node).map(([item]) => item))
   return {

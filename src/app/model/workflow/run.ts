@@ -10,6 +10,7 @@
  */
 
 import { assert } from '../../../common/base/assert.js'
+import type { UseCounts } from '../entity/rows.js'
 import type { Grant, LimitSpec, Position } from '../limit/protocol.js'
 import type { Priority } from '../limit/types.js'
 import type { KeyOrigin, ParentLink, StuckReport } from './child-protocol.js'
@@ -135,6 +136,10 @@ export interface RunState {
   readonly input: unknown
   readonly fairnessKey: string
   readonly startedAt: number
+  /** See causes.ts. It must not be shown, because `ctx.uuid` derives from it. */
+  readonly cause: string
+  /** If the id can be used again, the generation of the shard's `erasedRuns` in which the run has started. */
+  readonly generation?: number
   /** The encoded size of the input and the graph. */
   readonly bytes: number
   /** The nodes by number. `indexOf` finds those in a given condition, and must be told of new ones. */
@@ -190,6 +195,8 @@ export interface Predecessor {
   /** The commit that has replaced the run. Earlier commits and output do not belong to the current run. */
   readonly revision: number
   readonly hasOutput: boolean
+  /** Counts the inputs of all the runs that were replaced. */
+  readonly inputs: UseCounts
 }
 
 /** Returns a run's nodes in the order of their numbers. */

@@ -71,18 +71,18 @@ export function stuckReportOf(runName: string, run: RunState): StuckReport | nul
   if (repair === undefined) return null
   const node = nodes[repairs.indexOf(repair)]!
   const error = (problemOf(node) ?? '').slice(0, ERROR_LENGTH_MAX).toWellFormed()
-  const cause = descendantCauseOf(runName, run, node) ?? { ...splitName(runName), step: node.name, error }
+  const cause = descendantCauseOf(run, node) ?? { ...splitName(runName), step: node.name, error }
   return { repair, phase: phaseOf(run), cause }
 }
 
 /** Returns the descendant that a step is stuck on, if any. */
-export function descendantCauseOf(runName: string, run: RunState, node: NodeState): StuckCause | undefined {
+export function descendantCauseOf(run: RunState, node: NodeState): StuckCause | undefined {
   const child = mostUrgent(stuckChildren(run, node))
   if (child === undefined) return undefined
   const [item, , , cause] = child
   if (cause !== undefined) return cause
   const open = asKind('children', node).children.open.find(([each]) => each === item)!
-  return { workflow: node.spec.target, id: childId(runName, run, node.number, open) }
+  return { workflow: node.spec.target, id: childId(run, node.number, open) }
 }
 
 export function describeCause({ workflow, id, step, error }: StuckCause): string {

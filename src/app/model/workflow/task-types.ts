@@ -14,7 +14,9 @@ export interface TaskContext {
   /**
    * A key with which other systems can deduplicate this task's effects. It is the same for all attempts of this step,
    * on any host, and changes only when the step is meant to run again, as in `run.restart`. It is opaque, and has at most
-   * 36 ASCII characters, so it can be an HTTP header or the id of another run.
+   * 36 ASCII characters, so it can be an HTTP header or the id of another run. It derives from the run's id and
+   * input, and from the step's name and arguments, so the same work has the same key after a restore from a backup. For
+   * an inline step, see {@link StepOptions.subject}.
    */
   readonly idempotencyKey: string
   /** The attempt number, starting at 1. Attempts that were lost with their host are not counted. */

@@ -16,6 +16,7 @@ import { UnstorableResultError } from '../../runtime/base/isolation.js'
 import { callTask } from '../../runtime/worker/call-task.js'
 import { ChunkEncoder } from '../../runtime/worker/chunk-encoder.js'
 import { encodeProgress } from '../../runtime/worker/heartbeats.js'
+import { appForStep } from '../../runtime/worker/step-app.js'
 import { createApp } from '../create-app.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
 import {
@@ -90,8 +91,9 @@ async function load(request: LoadRequest) {
   return { tasks, db, app: await createApp(db, { ...request.app, logger: log }) }
 }
 
-async function run({ task, args, fields, traceparent }: RunRequest): Promise<unknown> {
-  const { tasks, db, app } = loaded
+async function run({ task, args, fields, keys, traceparent }: RunRequest): Promise<unknown> {
+  const { tasks, db } = loaded
+  const app = appForStep(loaded.app, keys)
   const { progress, write, close } = noticeSender()
   controller = new AbortController()
   const context: TaskContext = { ...fields, db, app, log, progress, write, signal: controller.signal }

@@ -43,7 +43,7 @@ export class SubprocessPool implements TaskIsolation {
     this.#release(subprocess, task.id)
   }
 
-  async run({ task, context, args, traceparent, onStart }: IsolatedAttempt): Promise<unknown> {
+  async run({ task, context, keys, args, traceparent, onStart }: IsolatedAttempt): Promise<unknown> {
     const { signal, log, progress, write, db: _db, app: _app, ...fields } = context
     const reused = this.#takeIdle(task.id)
     const subprocess = reused ?? this.#spawn(task)
@@ -58,7 +58,7 @@ export class SubprocessPool implements TaskIsolation {
       if (reused === undefined) await this.#load(subprocess)
       signal.throwIfAborted()
       onStart(() => subprocess.kill('timed out'))
-      return decode((await subprocess.request({ kind: 'run', task: task.id, args, traceparent, fields }))!)
+      return decode((await subprocess.request({ kind: 'run', task: task.id, args, traceparent, fields, keys }))!)
     } finally {
       stopForwarding()
       this.#release(subprocess, task.id)

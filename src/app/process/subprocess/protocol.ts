@@ -1,8 +1,10 @@
 /** The messages between a host and the subprocesses of its isolated tasks. */
+
 import { deserialize, serialize } from 'node:v8'
 import type { CredentialOptions } from '../../../client/credentials.js'
 import type { Duration } from '../../../common/base/duration.js'
 import type { LogLevel } from '../../../common/base/ports.js'
+import type { StepKeys } from '../../model/workflow/causes.js'
 import { describeFailure } from '../../model/workflow/failure.js'
 import { rebuildError } from '../../model/workflow/rebuild-error.js'
 import { NonRetryableError, RetryAfter, SkipBranch } from '../../model/workflow/task.js'
@@ -38,6 +40,7 @@ export interface RunRequest {
   readonly task: string
   readonly args: Uint8Array
   readonly traceparent: string | undefined
+  readonly keys: StepKeys
   readonly fields: Omit<TaskContext, 'signal' | 'db' | 'app' | 'log' | 'progress' | 'write'>
 }
 

@@ -1,4 +1,5 @@
 /** The port through which a worker runs attempts in other processes. */
+import type { StepKeys } from '../../model/workflow/causes.js'
 import type { TaskDefinition } from '../../model/workflow/task.js'
 import type { TaskContext } from '../../model/workflow/task-types.js'
 
@@ -6,6 +7,7 @@ export interface IsolatedAttempt {
   readonly task: TaskDefinition
   /** Receives the handler's logs and heartbeats. A handler that ignores its signal is killed after a grace period. */
   readonly context: TaskContext
+  readonly keys: StepKeys
   readonly args: Uint8Array
   readonly traceparent: string | undefined
   /** Called when a process is ready for the attempt, unless the signal was aborted first. */

@@ -9,7 +9,7 @@ import { messageOf } from '../../model/entity/outcome.js'
 import type { RestoreRules } from '../../model/entity/restore.js'
 import type { ViewInvocation } from '../../model/entity/view.js'
 import type { Visitor } from '../../model/entity/visitor.js'
-import type { KeyOrigin } from '../../model/workflow/child-protocol.js'
+import type { StepKeys } from '../../model/workflow/causes.js'
 import type { JobId } from '../../model/workflow/jobs.js'
 import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
 import type { Position } from '../../model/workflow/output-rows.js'
@@ -228,8 +228,8 @@ export interface Job extends EntityAddress {
   readonly reportsStart?: true
   /** This suspect need not run alone. */
   readonly mayJoinSuspects?: true
-  /** See `RunState.keyOrigin`. */
-  readonly keyOrigin?: KeyOrigin
+  /** The job of a workflow function has none. */
+  readonly keys?: StepKeys
   /** See `ValueOwner`. */
   readonly parentScope?: ValueKey
   readonly round?: number
@@ -237,8 +237,6 @@ export interface Job extends EntityAddress {
   readonly traceparent?: string
   /** The encoded progress of an earlier attempt. */
   readonly progress?: Uint8Array
-  /** The step that this task undoes. */
-  readonly compensates?: Pick<JobId, 'node' | 'execution'>
   readonly args: Uint8Array
 }
 

@@ -12,6 +12,7 @@ import { expectCaller, expectId, RESERVED_NAMES } from '../../model/entity/defin
 import type { AppLimits } from '../../model/entity/limits.js'
 import { encodeChecked, NO_ARGUMENTS } from '../../model/entity/values.js'
 import type { Visitor } from '../../model/entity/visitor.js'
+import type { StepKeys } from '../../model/workflow/causes.js'
 import { type EntityAddress, IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { type AnyWatchOptions, type WatchContext, watch } from './watch.js'
 
@@ -28,10 +29,12 @@ export interface HandleSettings {
   readonly isStale: boolean
   readonly key: IdempotencyKey | null
   readonly visitor?: Visitor | undefined
+  /** Set if the handle comes from the `ctx.app` of a step. */
+  readonly stepKeys?: StepKeys | undefined
 }
 
-/** Only the HTTP service sets `visitor`. */
-export type AnyHandleOptions = HandleOptions & Pick<HandleSettings, 'visitor'>
+/** Only the HTTP service sets `visitor`, and only `appForStep` sets `stepKeys`. */
+export type AnyHandleOptions = HandleOptions & Pick<HandleSettings, 'visitor' | 'stepKeys'>
 
 export interface IdempotencyKey {
   readonly text: string
@@ -77,6 +80,7 @@ export class EntityHandle {
       timeout: 'a duration or undefined',
       consistency: 'a string or undefined',
       idempotencyKey: 'a string or undefined',
+      stepKeys: 'an object or undefined',
       visitor: 'an array or undefined',
     })
     const before = this.#settings
@@ -85,13 +89,15 @@ export class EntityHandle {
       throw invalidArgument('consistency', consistency, 'linearizable or stale')
     }
     const isStale = consistency === undefined ? before.isStale : consistency === 'stale'
-    const key = idempotencyKey === undefined ? before.key : parseIdempotencyKey(idempotencyKey)
+    const key =
+      idempotencyKey === undefined ? before.key : parseIdempotencyKey(withStepTime(idempotencyKey, before.stepKeys))
     return new EntityHandle(this.#context, this.#target, {
       caller: before.caller,
       timeoutMs: callTimeoutMs(timeout),
       isStale,
       key,
       visitor: options.visitor ?? before.visitor,
+      stepKeys: options.stepKeys ?? before.stepKeys,
     })
   }
 
@@ -158,6 +164,13 @@ export class EntityHandle {
 /** Validates the `timeout` option of an app or a handle, and returns it in milliseconds. */
 export function callTimeoutMs(timeout: unknown): number {
   return durationMs('timeout', timeout, { minMs: 1, maxMs: storeLimits.timeoutMsMax })
+}
+
+/** Adds the time to a key that is made from one of a step's keys. */
+function withStepTime(text: string, keys: StepKeys | undefined): string {
+  if (keys === undefined) return text
+  const { own, compensates = own, issuedAt } = keys
+  return text.includes(own) || text.includes(compensates) ? `${text}@${issuedAt}` : text
 }
 
 function parseIdempotencyKey(text: string): IdempotencyKey {

@@ -1,12 +1,14 @@
 /** The caller's side of large values: it uploads a run's input, and downloads its result. */
+
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isEqualValue } from '../../model/entity/equality.js'
 import { decode } from '../../model/entity/values.js'
+import { hashOfBytes } from '../../model/workflow/digest.js'
 import { encodeRunValue, INLINE_INPUT_BYTES_MAX, INPUT_SCOPE, isLargeValue } from '../../model/workflow/large-values.js'
 import { VALUES_BYTES_MAX } from '../../model/workflow/run.js'
 import type { EntityAddress, ResultChunk } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
-import { hashOf, type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
+import { type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
 import { type AppContext, requireEntityType } from './built-in.js'
 
 /** Returns the input in the form in which it must be stored before the start, or null if the call can carry it. */
@@ -14,7 +16,7 @@ export function largeInputOf({ type, id }: EntityAddress, input: unknown): Pendi
   if (typeof input !== 'object' && typeof input !== 'string') return null
   const bytes = encodeRunValue('the input', input)
   if (!isLargeValue(input) && bytes.length <= INLINE_INPUT_BYTES_MAX) return null
-  const hash = hashOf(bytes)
+  const hash = hashOfBytes(bytes)
   return pendingValue([type, id, INPUT_SCOPE, hash], input, bytes, hash)
 }
 

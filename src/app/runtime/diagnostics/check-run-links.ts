@@ -102,9 +102,9 @@ function isAwaited(run: RunState): boolean {
   return !hasOutcome(run) && !actionsOf(run).some(({ hasLateResult }) => hasLateResult)
 }
 
-function awaitedChildren({ name, run }: StoredRun): string[] {
+function awaitedChildren({ run }: StoredRun): string[] {
   if (run === undefined || run.status === 'terminated') return []
   return nodesOf(run).flatMap((node) =>
-    (childrenOf(node)?.open ?? []).map((child) => `${node.spec.target}/${childId(name, run, node.number, child)}`),
+    (childrenOf(node)?.open ?? []).map((child) => `${node.spec.target}/${childId(run, node.number, child)}`),
   )
 }

@@ -1,5 +1,6 @@
 import type { RestoredRow } from '../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../common/base/errors.js'
+import type { Random } from '../../../common/base/ports.js'
 import { isConsumer } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { applicableBackfills, diffFields, fieldName, listFields, namesOf } from '../../model/entity/fields.js'
@@ -8,6 +9,7 @@ import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
+import { digest } from '../../model/workflow/digest.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
@@ -23,7 +25,7 @@ import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
  * or if its entities lack a state field that was added without a new version and a migration.
  */
 export async function registerEntityType(
-  ports: Pick<AppPorts, 'db' | 'logger'>,
+  ports: Pick<AppPorts, 'db' | 'logger' | 'random'>,
   app: string,
   definition: EntityDefinition,
 ): Promise<EntityDefinition> {
@@ -67,12 +69,15 @@ export async function registerEntityType(
   let hosted = requireLiveMigrations(definition, liveMigrations)
   if (source) hosted = { ...hosted, ...source }
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
+  const salt = category === 'workflow' ? (stored.salt ?? newSalt(ports.random)) : undefined
+  if (salt) hosted = { ...hosted, salt }
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
-  if (!isNewer && !hasNewMigration) return hosted
+  if (!isNewer && !hasNewMigration && salt === stored.salt) return hosted
   const row: EntityTypeRow = {
     ...(isNewer ? current : stored),
     ...(backfills && { backfills }),
+    ...(salt && { salt }),
     ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),
   }
@@ -90,6 +95,11 @@ export async function registerEntityType(
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     return registerEntityType(ports, app, definition)
   }
+}
+
+/** Each draw has at least 32 random bits. */
+function newSalt(random: Random): string {
+  return digest(random.next(), random.next(), random.next(), random.next())
 }
 
 /**

@@ -417,11 +417,20 @@ export class Activation implements ActiveEntity {
     // The log of a run always starts at revision 1, because runs have no consumers, and their message ids have a time.
     if (listing === null) stats.purgedRevision = Math.max(stats.purgedRevision, revision)
     stats.erasedAt = Math.max(stats.erasedAt, timeMs)
+    if (this.shard.definition.category === 'workflow') this.#countErasedRun()
     this.#machine = null
     this.#recent = null
     this.#lastTimerRevision = 0
     this.#waiting = []
     this.shard.commits.afterCommit(() => (this.#waiting!.length === 0 ? this.shard.evict(this, timeMs) : this.#load()))
+  }
+
+  #countErasedRun(): void {
+    const { definition, fence } = this.shard
+    // A run that cannot be loaded may belong to the current generation.
+    const generation =
+      this.#machine === null ? fence.summary.erasedRuns.generation : definition.generationOf?.(this.#machine.state)
+    if (generation !== undefined) fence.summary.onRunErased(this.key.id, generation)
   }
 
   /** Periodic maintenance, called every `recentCallsMs`. */
@@ -842,6 +851,7 @@ export class Activation implements ActiveEntity {
     const throttled = cpuQuotas.maybeRefuse(accounts)
     // This is not committed, so that a retry with the same idempotency key can succeed.
     if (throttled !== null) return encode(throttled)
+    machine.erasedRuns = this.shard.fence.summary.erasedRuns
     const handler = `the command ${call.name}`
     const timeLimit = this.timeLimitOf(handler)
     const invocation = { handler, input: call.args, timeLimit }

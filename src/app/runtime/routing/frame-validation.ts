@@ -134,10 +134,12 @@ const isJob = objectOf({
   mayJoinSuspects: anyOf(exactly(undefined), exactly(true)),
   parentScope: anyOf(exactly(undefined), listOf(anyOf(isText, isCount))),
   round: anyOf(exactly(undefined), isCount),
-  keyOrigin: anyOf(exactly(undefined), objectOf({ id: isId, startedAt: isCount })),
+  keys: anyOf(
+    exactly(undefined),
+    objectOf({ own: isId, compensates: anyOf(exactly(undefined), isId), issuedAt: isCount }),
+  ),
   traceparent: isTraceparent,
   progress: anyOf(exactly(undefined), isBytes),
-  compensates: anyOf(exactly(undefined), objectOf({ node: isCount, execution: isCount })),
   jobId: objectOf({ startedAt: isCount, node: isCount, jobNumber: isCount, execution: isCount }),
 } satisfies Record<keyof Job, Validator>)
 

@@ -1,11 +1,13 @@
 import { outsideTransaction } from '../../../client/transactions/callback-scope.js'
 import type { Holdfast } from '../../../client/types.js'
+import { assert } from '../../../common/base/assert.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../common/base/logger.js'
 import type { Logger, LogLevel } from '../../../common/base/ports.js'
 import type { App } from '../../model/app-types.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { decodeArguments } from '../../model/entity/values.js'
+import type { StepKeys } from '../../model/workflow/causes.js'
 import { describeFailure } from '../../model/workflow/failure.js'
 import type { JobOutcome, JobReport, LateResult } from '../../model/workflow/jobs.js'
 import { encodedResultOf } from '../../model/workflow/results.js'
@@ -24,7 +26,6 @@ import { type TaskIsolation, UnstorableResultError } from '../base/isolation.js'
 import { logFieldsOf } from '../base/log-fields.js'
 import type { Job, Respond } from '../base/messages.js'
 import type { AppPorts, HandlerScope } from '../base/ports.js'
-import { stepKeyOf } from '../base/step-key.js'
 import type { Span } from '../base/tracing.js'
 import {
   hasReferences,
@@ -37,6 +38,7 @@ import type { PendingValue } from '../storage/values/storage.js'
 import { callTask } from './call-task.js'
 import { Heartbeats } from './heartbeats.js'
 import { type OutputChannel, OutputSender } from './output-sender.js'
+import { appForStep } from './step-app.js'
 
 /** A handler that is still running this long after its attempt has failed makes its run stuck. */
 const OVERDUE_AFTER_MS = 5_000
@@ -263,7 +265,7 @@ export class JobExecution implements WorkerJob {
       this.#startTimers()
     }
     return isolation
-      .run({ task: this.#task, context, args, traceparent: this.#span?.traceparent, onStart })
+      .run({ keys: keysOf(this.job), task: this.#task, context, args, traceparent: this.#span?.traceparent, onStart })
       .finally(() => {
         // The subprocess may serve another attempt from now on.
         this.#killSubprocess = undefined
@@ -502,6 +504,11 @@ function lateResultOf(value: unknown, cause: string): LateResult {
   }
 }
 
+function keysOf({ keys }: Job): StepKeys {
+  assert(keys !== undefined, 'the job of a step has idempotency keys')
+  return keys
+}
+
 class Context implements TaskContext {
   readonly workflow: string
   readonly runId: string
@@ -514,16 +521,17 @@ class Context implements TaskContext {
   readonly #logger: Logger
   readonly #execution: JobExecution
 
-  constructor({ app, client, ports }: ExecutionHost, execution: JobExecution) {
-    const { type, id, jobId, attempt, compensates, progress } = execution.job
+  constructor({ client, ports }: ExecutionHost, execution: JobExecution) {
+    const { type, id, attempt, progress } = execution.job
+    const keys = keysOf(execution.job)
     this.workflow = type
     this.runId = id
-    this.idempotencyKey = stepKeyOf(app, execution.job, jobId)
-    this.compensates = compensates && stepKeyOf(app, execution.job, { ...jobId, ...compensates })
+    this.idempotencyKey = keys.own
+    this.compensates = keys.compensates
     this.lastProgress = progress && decodeArguments(progress)[0]
     this.attempt = attempt
     this.db = ports.db
-    this.app = client
+    this.app = appForStep(client, keys)
     this.#logger = ports.logger
     this.#execution = execution
   }

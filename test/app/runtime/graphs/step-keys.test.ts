@@ -46,4 +46,31 @@ describe('ctx.idempotencyKey', () => {
       expect(used).toEqual([used[0], used[0], used[0]])
     })
   })
+
+  it('stays when an operator overrides the input of a task that may have had its effect', () => {
+    const pay = task('pay', { maxAttempts: 1 }, ({ idempotencyKey }, _card: string) => {
+      if (keys.push(idempotencyKey) < 2) throw new Error('connection reset')
+    })
+    const order = graph('order', { shards }, (w) => w.run(pay, w.waitForSignal<string>('card')))
+    return scenario({ modules: [pay, order] }, async ({ app }) => {
+      const run = await app.start(order, undefined, { signal: { name: 'card', data: 'visa' } })
+      await errorOf(run.result())
+      await run.override('card', 'amex')
+      await run.result()
+      const used = keys.splice(0)
+      expect(used).toEqual([used[0], used[0]])
+    })
+  })
+
+  it('may change with the result of an earlier step, so the retry of such a child must be forced', () => {
+    const quote = task('quote', () => 100)
+    const pay = task('pay', { maxAttempts: 1 }, (_, _cents: number) => Promise.reject(new Error('connection reset')))
+    const order = graph('order', { shards, onFailure: 'fail' }, (w) => w.run(pay, w.run(quote)))
+    const parent = graph('parent', { shards }, (w) => w.child(order, undefined))
+    return scenario({ modules: [quote, pay, order, parent] }, async ({ app }) => {
+      const run = await app.start(parent)
+      await errorOf(run.result())
+      expect(await errorOf(run.retry())).toMatch(/pay of order.*--force/)
+    })
+  })
 })

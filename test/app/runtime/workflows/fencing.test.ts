@@ -21,7 +21,7 @@ const first: FunctionReport = {
 function startedRun(): RunEntityState {
   const state: RunEntityState = {}
   const graph = workflowOf(workflow('idle', async () => {})).graphOf(undefined)
-  reducers.started(state, { at: 5, graph, fairnessKey: '', value: undefined, bytes: 0 })
+  reducers.started(state, { at: 5, graph, cause: 'test', fairnessKey: '', value: undefined, bytes: 0 })
   return state
 }
 

@@ -1,4 +1,5 @@
 /** The messages between the job of a workflow function and the owner of its run. See decision 0083. */
+import type { StepKeys } from '../causes.js'
 import type { JobId, JobOutcome } from '../jobs.js'
 import type { StoredOutcome } from './journal.js'
 import type { TurnActions } from './turn-actions.js'
@@ -11,6 +12,8 @@ export interface FunctionStart {
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly round: number
+  /** See `roundCauseOf`. */
+  readonly cause: string
   /** The length of the journal. */
   readonly entries: number
   /** The first of the outcomes that the function has yet to receive. */
@@ -28,6 +31,7 @@ export interface ReadyOutcome extends StoredOutcome {
 export interface InlineAttempt {
   readonly name: string
   readonly jobId: JobId
+  readonly keys: StepKeys
   readonly attempt: number
   readonly deferrals?: number
   readonly progress?: Uint8Array

@@ -105,7 +105,7 @@ export function newFunctionRun(spec: NodeSpec, at: number): Pick<FunctionRun, 'n
   }
 }
 
-/** The next round starts. Step numbers keep rising, because child ids and idempotency keys contain them. */
+/** The next round starts. Step numbers keep rising, because late reports of earlier steps contain them. */
 function continued(run: FunctionRun, { at, version, target }: ContinuedEvent): void {
   const state = run.function
   const { value, bytes } = state.ending ?? NO_VALUE

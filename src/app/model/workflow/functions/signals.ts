@@ -5,8 +5,8 @@ import { ValidationError } from '../../../../common/base/schema.js'
 import { expectId, expectName } from '../../entity/definition.js'
 import { hash } from '../../entity/rows.js'
 import { encode } from '../../entity/values.js'
-import { childIdFrom } from '../child-protocol.js'
 import { expectActive, type RunContext, rejection, requireRun } from '../commands.js'
+import { digest } from '../digest.js'
 import { indexOf } from '../node-index.js'
 import type { RunState } from '../run.js'
 import { type Address, asFunctionRun, type FunctionRun, isFunctionRun, type SignalKey } from '../run.js'
@@ -129,5 +129,5 @@ function sizeInInbox(ctx: RunContext, run: FunctionRun, signal: Signal & Address
 }
 
 function keyOf(name: string, idempotencyKey: string, data: unknown): SignalKey {
-  return [childIdFrom(`${name}/${idempotencyKey}`), hash(encode([data]).join())]
+  return [digest(name, idempotencyKey), hash(encode([data]).join())]
 }

@@ -9,6 +9,8 @@ export interface NewStep {
   readonly spec: NodeSpec
   /** What the step counts toward the run's size limit. */
   readonly bytes: number
+  /** See `ActionNode.cause`. A wait has none. */
+  readonly cause?: string
   /** See `JournalStep.hash`. */
   readonly hash?: string
   /** The step's branch had already lost its race. */

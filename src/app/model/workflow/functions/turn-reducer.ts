@@ -84,11 +84,12 @@ function addSteps(
 ): void {
   const state = run.function
   const first = state.nextNumber
-  for (const { name, spec, bytes, isRefused } of steps) {
+  for (const { name, spec, bytes, cause, isRefused } of steps) {
     const number = state.nextNumber++
     const stored = spec.compensates === undefined ? spec : { ...spec, compensates: first + spec.compensates }
     const node = newNode(stored, { name, number, at })
     node.asked = { at, after, bytes }
+    if (cause !== undefined && isActionNode(node)) node.cause = cause
     indexOf(run).add(node)
     if (spec.compensates !== undefined) undoneBy(run, node).isCompensated = true
     else if (isRefused) noteRefusal(run, node, 'its branch had lost a race')

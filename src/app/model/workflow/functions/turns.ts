@@ -40,7 +40,7 @@ export function recordTurns(
     const event = eventOf(run, turn, answers, ctx.nowMs)
     refusal = limitExceededBy(run, event, delivered)
     if (refusal !== undefined) break
-    entries.push(Object.assign(journalTurnOf(turn.at, turn), delivered && deliveryOf(ctx, run, delivered)))
+    entries.push(Object.assign(journalTurnOf(turn.at, turn), delivered && deliveryOf(run, delivered)))
     if (answers.length > 0) writeAnswers(ctx, run, answers)
     ctx.emit('resumed', event)
   }
@@ -84,10 +84,11 @@ function hasRecordedOutcome(run: FunctionRun, { node, isEarly }: TurnReport, com
 
 function eventOf(run: FunctionRun, turn: TurnReport, answers: readonly UpdateAnswer[], at: number): TurnEvent {
   const { node, cancels, closes, warnings, ending, isCleaningUp } = turn
-  const steps = turn.steps.map(({ name, spec, bytes, isRefused }) => ({
+  const steps = turn.steps.map(({ name, spec, bytes, cause, isRefused }) => ({
     name,
     spec,
     bytes: bytes + permitBytesOf(spec, run.fairnessKey),
+    ...(cause && { cause }),
     ...(isRefused && { isRefused }),
   }))
   const published = turn.published?.filter((each) => !isPublished(run, each)) ?? []
@@ -128,23 +129,19 @@ function writeAnswers(ctx: RunContext, run: FunctionRun, answers: readonly Updat
 }
 
 /** Returns what the journal keeps of a step that is about to leave the state. */
-function deliveryOf(
-  ctx: RunContext,
-  run: FunctionRun,
-  node: NodeState,
-): Pick<StoredTurn, 'outcome' | 'shown' | 'hasOutput'> {
+function deliveryOf(run: FunctionRun, node: NodeState): Pick<StoredTurn, 'outcome' | 'shown' | 'hasOutput'> {
   return {
     outcome: storedOutcomeOf(run, node),
-    shown: shownOf(HandlerContext.senderOf(ctx).name, run, node),
+    shown: shownOf(run, node),
     ...(mayHaveOutput(run, node) && { hasOutput: true }),
   }
 }
 
-function shownOf(runName: string, run: FunctionRun, node: NodeState): GraphNode | PlainStep {
+function shownOf(run: FunctionRun, node: NodeState): GraphNode | PlainStep {
   const { spec, status, updatedAt, startedAt = updatedAt, asked } = node
   const tookOneAttempt = isActionNode(node) && node.failures === 0 && !node.isUncertain && !node.hasLateResult
   if (spec.type === 'step' && status === 'completed' && tookOneAttempt)
     return [startedAt, updatedAt, asked?.after ?? null]
-  const { value: _, ...shown } = nodeOf(runName, run, node)
+  const { value: _, ...shown } = nodeOf(run, node)
   return shown
 }

@@ -39,7 +39,23 @@ export interface WorkflowOptions<Input = unknown, Signals = AnySignals, Updates 
 }
 
 /** The options of an inline step. They have the same meanings and defaults as those of a task. */
-export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency' | 'isolated' | 'memoryMb'> {}
+export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency' | 'isolated' | 'memoryMb'> {
+  /**
+   * Says what the step is for, such as the id of an invoice. Its `idempotencyKey` then depends only on the run, the name
+   * and this text, and is the same whenever the step is repeated after a restore. Within a run, a second step with the same
+   * name and subject still gets a key of its own.
+   *
+   * @defaultValue everything that the function has received so far, so a repeated step gets a new key if an earlier
+   * result or signal is different, or comes in another order
+   * @example
+   * ```ts
+   * const pay = workflow('pay', (ctx, invoice: string) =>
+   *   ctx.step('charge', { subject: invoice }, ({ idempotencyKey }) => bank.charge(100, idempotencyKey)),
+   * )
+   * ```
+   */
+  readonly subject?: string
+}
 
 /** The options of `ctx.transaction`. */
 export interface TransactionStepOptions extends Pick<StepOptions, 'maxAttempts' | 'backoff' | 'limit'> {
@@ -129,6 +145,8 @@ export interface WorkflowContext<
   random(): number
   /**
    * Like `crypto.randomUUID()`, but a replay gets the same id. It costs no step, and cannot be called inside one.
+   * After a restore it is the same too, if the function has received the same. Whoever can read the app's rows or a backup
+   * can therefore predict it, so make secrets in a step.
    *
    * @example
    * ```ts

@@ -1,6 +1,7 @@
 /** What the owner of a run tells the job of its function: the outcomes to deliver, and the inline steps to run. */
 
 import { encode } from '../../entity/values.js'
+import { roundCauseOf, stepKeysOf } from '../causes.js'
 import { outcomeOf } from '../compensation.js'
 import { isCurrentJob } from '../jobs.js'
 import { indexOf } from '../node-index.js'
@@ -27,6 +28,7 @@ export function functionStartOf(run: FunctionRun, claimId: string): FunctionStar
     input: roundInputOf(run),
     failsOnUncaught: run.onFailure === 'fail',
     round,
+    cause: roundCauseOf(run),
     entries,
     ready: unread < 0 ? ready : ready.slice(0, unread),
     isUnwinding: unwinding !== undefined,
@@ -93,6 +95,7 @@ function attemptOf(run: RunState, node: WorkerNode): InlineAttempt {
   return {
     name,
     jobId: { startedAt, node: node.number, jobNumber, execution },
+    keys: stepKeysOf(run, node),
     attempt: failures + 1,
     ...(node.spec.limits && unreportedStarts(run, node.number).length > 0 && { reportsStart: true }),
     ...(deferrals > 0 && { deferrals }),

@@ -1,5 +1,6 @@
 /** The transitions that all steps which do work share. */
 
+import { graphStepCauseOf } from '../causes.js'
 import { loseJob } from '../functions/state.js'
 import { setMayHaveStarted } from '../permit-state.js'
 import { asFunctionRun, asKind, isFunctionRun, LOSSES_UNTIL_SUSPECT, type RunState } from '../run.js'
@@ -84,6 +85,7 @@ export const actionEvents = {
 }
 
 export function startAction(run: RunState, node: ActionNode, at: number): void {
+  if (run.function === undefined) node.cause ??= graphStepCauseOf(run, node)
   if (node.spec.limits === undefined) beginAttempt(run, node, at)
   else setStatus(node, 'waiting', at)
   delete node.awaitsDecision

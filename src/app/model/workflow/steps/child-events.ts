@@ -1,6 +1,6 @@
 /** The events of the steps that start child runs. */
 
-import type { StuckReport } from '../child-protocol.js'
+import type { KeyOrigin, StuckReport } from '../child-protocol.js'
 import type { ValueKey } from '../large-values.js'
 import type { RunState } from '../run.js'
 import { storeReport } from '../stuck.js'
@@ -28,7 +28,7 @@ export interface ChildEvent extends NodeEvent {
 export interface ChildFailure extends AttemptFailure {
   readonly isExpected?: true
   readonly needsUndo?: true
-  readonly childStartedAt?: number
+  readonly keyOrigin?: KeyOrigin
   /** See `ChildOutcome.repeatedSteps`. */
   readonly repeatedSteps?: string
 }
@@ -47,7 +47,7 @@ export const childEvents = {
     const children = node.children
     const child = closeChild(children, e.item)
     children.failed.push(child)
-    if (e.childStartedAt !== undefined) keepKeyOrigin(children, child, e.childStartedAt)
+    if (e.keyOrigin !== undefined) keepKeyOrigin(children, e.item, e.keyOrigin)
     if (e.needsUndo) children.uncertain = [...new Set(children.uncertain).add(e.item)]
     if (e.repeatedSteps) children.repeatedByRetry ??= `${e.repeatedSteps} of ${node.spec.target}/${e.child}`
     if (!e.isDefinite) node.isUncertain = true

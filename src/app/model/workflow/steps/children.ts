@@ -1,14 +1,17 @@
 /** The bookkeeping of the steps that start child runs: child and map. No operation here visits all items. */
 
 import { encode } from '../../entity/values.js'
-import type { ChildTag } from '../child-protocol.js'
-import { childIdFrom } from '../child-protocol.js'
+import { CHILD_ID_PREFIX, type ChildTag, type KeyOrigin } from '../child-protocol.js'
+import { digest } from '../digest.js'
 import { CHILDREN_MAX } from '../graph.js'
 import { isLargeValue, itemAt, type LargeValue, lengthOf, type ValueKey } from '../large-values.js'
-import { asKind, inputValue, inputValues, isStopping, nodeAt, type RunState, undoneBy } from '../run.js'
+import { actionAt, asKind, inputValue, inputValues, isStopping, nodeAt, type RunState, undoneBy } from '../run.js'
 import { awaitDecision, recordError } from './errors.js'
 import { type Child, type Children, type ChildrenNode, type NodeState, noChildren, type SizedValue } from './node.js'
 import { awaitsLastPage, setStatus, touch } from './status.js'
+
+/** The lengths of the hashes in a child's id. A collision cannot mix up results, because a child rejects a second parent. */
+const ID_LENGTHS = { parent: 12, step: 16 }
 
 /** A result that has been checked against the run's size limit. */
 export interface ChildResult extends SizedValue {
@@ -18,24 +21,22 @@ export interface ChildResult extends SizedValue {
   readonly needsPages?: true
 }
 
-/** `parent` is the run's `workflow/id`. Its start time distinguishes it from deleted runs with the same id. */
-export function generatedChildId(
-  parent: string,
-  { startedAt }: RunState,
-  node: number,
-  [item, attempt]: Child,
-): string {
-  return `${childIdFrom(`${startedAt}.${node}.${attempt}.${parent}`)}.${item}`
+/** Returns how the generated ids of a run's children begin. An earlier run with the same id has had another prefix. */
+export function childIdPrefixOf({ cause }: RunState): string {
+  return CHILD_ID_PREFIX + digest('children', cause).slice(0, ID_LENGTHS.parent)
 }
 
-export function childId(parent: string, run: RunState, node: number, child: Child): string {
-  return run.nodes[node]?.spec.childId ?? generatedChildId(parent, run, node, child)
+export function generatedChildId(run: RunState, node: number, [item, attempt]: Child): string {
+  const step = digest('id', run.cause, actionAt(run, node).cause, attempt).slice(0, ID_LENGTHS.step)
+  return `${childIdPrefixOf(run)}${step}.${item}`
 }
 
-export function childTag(parent: string, run: RunState, { number, spec }: ChildrenNode, child: Child): ChildTag {
-  return spec.childId === undefined
-    ? number
-    : { node: number, generatedId: generatedChildId(parent, run, number, child) }
+export function childId(run: RunState, node: number, child: Child): string {
+  return run.nodes[node]?.spec.childId ?? generatedChildId(run, node, child)
+}
+
+export function childTag(run: RunState, { number, spec }: ChildrenNode, child: Child): ChildTag {
+  return spec.childId === undefined ? number : { node: number, generatedId: generatedChildId(run, number, child) }
 }
 
 /** Prepares a node that has become ready, or is being retried. */
@@ -105,9 +106,9 @@ export function forgetStuck(children: Children, matches: (item: number) => boole
 }
 
 /** Remembers the first child of an item that has left effects behind. */
-export function keepKeyOrigin(children: Children, [item, attempt]: Child, startedAt: number): void {
+export function keepKeyOrigin(children: Children, item: number, origin: KeyOrigin): void {
   children.keyOrigins ??= []
-  if (children.keyOrigins.every(([each]) => each !== item)) children.keyOrigins.push([item, attempt, startedAt])
+  if (children.keyOrigins.every(([each]) => each !== item)) children.keyOrigins.push([item, origin])
 }
 
 export function storeResult(node: ChildrenNode, item: number, result: ChildResult, at: number): void {

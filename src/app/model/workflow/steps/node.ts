@@ -10,7 +10,7 @@
  * | `wait` | a timer, signal, handler, condition, catch or restart input | an event of the run itself |
  */
 
-import type { StuckReport } from '../child-protocol.js'
+import type { KeyOrigin, StuckReport } from '../child-protocol.js'
 import { hasChildren, isAction, type NodeSpec } from '../graph.js'
 import type { ValueKey } from '../large-values.js'
 import type { CancelReason, SignalStatus, StuckCause, TaskFailure, TaskStatus } from '../types.js'
@@ -61,6 +61,8 @@ interface FunctionStep {
 }
 
 interface BaseAction extends BaseNode {
+  /** See causes.ts. It is set before the first attempt, and stays even if an operator overrides an input. */
+  cause?: string
   /** Incremented whenever the node becomes 'running'. It tells the reports of this attempt from earlier ones. */
   jobNumber: number
   /** The number of failed attempts. */
@@ -173,7 +175,9 @@ export interface Children {
   /** The items whose child may have had an effect before it failed, and had no compensations of its own. */
   uncertain?: number[]
   /** For those items, the child whose idempotency keys a retry takes over. */
-  keyOrigins?: (readonly [...Child, startedAt: number])[]
+  keyOrigins?: (readonly [item: number, origin: KeyOrigin])[]
+  /** An operator has changed the list after the first item had started. */
+  isOverridden?: true
   /** Describes the effects of a failed child that a retry would repeat. Such a retry must be forced. */
   repeatedByRetry?: string
   /** For a map that compensates another, that map's uncertain items. They are handled after all others. */

@@ -44,6 +44,7 @@ function forgetExecution(node: NodeState, at: number): void {
   if (node.kind === 'wait') return setStatus(node, 'pending', at, NO_VALUE)
   resetAction(node, at)
   delete node.isResultLost
+  delete node.cause
   if (node.kind === 'children') node.children = noChildren()
   if (runsOnWorker(node)) delete node.progress
 }

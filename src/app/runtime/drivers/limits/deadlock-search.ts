@@ -71,7 +71,7 @@ class Search {
     }
     for (const node of nodesOf(run)) {
       for (const open of childrenOf(node)?.open ?? []) {
-        const id = childId(name, run, node.number, open)
+        const id = childId(run, node.number, open)
         const child = await this.#read(node.spec.target, id)
         const found = child && (await this.#run(`${node.spec.target}/${id}`, child, path))
         if (found) return found

@@ -1,6 +1,7 @@
 import type { Call, EntityMachine, Step } from '../../../model/entity/machine.js'
 import { type BlockedJob, keys, type PendingMessage, type RowKey } from '../../../model/entity/rows.js'
 import { decode, decodeArguments, encode } from '../../../model/entity/values.js'
+import { stepKeysOf } from '../../../model/workflow/causes.js'
 import type { RunContext } from '../../../model/workflow/commands.js'
 import type { FunctionReport } from '../../../model/workflow/functions/protocol.js'
 import {
@@ -33,7 +34,6 @@ import {
   isFunctionNode,
   isFunctionRun,
   isStopping,
-  nodeAt,
   type RunEntityState,
   type RunState,
   workerNodeAt,
@@ -440,7 +440,6 @@ export class RunsDriver implements ShardDriver, TaskSource {
       isFunctionRun(run) && node.number === FUNCTION_NODE
         ? encode(functionStartOf(run, this.#shard.fence.claimId))
         : encodeJobArguments(argumentsOf(run, node))
-    const { compensates } = node.spec
     return {
       type,
       id,
@@ -456,12 +455,9 @@ export class RunsDriver implements ShardDriver, TaskSource {
       args,
       ...(run.parentScope && { parentScope: [...run.parentScope] }),
       ...(run.function && { round: run.function.round }),
-      ...(run.keyOrigin && { keyOrigin: run.keyOrigin }),
+      ...(node.cause && { keys: stepKeysOf(run, node) }),
       ...(run.traceparent && { traceparent: run.traceparent }),
       ...(node.progress && { progress: encode([node.progress.value]) }),
-      ...(compensates !== undefined && {
-        compensates: { node: compensates, execution: nodeAt(run, compensates).execution },
-      }),
     }
   }
 

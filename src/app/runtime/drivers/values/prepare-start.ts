@@ -1,4 +1,5 @@
 /** Loads a large input, builds the run's graph from it, and stores the large values in that graph. */
+
 import { Buffer } from 'node:buffer'
 import { errorCatalogue, HoldfastError } from '../../../../common/base/errors.js'
 import type { Call } from '../../../model/entity/machine.js'
@@ -7,6 +8,7 @@ import { decode, decodeArguments } from '../../../model/entity/values.js'
 import type { ChildOptions } from '../../../model/workflow/child-protocol.js'
 import type { BuiltGraph } from '../../../model/workflow/commands.js'
 import { workflowOf } from '../../../model/workflow/definition.js'
+import { hashOfBytes } from '../../../model/workflow/digest.js'
 import { isEdge, type NodeInput } from '../../../model/workflow/graph.js'
 import type { PreparedStart } from '../../../model/workflow/large-start.js'
 import {
@@ -25,7 +27,7 @@ import {
 import { isStart } from '../../base/replacing-calls.js'
 import type { Activation } from '../../owner/activation.js'
 import type { RunValues } from '../../storage/values/run-values.js'
-import { hashOf, type PendingValue, pendingValue } from '../../storage/values/storage.js'
+import { type PendingValue, pendingValue } from '../../storage/values/storage.js'
 
 /** The values that stay in the graph share this much. */
 const GRAPH_VALUES_BYTES_TARGET = 64 * 1024
@@ -95,7 +97,7 @@ class GraphValues {
     if (isChild && bytes.length <= INLINE_INPUT_BYTES_MAX && !isLargeValue(value)) return value
     // An item gets a copy, so that its child does not have to load the whole list again.
     if (reference.$largeValue.item !== undefined) return this.#referenceTo(value, bytes, COLLECTED_BYTES_MAX)
-    this.#references.set(hashOf(bytes), reference)
+    this.#references.set(hashOfBytes(bytes), reference)
     return reference
   }
 
@@ -117,7 +119,7 @@ class GraphValues {
   }
 
   #referenceTo(value: unknown, bytes: Uint8Array, bytesMax: number): LargeValue {
-    const hash = hashOf(bytes)
+    const hash = hashOfBytes(bytes)
     const known = this.#references.get(hash)
     if (known !== undefined) return known
     if (bytes.length > bytesMax) throw exceedsLimit('a value in the graph', bytes.length, bytesMax)

@@ -1,11 +1,11 @@
 /** Reads and writes the large values of runs. It handles them in encoded form, so that only user code pays for decoding. */
 import { Buffer } from 'node:buffer'
-import { createHash } from 'node:crypto'
 import type { Bucket } from '../../../../client/buckets/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { keys } from '../../../model/entity/rows.js'
 import { decode } from '../../../model/entity/values.js'
+import { hashOfBytes } from '../../../model/workflow/digest.js'
 import { CHILDREN_MAX } from '../../../model/workflow/graph.js'
 import {
   COLLECTED_BYTES_MAX,
@@ -17,7 +17,6 @@ import {
   type ValueKey,
 } from '../../../model/workflow/large-values.js'
 
-const HASH_LENGTH = 32
 const LOAD_CONCURRENCY = 8
 /** Parts are large, so their requests get more time than others. */
 const CALL = { timeout: 30_000 }
@@ -29,12 +28,13 @@ export interface PendingValue {
   readonly bytes: Uint8Array
 }
 
-export function hashOf(bytes: Uint8Array): string {
-  return createHash('sha256').update(bytes).digest('base64url').slice(0, HASH_LENGTH)
-}
-
 /** `bytes` is the encoded `value`. */
-export function pendingValue(scope: ValueKey, value: unknown, bytes: Uint8Array, hash = hashOf(bytes)): PendingValue {
+export function pendingValue(
+  scope: ValueKey,
+  value: unknown,
+  bytes: Uint8Array,
+  hash = hashOfBytes(bytes),
+): PendingValue {
   const description = { key: [...scope, hash], bytes: bytes.length }
   return {
     reference: { $largeValue: Array.isArray(value) ? { ...description, length: value.length } : description },

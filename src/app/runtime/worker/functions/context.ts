@@ -30,12 +30,13 @@ import type { Conditions } from './conditions.js'
 import type { Handlers } from './handlers.js'
 import { unwatched } from './nondeterminism.js'
 import type { Publications } from './publications.js'
-import type { AskedStep, StepTarget } from './step-target.js'
+import type { AskedStep, StepBody, StepTarget } from './step-target.js'
 import type { TurnRandom } from './turn-random.js'
 
 const NAME_LENGTH_MAX = 200
 const { version, concurrency, isolated, memoryMb, ...STEP_OPTION_TYPES } = TASK_OPTION_TYPES
 const { heartbeatTimeout, ...SHARED_OPTION_TYPES } = STEP_OPTION_TYPES
+const INLINE_OPTION_TYPES = { ...STEP_OPTION_TYPES, subject: 'a string or undefined' } as const
 const TRANSACTION_OPTION_TYPES = { ...SHARED_OPTION_TYPES, reserveFor: 'a duration or undefined' } as const
 /** These are the default and the limit of `db.transaction`. */
 const TRANSACTION_TIMEOUT_MS = { default: 30_000, max: 600_000 }
@@ -296,7 +297,7 @@ function addCompensation(target: ContextTarget, step: AskedStep, define: Handler
     throw invalid('the callback must declare the compensation at once, as in (undo) => undo.run(refund)')
 }
 
-function addInlineStep(target: ContextTarget, body: TaskDefinition): AskedStep {
+function addInlineStep(target: ContextTarget, body: StepBody): AskedStep {
   const { id, limits, isTransaction } = body
   const spec = { type: 'step', target: id, ...(limits && { limits }), ...(isTransaction && { isTransaction }) } as const
   const asyncContext = unwatched(() => new AsyncResource('holdfast'))
@@ -316,12 +317,13 @@ function transactionBodyOf(name: string, rest: readonly unknown[]): TaskDefiniti
   return { ...definition, isTransaction: true, reserveForMs: reserveForMsOf(reserveFor) }
 }
 
-function bodyOf(name: string, rest: readonly unknown[]): TaskDefinition {
+function bodyOf(name: string, rest: readonly unknown[]): StepBody {
   const [options, body] = optionsAndBody<StepOptions>(rest)
   expectStepName(name)
-  expectOptions(options, STEP_OPTION_TYPES)
+  expectOptions(options, INLINE_OPTION_TYPES)
   expectArgument('the body', body, 'a function')
-  return taskDefinitionOf(name, options, body)
+  const { subject, ...taskOptions } = options
+  return Object.assign(taskDefinitionOf(name, taskOptions, body), { subject })
 }
 
 function expectStepName(name: unknown): void {

@@ -1,6 +1,6 @@
 import { assert } from '../../../../common/base/assert.js'
 import { type LeveledLogger, toLeveledLogger } from '../../../../common/base/logger.js'
-import type { Logger, Random } from '../../../../common/base/ports.js'
+import type { Logger } from '../../../../common/base/ports.js'
 import type { Handler } from '../../../model/entity/definition.js'
 import { messageOf } from '../../../model/entity/outcome.js'
 import { copyIntoRun } from '../../../model/workflow/builder.js'
@@ -8,7 +8,6 @@ import { describeFailure, toStepError } from '../../../model/workflow/failure.js
 import { REFUSALS_MAX } from '../../../model/workflow/functions/advance.js'
 import { CancelledError } from '../../../model/workflow/functions/cancelled-error.js'
 import { ROUND_BYTES_MAX, ROUND_STEPS_MAX } from '../../../model/workflow/functions/journal.js'
-import type { ReadyOutcome } from '../../../model/workflow/functions/protocol.js'
 import { FUNCTION_NAME } from '../../../model/workflow/functions/reducers.js'
 import { rejectionOf } from '../../../model/workflow/functions/step-failed-error.js'
 import type { ClosedWait, TurnActions, UpdateAnswer } from '../../../model/workflow/functions/turn-actions.js'
@@ -40,8 +39,9 @@ import { OpenSteps } from './open-steps.js'
 import { OutgoingValues } from './outgoing-values.js'
 import { Publications } from './publications.js'
 import { lostBranchOf, type Scope, Scopes } from './scopes.js'
+import { type DeliveredOutcome, StepCauses } from './step-causes.js'
 import { StepPromise } from './step-promise.js'
-import type { AskedStep } from './step-target.js'
+import type { AskedStep, StepBody } from './step-target.js'
 import { TurnRandom } from './turn-random.js'
 import { hashOf } from './value-hash.js'
 
@@ -57,7 +57,6 @@ const OUTSIDE_ADVICE =
   'it may await only steps, so move fetch and other I/O into ctx.step, replace timers with ctx.sleep, and do not use ctx inside a step'
 
 type TurnList = 'cancels' | 'closes' | 'answers' | 'rejects' | 'published' | 'warnings'
-type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>
 
 /** A function and the input of one round. */
 export interface FunctionCall {
@@ -69,8 +68,6 @@ export interface FunctionCall {
   readonly failsOnUncaught: boolean
   readonly logger: Logger
   readonly schemas?: RunSchemas | undefined
-  /** Seeds `ctx.random` and `ctx.uuid`. A mere replay does not need it. */
-  readonly random?: Random
   /** Whether the function is watched for uses of the clock, timers and random values, and for changing variables. */
   readonly checksDeterminism?: boolean | undefined
   /** Where the function's large arguments and results are stored. A mere replay does not need it. */
@@ -116,6 +113,7 @@ export class Execution implements ContextTarget {
   readonly loadOutcome: FunctionCall['loadOutcome']
   readonly scopes: Scopes = new Scopes((steps) => this.guard('race', () => this.#cancel(steps)))
   readonly conditions: Conditions = new Conditions(this)
+  readonly causes = new StepCauses()
   readonly handlers: Handlers
   readonly publications: Publications
   readonly #call: FunctionCall
@@ -150,7 +148,7 @@ export class Execution implements ContextTarget {
   }
 
   get random(): TurnRandom {
-    this.#random ??= new TurnRandom(this.#actions.patches, this.#recorded?.patches, this.#call.random)
+    this.#random ??= new TurnRandom(this.#actions.patches, this.#recorded?.patches, this.causes.fromHistory('#random'))
     return this.#random
   }
 
@@ -213,12 +211,13 @@ export class Execution implements ContextTarget {
     }
   }
 
-  addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep {
+  addStep(partial: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep {
     if (inputs.some((input) => input instanceof StepPromise))
       throw invalid(`an argument is a step that has not been awaited; await it, or ${GRAPH_ADVICE}`)
     const values = inputs.length === 0 ? [] : (this.#copy('an argument', inputs) as unknown[])
     if (partial.type === 'command') expectCommandFits(values.slice(1))
-    const name = this.#uniqueName(nodeNames([{ inputs: [], ...partial }])[0]!)
+    const baseName = nodeNames([{ inputs: [], ...partial }])[0]!
+    const name = this.#uniqueName(baseName)
     const compensated = partial.compensates === undefined ? undefined : this.#actions.steps[partial.compensates]!.name
     if (compensated !== undefined) this.#keepResultSmall(compensated)
     // The hash is that of the values themselves, so it does not depend on which of them are stored apart.
@@ -231,6 +230,7 @@ export class Execution implements ContextTarget {
     }
     const bytes = NODE_BYTES + sizeOf('the step', [name, spec]) + name.length
     const compared = spec.question === undefined ? values : [spec.question]
+    const hash = compared.length > 0 ? hashOf(compared) : undefined
     const promise = new StepPromise(this.#calledCallbacks)
     const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
     if (compensated === undefined) {
@@ -242,7 +242,8 @@ export class Execution implements ContextTarget {
       name,
       spec,
       bytes,
-      ...(compared.length > 0 && { hash: hashOf(compared) }),
+      ...(hash && { hash }),
+      ...(isAction(spec) && { cause: this.#causeOf(spec, { name, baseName, subject: body?.subject ?? hash }) }),
       ...(isRefused && { isRefused }),
     })
     return { name, spec, promise }
@@ -300,6 +301,12 @@ export class Execution implements ContextTarget {
       )
     this.#continuation = this.#endingWith('continued', 'the input', input)
     return this.#continuation
+  }
+
+  #causeOf(spec: NodeSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
+    if (spec.type === 'step' && step.subject === undefined) return this.causes.fromHistory(step.name)
+    const undone = spec.compensates === undefined ? undefined : this.#actions.steps[spec.compensates]?.cause
+    return this.causes.fromDescription(spec.type, step.baseName, step.subject, spec.childId, undone)
   }
 
   #runTurn(at: number, outcome: JournalOutcome | undefined, recorded: JournalTurn | null): Promise<TurnActions> {
@@ -410,6 +417,7 @@ export class Execution implements ContextTarget {
   #start(): void {
     const { handler, input } = this.#call
     this.hasStarted = true
+    this.causes.onStart(input)
     const call = async () => {
       const returned = handler(createContext(this), cloneRunValue(input))
       if (this.#open.size > 0 && !(returned instanceof Promise))
@@ -429,6 +437,7 @@ export class Execution implements ContextTarget {
     this.outgoing.closeStep(step)
     this.bytes += bytes
     if (open === undefined) return
+    this.causes.onOutcome(outcome, open.promise.soleReaction)
     const problem = this.#variables?.takeProblem(step)
     if (problem && cancelled === undefined) this.log.warn(problem)
     // A wait that has timed out has no bytes.

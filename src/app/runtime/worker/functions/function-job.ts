@@ -183,7 +183,6 @@ export class FunctionJob implements WorkerJob {
       failsOnUncaught,
       logger: ports.logger,
       schemas: this.#task.runSchemas,
-      random: ports.random,
       checksDeterminism: ports.checksReplay,
       valueScope: valueScopeOf(this.job),
     }
@@ -250,6 +249,7 @@ export class FunctionJob implements WorkerJob {
     if (this.#isCancelled || this.#isStale || this.#fault !== null) return []
     // A turn may be as large as a result, and both must fit into one message.
     if (results.length > 0 && results[0]!.report.length > RESULTS_BYTES_TARGET) return []
+    this.#function.execution.causes.round = this.#start.cause
     this.#function.execution.isUnwinding = this.#work.isUnwinding
     // Only the run knows whether further signals have come before these results.
     const early = mayHaveSignals ? [] : results.flatMap(({ success }) => success ?? [])

@@ -1,5 +1,5 @@
 type Callback<T> = ((argument: never) => T | PromiseLike<T>) | null | undefined
-type Reaction = Readonly<Record<'fulfilled' | 'rejected', Callback<unknown>>>
+export type Reaction = Readonly<Record<'fulfilled' | 'rejected', Callback<unknown>>>
 
 /**
  * The promise of a step. It settles like a native one, and notes who waits for it, so that an execution can tell when
@@ -63,6 +63,11 @@ export class StepPromise extends Promise<unknown> {
     return lost > 0 && this.#reactions.length === lost && this.#constructorReads === lost
   }
 
+  /** The callbacks of `then`, if nothing else waits for the step. */
+  get soleReaction(): Reaction | undefined {
+    return this.#reactions.length === 1 && !this.isAwaited ? this.#reactions[0] : undefined
+  }
+
   // biome-ignore lint/suspicious/noThenProperty: It is a promise.
   override then<A = unknown, B = never>(fulfilled?: Callback<A>, rejected?: Callback<B>): Promise<A | B> {
     this.#reactions.push({ fulfilled, rejected })
@@ -94,4 +99,14 @@ export class StepPromise extends Promise<unknown> {
     this.#constructorReads = reads
     return derived
   }
+}
+
+/** Whether two reactions are those of one `Promise.all`: it has a built-in callback for each value, and one for all errors. */
+export function shareOneJoin(a: Reaction | undefined, b: Reaction | undefined): boolean {
+  if (a === undefined || b === undefined || a.rejected !== b.rejected || a.fulfilled === b.fulfilled) return false
+  return [a.fulfilled, b.fulfilled, a.rejected].every(isAnonymousBuiltIn)
+}
+
+function isAnonymousBuiltIn(callback: Callback<unknown>): boolean {
+  return typeof callback === 'function' && callback.name === '' && String(callback).endsWith('{ [native code] }')
 }

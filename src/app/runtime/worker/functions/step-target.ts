@@ -10,6 +10,11 @@ export interface AskedStep {
   readonly promise: Promise<unknown>
 }
 
+/** The body of an inline step, with its `StepOptions.subject`. */
+export interface StepBody extends TaskDefinition {
+  readonly subject?: string | undefined
+}
+
 /** What the parts of a function's `ctx` need of their `Execution` to ask for steps. */
 export interface StepTarget {
   readonly scopes: Scopes
@@ -19,7 +24,7 @@ export interface StepTarget {
    */
   guard<T>(what: string, action: () => T): T | undefined
   /** Adds a step to the current turn. `body` is that of an inline step. */
-  addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: TaskDefinition): AskedStep
+  addStep(spec: Omit<NodeSpec, 'inputs'>, inputs: readonly unknown[], body?: StepBody): AskedStep
   /** Ends an open wait without an outcome. Its promise stays as it is. */
   closeWait(wait: ClosedWait): void
 }

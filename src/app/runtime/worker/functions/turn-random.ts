@@ -1,18 +1,14 @@
 import { createHash } from 'node:crypto'
-import type { Random } from '../../../../common/base/ports.js'
 import type { JournalTurn } from '../../../model/workflow/types.js'
-import { unwatched } from './nondeterminism.js'
 
 /** A turn that has drawn values has the mark `#random:SEED:COUNT` among its patches, whose names cannot contain "#". */
 const MARK_PREFIX = '#random:'
-/** The number of 32-bit words in a seed. */
-const SEED_WORDS = 4
 
 type Marks = JournalTurn['patches']
 
 /**
  * The values of `ctx.random` and `ctx.uuid` in one turn (decision 0125). They are derived from a seed that is stored
- * with the turn, and not from the run's id, so that nobody can guess them.
+ * with the turn. A new seed is a cause, so a turn that is repeated after a restore draws the same values.
  */
 export class TurnRandom {
   readonly #marks: string[]
@@ -20,11 +16,11 @@ export class TurnRandom {
   readonly #seed: string
   #count = 0
 
-  /** `marks` are those of the current turn. The seed comes from its `recorded` marks, or else from `source`. */
-  constructor(marks: string[], recorded: Marks, source: Random | undefined) {
+  /** `marks` are those of the current turn. The seed comes from its `recorded` marks, or else is `newSeed`. */
+  constructor(marks: string[], recorded: Marks, newSeed: string) {
     this.#marks = marks
     this.#markIndex = marks.length
-    this.#seed = drawsOf(recorded).seed ?? (source === undefined ? '' : unwatched(() => newSeed(source)))
+    this.#seed = drawsOf(recorded).seed ?? newSeed
     marks.push(this.#mark())
   }
 
@@ -62,9 +58,4 @@ export function differenceInDraws(recorded: JournalTurn, replayed: JournalTurn):
 function drawsOf(marks: Marks): { seed: string | undefined; count: number } {
   const [, seed, count = 0] = marks?.find((mark) => mark.startsWith(MARK_PREFIX))?.split(':') ?? []
   return { seed, count: Number(count) }
-}
-
-function newSeed(source: Random): string {
-  const words = Uint32Array.from({ length: SEED_WORDS }, () => source.next() * 2 ** 32)
-  return Buffer.from(words.buffer).toString('base64url')
 }

@@ -1,0 +1,24 @@
+/**
+ * Tells the uses of a name apart, in bounded space and without storing the name (decision 0146).
+ *
+ * Once a use is counted, the name never has the same ordinal again. Other names keep theirs, unless their hashes collide
+ * or the list overflows. That starts the next generation, in which every name has a new ordinal.
+ */
+import { hash, type UseCounts } from './rows.js'
+
+/** A shard's record holds such a list, and is rewritten by every batch. */
+const RECENT_MAX = 32
+/** A hash of 16 bits cannot identify the person whose run was erased. */
+const HASH_MASK = 0xffff
+
+export const NO_USES: UseCounts = { generation: 0, recent: [] }
+
+export function ordinalOf({ generation, recent }: UseCounts, name: string): string {
+  const own = hash(name) & HASH_MASK
+  return `${generation}.${recent.filter((each) => each === own).length}`
+}
+
+export function withUse({ generation, recent }: UseCounts, name: string): UseCounts {
+  if (recent.length >= RECENT_MAX) return { generation: generation + 1, recent: [] }
+  return { generation, recent: [...recent, hash(name) & HASH_MASK] }
+}

@@ -1,0 +1,345 @@
+/** The ways in which a run can begin. */
+
+import { createHandler } from '../../../../../src/app/http/handler.js'
+import { gatewayLimits } from '../../../../../src/app/http/limits.js'
+import { HttpService } from '../../../../../src/app/http/service.js'
+import {
+  consumer,
+  entity,
+  expose,
+  fn,
+  graph,
+  NonRetryableError,
+  type StartOptions,
+  schedule,
+  task,
+  workflow,
+} from '../../../../../src/app/index.js'
+import { silentLogger } from '../../../../../src/common/base/ports.js'
+import type { SimHost } from '../../../../../src/testing/simulator/hosts/host.js'
+import { SeededRandom } from '../../../../../src/testing/simulator/world/random.js'
+import { errorOf, upTo } from '../../entities/fixtures.js'
+import {
+  addHost,
+  arrivals,
+  charge,
+  charging,
+  type Phase,
+  pay,
+  provide,
+  type RestoreCase,
+  shards,
+  sleep,
+  world,
+} from './harness.js'
+
+const id = 'order-1'
+const LARGE = 'x'.repeat(300_000)
+/** More runs than a shard counts in one generation. */
+const MANY = 40
+
+const payFn = fn('pay-fn', { shards }, (ctx, what: string) => provide(ctx.idempotencyKey, what[0]!))
+const brief = graph('brief', { shards, retention: '1s' }, (w, what: string) => what && w.run(charge, what))
+const list = task('list', () => (world.isRestored ? ['c', 'b', 'a', 'a'] : ['a', 'a', 'b']))
+const byRunId = workflow('by-run-id', { shards }, (ctx, what: string) =>
+  ctx.step('charge', () => provide(ctx.runId, what)),
+)
+const declined = workflow('declined', { shards }, async (ctx) => {
+  await ctx.run(charge, 'a').compensate((undo) => undo.run(charge, 'refund'))
+  throw new NonRetryableError('out of stock')
+})
+
+/** Numbers its runs, so the same id belongs to another order if the commands come in another order. */
+const Till = entity(
+  'till',
+  { shards, initialState: () => ({ count: 0 }), events: { sold: (state, _: string) => void state.count++ } },
+  {
+    commands: {
+      sell: (ctx, what: string) => ctx.emit('sold', what),
+      bill: (ctx, what: string) => ctx.send(pay, what).start(what),
+      billLater: (ctx) => ctx.setTimer('due', '5s'),
+      billByNumber(ctx, what: string) {
+        ctx.emit('sold', what)
+        ctx.send(pay, `sale-${ctx.state.count}`).start(what)
+      },
+    },
+    timers: { due: (ctx) => ctx.send(pay, id).start('a') },
+  },
+)
+const Clerk = entity(
+  'clerk',
+  { shards, initialState: () => ({}), events: {} },
+  { commands: { pass: (ctx, what: string) => ctx.send(Till, '1').bill(what) } },
+)
+const billing = consumer('billing', { source: Till }, (commits, ctx) => {
+  for (const [, what] of commits.flatMap(({ events }) => events)) ctx.send(pay, what).start(what)
+})
+
+const invoke =
+  (name: string, input?: unknown, options?: StartOptions): Phase =>
+  (app) =>
+    app.invoke(name, input, { id, ...options })
+const wait =
+  (ms: number): Phase =>
+  () =>
+    sleep(ms)
+
+function inTurn(...phases: Phase[]): Phase {
+  return async (app) => {
+    for (const phase of phases) await phase(app)
+  }
+}
+
+function forArrivals(action: (app: SimHost, what: string) => Promise<unknown>): Phase {
+  return async (app) => {
+    for (const what of arrivals()) await action(app, what)
+  }
+}
+
+function post(caller: string): Phase {
+  const run = <T>(_: unknown, action: () => T) => action()
+  return async (app) => {
+    const deps = {
+      app,
+      name: 'test',
+      graceMs: 0,
+      clock: app.process.clock,
+      random: new SeededRandom(1),
+      logger: silentLogger,
+      userCode: { runEntity: run, runHandler: run },
+      limits: gatewayLimits,
+      newRunId: () => app.idempotencyKey(),
+    }
+    const server = new HttpService(deps, {
+      authenticate: () => caller,
+      expose: [expose(pay, { operations: ['start'] })],
+    })
+    const headers = { 'content-type': 'application/json', 'idempotency-key': 'click' }
+    await createHandler(server).fetch(
+      new Request('http://localhost/-/runs/pay', { method: 'POST', headers, body: '"a"' }),
+    )
+    await server.close()
+  }
+}
+
+const expireOthers =
+  (count: number): Phase =>
+  async (app) => {
+    await Promise.all(upTo(count).map(() => app.invoke(brief, '')))
+    await sleep(4_000)
+  }
+
+export const REPEATED_STARTS: RestoreCase[] = [
+  { title: "a workflow under the caller's id", modules: [], lost: invoke('pay', 'a'), charged: ['a'] },
+  { title: 'a fn', modules: [payFn], lost: invoke('pay-fn', 'a'), charged: ['a'] },
+  { title: 'a run with a large input', modules: [payFn], lost: invoke('pay-fn', LARGE), charged: ['x'] },
+  { title: 'a request that a page sends again', modules: [], lost: post('ann'), charged: ['a'] },
+  {
+    title: 'the child of a run with a generated id',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        await ctx.sleep('trial', '5s')
+        await ctx.child(pay, 'a')
+      }),
+    ],
+    before: (app) => app.start('flow'),
+    lost: wait(15_000),
+    charged: ['a'],
+  },
+  {
+    title: 'a child with a chosen id, under another parent',
+    modules: [workflow('flow', { shards }, (ctx) => ctx.child(pay, 'a', { id }))],
+    lost: (app) => app.invoke('flow'),
+    charged: ['a'],
+  },
+  {
+    title: 'children that use their ids as keys, and start in another order',
+    modules: [
+      byRunId,
+      workflow('flow', { shards }, async (ctx) => {
+        for (const what of await ctx.step('list', arrivals)) await ctx.child(byRunId, what)
+      }),
+    ],
+    lost: invoke('flow'),
+    charged: ['a', 'b'],
+  },
+  {
+    title: "the items of a workflow's map whose list has changed",
+    modules: [list, workflow('flow', { shards }, async (ctx) => ctx.map(pay, await ctx.run(list)))],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'b', 'c'],
+    ignored: ['a', 'a', 'b'],
+  },
+  {
+    title: "the items of a graph's map whose list has changed",
+    modules: [list, graph('flow', { shards }, (w) => w.map(pay, w.run(list)))],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'b', 'c'],
+    ignored: ['a', 'a', 'b'],
+  },
+  {
+    title: 'the items of a list that is stored apart',
+    modules: [payFn, workflow('flow', { shards }, (ctx) => ctx.map(payFn, ['a', 'a', LARGE]))],
+    lost: invoke('flow'),
+    charged: ['a', 'a', 'x'],
+  },
+  {
+    title: 'runs that commands start in another order',
+    modules: [Till],
+    lost: forArrivals((app, what) => app.entity(Till, '1').bill(what)),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'runs that messages start in another order',
+    modules: [Till, Clerk],
+    lost: forArrivals((app, what) => app.entity(Clerk, '1').pass(what)),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'runs that a consumer starts in another order',
+    modules: [Till, billing],
+    lost: inTurn(
+      forArrivals((app, what) => app.entity(Till, '1').sell(what)),
+      wait(15_000),
+    ),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'a run that a timer starts',
+    modules: [Till],
+    before: (app) => app.entity(Till, '1').billLater(),
+    lost: wait(15_000),
+    charged: ['a'],
+  },
+  {
+    title: 'an occurrence of a schedule, but not the next one',
+    modules: [schedule('minutely', { cron: '* * * * *', input: 'a' }, pay)],
+    before: wait(0),
+    lost: (app) => sleep(61_000 - (app.nowMs() % 60_000)),
+    charged: ['a', 'a'],
+    ignored: ['a'],
+  },
+  {
+    title: 'runs that a workflow starts with ctx.send and in a step',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        await ctx.send(pay, ctx.uuid()).start('a')
+        await ctx.step('start', ({ app, idempotencyKey }) => app.invoke(pay, 'b', { id: idempotencyKey }))
+      }),
+    ],
+    lost: invoke('flow'),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'each round of continueAsNew',
+    modules: [
+      workflow('flow', { shards }, async (ctx, left: number) => {
+        await ctx.run(charge, 'a')
+        return left === 0 ? null : ctx.continueAsNew(left - 1)
+      }),
+    ],
+    lost: invoke('flow', 1),
+    charged: ['a', 'a'],
+  },
+  {
+    title: 'signals with a start, in another order',
+    modules: [
+      workflow('flow', { shards }, async (ctx) => {
+        for (;;) await ctx.run(charge, await ctx.waitForSignal<string>('buy'))
+      }),
+    ],
+    lost: forArrivals((app, data) => app.start('flow', undefined, { id, signal: { name: 'buy', data } })),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'a step before and after a restart',
+    modules: [],
+    lost: inTurn(invoke('pay', 'a'), (app) => app.getRun(pay, id).restart('charge')),
+    charged: ['a', 'a'],
+  },
+  {
+    title: 'a failed run and its retry, with their compensations',
+    modules: [declined],
+    lost: inTurn(
+      (app) => errorOf(invoke('declined')(app)),
+      (app) => app.getRun(declined, id).retry(),
+    ),
+    charged: ['a', 'a', 'refund', 'refund'],
+  },
+  {
+    title: 'a child that has undone its work, and its retry',
+    modules: [declined, graph('flow', { shards }, (w) => w.child(declined, undefined))],
+    lost: inTurn(
+      (app) => errorOf(invoke('flow')(app)),
+      (app) => app.getRun('flow', id).retry(),
+    ),
+    charged: ['a', 'a', 'refund', 'refund'],
+  },
+  {
+    title: 'runs that reuse an id in another order',
+    modules: [],
+    lost: forArrivals((app, what) => app.invoke(pay, what, { id, reuseId: 'ifEnded' })),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'a run in a shard whose other runs have expired since',
+    modules: [brief],
+    lost: invoke('brief', 'a'),
+    after: inTurn(expireOthers(5), invoke('brief', 'a')),
+    charged: ['a'],
+  },
+]
+
+export const DIFFERENT_STARTS: RestoreCase[] = [
+  { title: 'two generated ids', modules: [], lost: (app) => app.invoke(pay, 'a'), charged: ['a', 'a'] },
+  {
+    title: 'orders that get the same number from an entity',
+    modules: [Till],
+    lost: (app) => app.entity(Till, '1').billByNumber(arrivals()[0]!),
+    charged: ['a', 'b'],
+  },
+  {
+    title: 'one id and input, reused many times',
+    modules: [],
+    before: inTurn(...upTo(MANY).map(() => invoke('pay', 'a', { reuseId: 'ifEnded' }))),
+    lost: wait(0),
+    after: invoke('pay', 'a', { reuseId: 'ifEnded' }),
+    charged: upTo(MANY + 1).map(() => 'a'),
+  },
+  ...[0, MANY].map((others) => ({
+    title: `one id and input after its retention, and that of ${others} other runs`,
+    modules: [brief],
+    before: inTurn(invoke('brief', 'a'), expireOthers(others), invoke('brief', 'a'), expireOthers(others)),
+    lost: wait(0),
+    after: invoke('brief', 'a'),
+    charged: ['a', 'a', 'a'],
+  })),
+  {
+    title: 'two workflows',
+    modules: [workflow('flow', { shards }, (ctx, what: string) => ctx.step('charge', charging(what)))],
+    lost: invoke('pay', 'a'),
+    after: invoke('flow', 'a'),
+    charged: ['a', 'a'],
+  },
+  {
+    title: 'two apps',
+    modules: [],
+    lost: invoke('pay', 'a'),
+    after: async () => invoke('pay', 'a')(await addHost('other', [])),
+    charged: ['a', 'a'],
+  },
+  {
+    title: 'two apps with one name in two clusters',
+    modules: [],
+    lost: async () => invoke('pay', 'a')(await addHost('other', [])),
+    charged: ['a', 'a'],
+  },
+  ...['owner', 'fairnessKey'].map((option) => ({
+    title: `two tenants that differ only in their ${option}`,
+    modules: [],
+    lost: invoke('pay', 'a', { [option]: 'ann' }),
+    after: invoke('pay', 'a', { [option]: 'bob' }),
+    charged: ['a', 'a'],
+  })),
+  { title: 'two users who send one request', modules: [], lost: post('ann'), after: post('bob'), charged: ['a', 'a'] },
+]
