@@ -17,14 +17,16 @@ import { problemsText } from '../output/problems.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 import { lifecycleCommands } from './app-lifecycle.js'
+import { pauseCommand, resumeCommand } from './app-pause.js'
 
 const EXIT_PROBLEMS = 1
 
 export function appCommand(context: Context): Command {
-  return commandGroup('app', { summary: 'list, stop and start apps, and check their stored data' }, [
+  return commandGroup('app', { summary: 'list, pause and stop apps, and check their stored data' }, [
     listCommand(context),
     ...lifecycleCommands(context),
     checkCommand(context),
+    pauseCommand(context),
     resumeCommand(context),
   ])
 }
@@ -33,17 +35,17 @@ function listCommand(context: Context): Command {
   return clusterCommand('list', {
     summary: 'list the apps with their states, and what needs attention',
     details: `
-An app whose hosts you run yourself is "active", or has "no host". Any app is "paused" after a restore.
+An app whose hosts you run yourself is "active", or has "no host". A copy of an app is "paused".
 Below the table are the problems that the console's overview shows, such as failing timers, dead
 letters and stuck runs. Finding them takes no longer with more entities.`,
     examples: ['holdfast app list'],
   }).action((options: ClusterOptions) =>
     withCluster(context, options, async (db) => {
       const apps = await summarizeApps(db)
-      const rows = apps.map(({ app, state, release, hosts, problems, restoredTo, restoredFrom }) =>
-        [app, state, release, hosts, problems?.length, restoredTo, restoredFrom].map((cell) => cell ?? '-'),
+      const rows = apps.map(({ app, state, release, hosts, problems }) =>
+        [app, state, release, hosts, problems?.length].map((cell) => cell ?? '-'),
       )
-      const headings = ['APP', 'STATE', 'RELEASE', 'HOSTS', 'PROBLEMS', 'RESTORED TO', 'FROM CLUSTER']
+      const headings = ['APP', 'STATE', 'RELEASE', 'HOSTS', 'PROBLEMS']
       const text = table(headings, rows) + problemsText(apps.flatMap(({ problems }) => problems ?? []))
       await writeResult(context.terminal, options, apps, text)
     }),
@@ -55,42 +57,17 @@ async function summarizeApps(db: Holdfast) {
   const summaries = (await readApps(db)).map(async (app) => {
     // A user of one app may list the names of all apps, but not read their state.
     const health = (await query.mayRead(keys.entityTypes(app))) ? await readAppHealth(query, app) : undefined
-    const { state = 'unknown', deployment, hosts, problems, restored } = health ?? {}
+    const { state = 'unknown', deployment, hosts, problems, pause } = health ?? {}
     return {
       app,
-      state: restored ? 'paused' : state,
+      state,
       release: deployment?.release,
       hosts,
       problems: problems?.length || (await query.mayRead(deployKeys.spec(app))) ? problems : undefined,
-      restoredTo: restored && new Date(restored.atMs).toISOString(),
-      restoredFrom: restored?.cluster,
+      pause,
     }
   })
   return Promise.all(summaries)
-}
-
-function resumeCommand(context: Context): Command {
-  return clusterCommand('resume', {
-    summary: 'let hosts run an app that was restored from a backup',
-    details: `
-Hosts then carry out everything that was pending at the time of the backup: timers, messages, tasks
-and consumers. Whatever the original cluster has done of this since then is done a second time. So
-stop the original's hosts first, or make sure that the new hosts cannot reach real systems.`,
-    examples: ['holdfast app resume shop'],
-  })
-    .argument('<app>', 'the app')
-    .action((app: string, options: ClusterOptions) =>
-      withCluster(context, options, async (db) => {
-        await selectApps(db, app)
-        const { deleted: resumed } = await db.delete(keys.restored(app))
-        await writeResult(
-          context.terminal,
-          options,
-          { app, resumed },
-          resumed ? `resumed ${app}` : `${app} was not paused`,
-        )
-      }),
-    )
 }
 
 function checkCommand(context: Context): Command {

@@ -145,7 +145,8 @@ function forkCommand({ terminal }: Context): Command {
 Use this to run a copy of a cluster beside the original, for example as a staging cluster with real
 data. Run it once on the copy of each node's directory, in any order, with the same --name. Use a
 different name for each further copy of the cluster. Then start the nodes with all of their new
-peer addresses in --join. They do not need "holdfast init".`,
+peer addresses in --join. They do not need "holdfast init". The apps of the copy are paused until
+you run "holdfast app resume"; see docs/guides/staging.md.`,
     examples: [
       'holdfast node fork --data-dir /copy/node-1 --name staging',
       'holdfast node fork --data-dir /copy/node-2 --name staging',

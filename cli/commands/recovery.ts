@@ -25,7 +25,9 @@ export function recoveryCommand(context: Context): Command {
 
   const apply = clusterCommand('apply', {
     summary: 'force a new quorum from the surviving replicas; this cannot be undone',
-    details: 'Fails if no range needs recovery, or if a lost node responds. If it is interrupted, run it again.',
+    details: `
+Fails if no range needs recovery, or if a lost node responds. If it is interrupted, run it again.
+Afterwards, all apps are paused until you run "holdfast app resume".`,
     examples: ['holdfast recovery apply --lost 2,3'],
   })
     .option('--lost <id,…>', 'all unreachable nodes, to confirm that they are permanently lost', nodeIds)

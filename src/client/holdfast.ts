@@ -29,6 +29,7 @@ import { tryLock, waitForLock } from './locks/acquire.js'
 import { ElectionClient } from './locks/election.js'
 import type { Election, Lock, LockOptions } from './locks/types.js'
 import { checkOptions, ONE_QUERY } from './options.js'
+import { pauseRecoveredApps } from './recovery/pause-apps.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { countRows } from './scans/count.js'
 import { deleteRange } from './scans/delete-range.js'
@@ -63,9 +64,11 @@ import type {
 /** Implements `db.cluster`. Its methods are documented at `ClusterApi`. */
 class ClusterClient implements ClusterApi {
   readonly #core: ClientCore
+  readonly #db: Holdfast
 
-  constructor(core: ClientCore) {
+  constructor(core: ClientCore, db: Holdfast) {
     this.#core = core
+    this.#db = db
   }
 
   async split(key: KeyInput, options: CallOptions = {}): Promise<{ range: number }> {
@@ -157,7 +160,8 @@ class ClusterClient implements ClusterApi {
   async recover(target: { lost: readonly number[] }, options: CallOptions = {}): Promise<RecoveryPlan> {
     checkOptions('call', options)
     expectOptions(target, { lost: 'an array' })
-    return this.#core.recovery(options).apply(target.lost as readonly NodeId[])
+    const pauseApps = (beforeMs: number) => pauseRecoveredApps(this.#db, beforeMs, options)
+    return this.#core.recovery(options).apply(target.lost as readonly NodeId[], pauseApps)
   }
 
   async recoveries(options: CallOptions = {}): Promise<RecoveryReport[]> {
@@ -193,7 +197,7 @@ export class HoldfastClient implements Holdfast {
     if (!isCodec(codec)) throw unknownCodec(codec)
     this.#core = core
     this.#codec = codec
-    this.cluster = new ClusterClient(core)
+    this.cluster = new ClusterClient(core, this)
     this.#authPort = authPort
     this.auth = new AuthClient(core, authPort)
   }

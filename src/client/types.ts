@@ -374,6 +374,7 @@ export interface ClusterApi {
   /**
    * Recovers from a loss of quorum, as a last resort. Each range without a quorum is rebuilt from its newest surviving
    * replica, and the `lost` nodes are fenced off. **Acknowledged writes may be lost**; see docs/guides/backup.md.
+   * All apps are then paused until `holdfast app resume`, because they may repeat work.
    *
    * Resolves once every range is serving, and is safe to repeat after any failure. The timeout applies to each request.
    *

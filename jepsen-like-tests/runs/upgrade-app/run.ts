@@ -239,7 +239,6 @@ class AppUpgrade {
     const name = `restored-${basename(location)}`
     const cluster = await this.#restore(location, name)
     const environment = this.#environmentOf(name, cluster)
-    for (const app of APPS) await environment.cli(this.#setup.new, ['app', 'resume', app])
     await this.#withNewMachine(environment, (callers) => use(environment, callers))
     await cluster.stop()
   }
@@ -249,6 +248,7 @@ class AppUpgrade {
     environment: Environment,
     use: (callers: Caller[], machine: Machine) => Promise<void>,
   ): Promise<void> {
+    for (const app of APPS) await environment.cli(this.#setup.new, ['app', 'resume', app, '--yes'])
     const machine = await environment.startMachine(this.#setup.new, 'next.js')
     const callers = await Caller.ofApps(environment, this.#setup.new)
     await use(callers, machine)

@@ -17,6 +17,7 @@ export interface ServiceState extends AccessHookDeps {
   readonly proxies: TrustedProxies
   /** Returns null if the run has no owner, and undefined if it does not exist. */
   readRunOwner(workflow: string, id: string): Promise<string | null | undefined>
+  isPaused(): boolean
   newRunId(): string
   nowMs(): number
 }
@@ -98,6 +99,7 @@ export class Exchange {
   /** Like `admit`, for the request itself, which counts toward its client's rate. */
   admitCall(): void {
     if (this.signal.aborted) throw stoppingError()
+    if (this.shared.isPaused()) throw new HoldfastError('UNAVAILABLE', 'the app is paused; try again later')
     this.ticket.admitCall()
     this.trackMemory(this.ticket.admitInput(this.viewArguments))
   }

@@ -10,6 +10,7 @@ import { messageOf } from '../model/entity/outcome.js'
 import { workflowOf } from '../model/workflow/definition.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Tracer } from '../runtime/base/tracing.js'
+import type { PauseFollower } from '../runtime/routing/pause-follower.js'
 import { Access } from './access.js'
 import { Admission } from './admission/admission.js'
 import { TrustedProxies } from './admission/client-address.js'
@@ -37,6 +38,7 @@ import type { Transport } from './transport.js'
 export interface HttpDeps extends HookDeps {
   readonly app: App
   readonly name: string
+  readonly pause?: PauseFollower
   /** Checks cluster permissions. Only a gateway with TLS has one. */
   readonly guard?: GatewayGuard | null
   readonly tracer?: Tracer | undefined
@@ -78,6 +80,7 @@ export class HttpService {
   readonly #sockets: SocketServer
   readonly #router = new TrieRouter<Route>()
   readonly #exchanges = new Set<Exchange>()
+  readonly #unsubscribe: (() => void) | undefined
   #isClosed = false
 
   constructor(deps: HttpDeps, options: HttpHandlerOptions) {
@@ -98,6 +101,7 @@ export class HttpService {
       proxies: new TrustedProxies(options.trustedProxies ?? [], deps.logger),
       readRunOwner: (workflow, id) =>
         deps.app.entity(workflow, id).query('owner') as Promise<string | null | undefined>,
+      isPaused: () => deps.pause?.isPaused === true,
       newRunId: deps.newRunId,
       nowMs: () => deps.app.nowMs(),
       logError: (error) => deps.logger.log('error', `an HTTP request failed: ${messageOf(error)}`, { error }),
@@ -117,6 +121,14 @@ export class HttpService {
       metrics: deps.metrics,
       accept: (port, handshake) => this.acceptSocket(port, handshake),
     })
+    this.#unsubscribe = deps.pause?.subscribe(() => this.#onPauseChanged())
+  }
+
+  /** Sockets and event streams keep running the app's hooks, so a pause ends them. Their clients retry until the resume. */
+  #onPauseChanged(): void {
+    if (!this.shared.isPaused()) return
+    for (const exchange of this.#exchanges) exchange.drain()
+    this.#sockets.disconnectAll()
   }
 
   openapi(basePath = this.basePath): object {
@@ -225,6 +237,7 @@ export class HttpService {
   /** Ends event streams and sockets, which clients resume elsewhere, and gives other requests the grace period to finish. */
   async close(): Promise<void> {
     this.#isClosed = true
+    this.#unsubscribe?.()
     this.upgrades.detach()
     const exchanges = [...this.#exchanges]
     const { clock, logger, graceMs } = this.#deps

@@ -29,7 +29,7 @@ import { schedulesIn } from '../model/schedule/schedule.js'
 import { tasksIn } from '../model/workflow/task.js'
 import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Assignment } from '../runtime/base/ports.js'
-import { APP_OPTION_TYPES, openApp, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
+import { APP_OPTION_TYPES, openApp, pauseFollowerOf, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
 import { hostLimits } from './host-limits.js'
 import { GrpcHostNetwork } from './host-network.js'
@@ -171,9 +171,8 @@ const consoleLogger: Logger = {
  * `close()` there instead.
  *
  * @throws HoldfastError `INVALID_ARGUMENT` if an option is wrong, or a non-loopback address is used without TLS.
- * @throws HoldfastError `FAILED_PRECONDITION` if a type is stored with a different shard count, if stored entities lack
- * a state field that was added without a higher `version`, or if a host is started for an app that was restored from a
- * backup and not yet resumed.
+ * @throws HoldfastError `FAILED_PRECONDITION` if a type is stored with a different shard count, or if stored entities lack
+ * a state field that was added without a higher `version`.
  * @throws HoldfastError `PERMISSION_DENIED` if the user lacks permissions.
  * @throws HoldfastError `UNAVAILABLE` if the cluster cannot be reached.
  * @example
@@ -306,6 +305,7 @@ export async function startApp(
     security.tls && httpAddress && new GatewayGuard({ ...security, tls: security.tls }, options, httpAddress)
   const httpDeps = {
     app,
+    pause: pauseFollowerOf(app),
     name: options.name,
     clock: realClock,
     logger,
@@ -338,6 +338,7 @@ export async function startApp(
   }
   const removeSigtermHandler = app.host === null && httpAddress === null ? null : closeOnSigterm(close)
   try {
+    if (app.host === null) await httpDeps.pause.refresh().catch(ignoreDenial)
     const gateway = httpAddress && new HttpGateway({ ...httpDeps, db, guard, proxyKey: deployment?.proxyKey }, options)
     if (gateway !== null) httpServices.push(gateway)
     const url = (await gateway?.listen(httpAddress!)) ?? null
@@ -353,6 +354,11 @@ export async function startApp(
     await close()
     throw error
   }
+}
+
+/** Nodes of Holdfast 0.3 do not let callers read whether an app is paused. */
+function ignoreDenial(error: HoldfastError): void {
+  if (error.code !== 'PERMISSION_DENIED') throw error
 }
 
 /** Programs without metrics need not install or load prom-client. */

@@ -108,7 +108,7 @@ export class Permissions {
     this.#addKeys('read', tuplePrefix(encodeTuple([[APP_KEY_TAG]])), tuplePrefix(encodeTuple([[APP_KEY_TAG, app]])))
     // This one row must not make the user count as a writer, who may lock every key that it can read.
     for (const access of KEY_VERBS) this.#spans[access].push(tupleKeySpan(deployKeys.wake(app)))
-    this.#addKeys('read', tupleKeySpan(deployKeys.deployed(app)))
+    this.#addKeys('read', tupleKeySpan(deployKeys.deployed(app)), tupleKeySpan(deployKeys.home(app)))
     if (verb === 'call' || verb === 'view') return
     if (type === '*') {
       const { state, releases, manifests, logs, runners } = deploymentSpans(app)
@@ -116,7 +116,8 @@ export class Permissions {
     }
     const rows = keyGroupPrefix(type === '*' ? [APP_KEY_TAG, app] : [APP_KEY_TAG, app, type])
     this.#addKeys('read', rows)
-    if (verb === 'host') this.#addKeys('write', rows, tupleKeySpan([[APP_KEY_TAG], app]))
+    if (verb === 'host')
+      this.#addKeys('write', rows, tupleKeySpan([[APP_KEY_TAG], app]), tupleKeySpan(deployKeys.home(app)))
   }
 
   /** Both verbs include `inspect`, read the code, and write their own rows (see src/platform/deploy/rows.ts). */
@@ -127,10 +128,13 @@ export class Permissions {
       this.#addKeys('read', keyGroupPrefix([APP_KEY_TAG]))
     } else if (!this.#add(`inspect:${app}/*`)) return false
     this.#appPermissions.add(`${verb}:${app}`)
-    const { index, deployed, spec, plan, wake, releases, manifests, code, logs, runners } = deploymentSpans(app)
+    const { index, home, deployed, spec, plan, wake, releases, manifests, code, logs, runners } = deploymentSpans(app)
     this.#addKeys('read', code)
     this.#addKeys('write', wake, manifests)
-    this.#addKeys('write', ...(verb === 'deploy' ? [index, deployed, spec, releases, code] : [plan, logs, runners]))
+    this.#addKeys(
+      'write',
+      ...(verb === 'deploy' ? [index, home, deployed, spec, releases, code] : [plan, logs, runners]),
+    )
     return true
   }
 
@@ -155,8 +159,9 @@ function deploymentSpans(app: string) {
   const prefix = (key: readonly TupleElement[]) => tuplePrefix(encodeTuple(app === '*' ? key.slice(0, -1) : key))
   const row = app === '*' ? prefix : tupleKeySpan
   return {
-    state: [deployKeys.spec, deployKeys.plan, deployKeys.wake].map((keyOf) => prefix(keyOf(app))),
+    state: [deployKeys.home, deployKeys.spec, deployKeys.plan, deployKeys.wake].map((keyOf) => prefix(keyOf(app))),
     index: row(appKeys.apps(app)),
+    home: row(deployKeys.home(app)),
     deployed: row(deployKeys.deployed(app)),
     spec: row(deployKeys.spec(app)),
     plan: row(deployKeys.plan(app)),

@@ -20,21 +20,19 @@ export const APP_ROWS_SPAN = {
   end: storedKey(KEYSPACES.tuple, `${PREFIX}\xff`),
 }
 
-/** The keys of the app rows that a restore reads or writes. src/app/model/entity/rows.ts describes these and all others. */
+/** The key of an app in the list of apps. src/app/model/entity/rows.ts describes this row and all others. */
 export const appKeys = {
   apps: (...app: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG], ...app],
-  restored: (app: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'restored'],
-  hosts: (app: string, ...name: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG, app], 'hosts', ...name],
-  heartbeat: (app: string, name: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'heartbeats', name],
 }
 
-/**
- * Marks an app as restored from a backup. No host (a process that runs the app's code) can start while this row exists.
- */
-export interface RestoredRow {
-  /** The cluster that was backed up. `atMs` is the point in time that was restored. */
+/** Says where an app may run. Anywhere else, or without this row, it is paused. */
+export interface HomeRow {
+  /** The id of the cluster on which the app was created, or last resumed. */
   readonly cluster: string
-  readonly atMs: number
+  /** Set while the app is paused on that cluster too. */
+  readonly pausedBy?: 'operator' | 'recovery'
+  /** Deployed hosts of earlier generations were started without the inherited secrets, and stay paused. */
+  readonly firstGeneration?: number
 }
 
 const DEPLOY = [APP_KEY_TAG, '$deploy'] as const
@@ -47,6 +45,7 @@ type Key = readonly TupleElement[]
  */
 export const deployKeys = {
   state: (): Key => [DEPLOY, 'state'],
+  home: (...app: [string] | []): Key => [DEPLOY, 'state', 'home', ...app],
   spec: (app: string): Key => [DEPLOY, 'state', 'spec', app],
   plan: (app: string): Key => [DEPLOY, 'state', 'plan', app],
   wake: (app: string): Key => [DEPLOY, 'state', 'wake', app],

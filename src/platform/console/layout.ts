@@ -56,7 +56,6 @@ const TONES = {
     'paused',
     'stopped',
     'stopping',
-    'restored',
     'incomplete',
     'no release',
     'no host',

@@ -7,17 +7,18 @@ import {
   type ProblemQuery,
   readTypeProblems,
 } from '../../app/runtime/diagnostics/problems.js'
+import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { readEntityTypes, readHosts } from '../../app/runtime/storage/inspect/lists.js'
 import { connectionOf } from '../../client/connections.js'
 import { encodeKey } from '../../client/data/keys.js'
 import type { Holdfast } from '../../client/types.js'
 import { Permissions } from '../../common/access/permissions.js'
-import { deployKeys, type RestoredRow } from '../../common/base/app-keys.js'
+import { deployKeys } from '../../common/base/app-keys.js'
 import { readAppStatus } from './status.js'
 import type { AppStatus } from './types.js'
 
-/** The other states are normal, or were chosen by an operator. */
-const FAULTY_STATES: readonly AppStatus['state'][] = ['crashing', 'no runner', 'no memory', 'restored']
+/** The states that need an operator's attention. */
+const FAULTY_STATES: readonly AppStatus['state'][] = ['crashing', 'no runner', 'no memory', 'paused']
 
 export interface AppHealth {
   readonly app: string
@@ -27,7 +28,7 @@ export interface AppHealth {
   readonly hosts: number | undefined
   /** Null if the app is not deployed, or if that could not be read. */
   readonly deployment: AppStatus | null
-  readonly restored: RestoredRow | undefined
+  readonly pause: Pause | null
   readonly problems: readonly Problem[]
 }
 
@@ -61,26 +62,26 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
   const [facts] = await orUnchecked(query, async () => [await readFacts(query, app)])
   if ('kind' in facts!) {
     const problems = [{ app, ...facts }]
-    return { app, state: 'unknown', hosts: undefined, deployment: null, restored: undefined, problems }
+    return { app, state: 'unknown', hosts: undefined, deployment: null, pause: null, problems }
   }
-  const { deployment, isDeployed, restored, hosts, types } = facts!
+  const { deployment, isDeployed, pause, hosts, types } = facts!
   const hosted = new Set(hosts.flatMap(({ entityTypes }) => entityTypes.map(({ type }) => type)))
   // Runners start the hosts of a deployed app, and its state says so if they cannot.
-  const needsHosts = !isDeployed && restored === undefined
+  const needsHosts = !isDeployed && pause === null
   const ofTypes = types
     .filter(({ type }) => only?.includes(type) ?? true)
     .map((type) => readTypeProblems(query, type, needsHosts && !hosted.has(type.type)))
-  const problems = [...deploymentProblems(app, deployment, restored), ...(await Promise.all(ofTypes)).flat()]
+  const problems = [...deploymentProblems(app, deployment, pause), ...(await Promise.all(ofTypes)).flat()]
   const selfManaged = hosts.length > 0 ? 'active' : 'no host'
-  const state = restored ? 'restored' : (deployment?.state ?? (isDeployed ? 'unknown' : selfManaged))
-  return { app, state, hosts: (deployment?.hosts ?? hosts).length, deployment, restored, problems }
+  const state = pause ? 'paused' : (deployment?.state ?? (isDeployed ? 'unknown' : selfManaged))
+  return { app, state, hosts: (deployment?.hosts ?? hosts).length, deployment, pause, problems }
 }
 
 async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
-  const [hasSpec, deployedRow, restored, allHosts, allTypes] = await Promise.all([
+  const [hasSpec, deployedRow, { pause }, allHosts, allTypes] = await Promise.all([
     mayRead(deployKeys.spec(app)).then(async (may) => may && (await db.get(deployKeys.spec(app))) !== undefined),
     db.getEntry(deployKeys.deployed(app)),
-    db.get<RestoredRow>(keys.restored(app)),
+    readHome(db, app),
     readHosts(db, [app], nowMs),
     readEntityTypes(db, [app]),
   ])
@@ -88,19 +89,19 @@ async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
   return {
     isDeployed: hasSpec || deployedRow !== undefined,
     deployment: hasSpec ? await readAppStatus(db, app, nowMs) : null,
-    restored,
+    pause,
     hosts: allHosts.filter(({ up }) => up),
     types: allTypes.filter((_, at) => isReadable[at]),
   }
 }
 
-function deploymentProblems(app: string, deployment: AppStatus | null, restored: RestoredRow | undefined): Problem[] {
+function deploymentProblems(app: string, deployment: AppStatus | null, pause: Pause | null): Problem[] {
   const problem = (title: string, cause: string): Problem[] => [{ app, kind: 'deployment', count: 1, title, cause }]
   const failed = deployment?.failedRelease
   if (failed && failed.rolledBackTo === null) return problem('crashing', failed.message)
   const rollback = failed ? problem('rolled back', failed.message) : []
   if (deployment !== null && FAULTY_STATES.includes(deployment.state))
     return [...problem(deployment.state, deployment.reason), ...rollback]
-  if (restored === undefined) return rollback
-  return problem('restored', `it was restored from a backup; let it run with \`holdfast app resume ${app}\``)
+  if (pause === null) return rollback
+  return problem('paused', describePause(app, pause))
 }

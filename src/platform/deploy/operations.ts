@@ -5,9 +5,8 @@
 
 import { expectName } from '../../app/model/entity/definition.js'
 import { messageOf } from '../../app/model/entity/outcome.js'
-import { keys } from '../../app/model/entity/rows.js'
 import { encode } from '../../app/model/entity/values.js'
-import { rejectIfRestored } from '../../app/runtime/host/register.js'
+import { clusterIdOf, registerApp } from '../../app/runtime/routing/home.js'
 import { readRegistry } from '../../app/runtime/routing/registry.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { invalidArgument } from '../../common/base/arguments.js'
@@ -115,8 +114,12 @@ export async function updateEnv(
   const badName = Object.keys(changes).find((name) => !/^[A-Za-z_]\w*$/.test(name) || name === '__proto__')
   if (badName !== undefined)
     throw invalidArgument('the name of a variable', badName, 'letters, digits and _, not starting with a digit')
+  const cluster = await clusterIdOf(context.db)
+  const stamped = Object.entries(changes).map(
+    ([name, value]) => [name, value !== null && 'secret' in value ? { ...value, cluster } : value] as const,
+  )
   const spec = await updateSpec(context, (current) => {
-    const entries = Object.entries({ ...current.env, ...changes })
+    const entries = Object.entries({ ...current.env, ...Object.fromEntries(stamped) })
     const env = Object.fromEntries(entries.filter((entry): entry is [string, EnvValue] => entry[1] !== null))
     const { length } = encode(env)
     if (length <= ENV_BYTES_MAX) return { env, generation: current.generation + 1 }
@@ -140,7 +143,7 @@ async function reserve(context: DeployContext, bundle: Bundle): Promise<number> 
   const { sha256, bytes, libraryVersion, author, native = [] } = bundle
   const row: ReleaseRow = { sha256, bytes, libraryVersion, author }
   expectName('the app', app)
-  await Promise.all([rejectIfRestored(context, app), expectRunner(context)])
+  await expectRunner(context)
   const runners = await readAppRunners(context)
   expectUpgradedRunners(app, runners)
   for (const { platform } of runners) if (platform) expectPlatform(native, platform)
@@ -163,9 +166,7 @@ function expectReserved({ app }: DeployContext, spec: AppSpec, release: number):
 }
 
 async function upload(context: DeployContext, release: number, bundle: Bundle, options: DeployOptions): Promise<void> {
-  const { db, app } = context
-  // A restore pauses the apps in this index, which must include one whose first host has not started yet.
-  await db.put(keys.apps(app), null, { codec: 'msgpack' })
+  await registerApp(context.db, context.app)
   const { history } = await readSpec(context)
   const beforeWrite = async () => expectReserved(context, await readSpec(context), release)
   await uploadRelease(context, { release, bundle, bases: options.uploadsAll ? [] : history, beforeWrite })

@@ -5,6 +5,7 @@
  *
  * | key | value | writer |
  * |---|---|---|
+ * | `[D, 'state', 'home', app]` | `HomeRow`, also for an app that is not deployed | deployer, or the first host |
  * | `[D, 'state', 'spec', app]` | `AppSpec` | deployer |
  * | `[D, 'state', 'plan', app]` | `Plan` | the app's scaler |
  * | `[D, 'state', 'wake', app]` | null: a recent version means that a request is waiting for a host | any caller |
@@ -25,8 +26,8 @@ import type { HostLoad } from '../../app/runtime/base/load.js'
 import type { Manifest } from './manifest.js'
 import type { Platform } from './platform.js'
 
-/** An environment variable: plain text, or a secret that is encrypted to the runners' public key. */
-export type EnvValue = { readonly value: string } | { readonly secret: string }
+/** An environment variable: plain text, or a secret that is encrypted to the runners' public key and was set on `cluster`. */
+export type EnvValue = { readonly value: string } | { readonly secret: string; readonly cluster?: string }
 export type Env = Readonly<Record<string, EnvValue>>
 
 /** The desired state of an app. Every change is one compare-and-set of this row. */

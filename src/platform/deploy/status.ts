@@ -1,6 +1,7 @@
 /** Explains the state of deployed apps from their rows, so that it also works while no runner does. */
 
-import { keys, type RowKey } from '../../app/model/entity/rows.js'
+import type { RowKey } from '../../app/model/entity/rows.js'
+import { describePause, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { readApps } from '../../app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
@@ -50,9 +51,9 @@ export async function readDeployedApps(db: Holdfast): Promise<string[]> {
  * @throws HoldfastError `NOT_FOUND` if the app has never been deployed.
  */
 export async function readAppStatus(db: Holdfast, app: string, nowMs: number): Promise<AppStatus> {
-  const [{ spec, plan }, restored, runners] = await Promise.all([
+  const [{ spec, plan }, { pause }, runners] = await Promise.all([
     readAppRows({ db, app }),
-    db.get(keys.restored(app)),
+    readHome(db, app),
     readRunners(db, nowMs),
   ])
   const hosts = plan.hosts.flatMap(({ proxyKey: _secret, ...host }) => {
@@ -61,20 +62,20 @@ export async function readAppStatus(db: Holdfast, app: string, nowMs: number): P
     return runner === undefined ? [] : [{ ...host, load }]
   })
   const hasRunner = runners.some((runner) => runsApp(runner, app) && !runner.isDraining)
-  const [state, reason] =
-    obstacle(app, spec, { isRestored: restored !== undefined, hasRunner }) ??
-    (await plannedState(db, app, { spec, plan }, nowMs))
+  const ofHosts = obstacle(app, spec, { hasRunner }) ?? (await plannedState(db, app, { spec, plan }, nowMs))
+  const [state, reason] = pause === null ? ofHosts : pausedState(app, pause, ofHosts)
   const { release, generation } = spec
   const wakeAt = state === 'asleep' ? plan.wakeAt : null
   return {
     app,
     state,
+    stateOfHosts: ofHosts[0],
     reason,
     release,
     generation,
     wakeAt,
     hosts,
-    failedRelease: failedRelease(app, spec, plan, state),
+    failedRelease: failedRelease(app, spec, plan, ofHosts[0]),
   }
 }
 
@@ -93,9 +94,16 @@ export function noRunnerMessage(app: string): string {
 
 type Explained = [state: AppStatus['state'], reason: string]
 
-function obstacle(app: string, spec: AppSpec, facts: { isRestored: boolean; hasRunner: boolean }): Explained | null {
-  if (facts.isRestored)
-    return ['restored', `it was restored from a backup; let it run with \`holdfast app resume ${app}\``]
+/** Repairs need a host, so whatever keeps one from starting is still shown. */
+function pausedState(app: string, pause: Pause, [state, reason]: Explained): Explained {
+  const reasons = [describePause(app, pause)]
+  if (!['awake', 'starting', 'asleep'].includes(state)) reasons.push(`Also, ${reason}`)
+  if (state === 'crashing' && (pause.reason === 'copy' || pause.reason === 'unrecorded'))
+    reasons.push(`If it needs a secret to load, set one for this copy with \`holdfast env set ${app} NAME --secret\``)
+  return ['paused', reasons.join('. ')]
+}
+
+function obstacle(app: string, spec: AppSpec, facts: { hasRunner: boolean }): Explained | null {
   if (spec.isStopped) return ['stopped', `it was stopped; start it with \`holdfast app start ${app}\``]
   if (spec.release === null) return ['no release', `deploy one with \`holdfast deploy FILE --app ${app}\``]
   return facts.hasRunner ? null : ['no runner', noRunnerMessage(app)]

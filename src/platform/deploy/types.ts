@@ -97,7 +97,9 @@ export interface AppStatus {
     | 'no memory'
     | 'no release'
     | 'stopped'
-    | 'restored'
+    | 'paused'
+  /** The same as `state`, except that it disregards a pause. */
+  readonly stateOfHosts: AppStatus['state']
   /** Explains the state, and says what to do if it is a problem. */
   readonly reason: string
   readonly release: number | null

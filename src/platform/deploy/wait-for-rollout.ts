@@ -13,7 +13,7 @@ import { poll, readClusterTime, WAIT_TIMEOUT_MS } from './waiting.js'
 
 /** A host whose last heartbeat is this old has lost its lease, which it may have renewed a little after that heartbeat. */
 const SILENT_MS = ASSIGNMENT_LEASE_MS + 2_000
-const CANNOT_RUN: readonly AppStatus['state'][] = ['stopped', 'restored', 'no release', 'no runner']
+const CANNOT_RUN: readonly AppStatus['state'][] = ['stopped', 'no release', 'no runner']
 
 /** The registered hosts of earlier generations that have not confirmed that they take no new work. */
 interface OldHosts {
@@ -36,11 +36,12 @@ export async function waitForRollout(
 ): Promise<string[]> {
   const { db, app, timeoutMs = WAIT_TIMEOUT_MS } = context
   const readStatus = async () => readAppStatus(db, app, await readClusterTime(context))
-  const { state, reason } = await readStatus()
-  const canRun = !CANNOT_RUN.includes(state)
+  const { state, stateOfHosts, reason } = await readStatus()
+  const canRun = !CANNOT_RUN.includes(stateOfHosts)
   // Whoever stops an app, or sets a variable before its first deploy, needs no warning that it does not run.
   const isExpected = !isActivation && (state === 'stopped' || state === 'no release')
   const warnings = canRun || isExpected ? [] : [`${app} is not running: ${reason}`]
+  if (canRun && state === 'paused') warnings.push(`${app} is paused: ${reason}`)
   let running: OldHosts['running'] = []
   const outcome = await poll({ ...context, timeoutMs: timeoutMs + changed.minHealthyMs }, async () => {
     const { spec, plan } = await readAppRows(context)

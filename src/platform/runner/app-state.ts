@@ -1,7 +1,9 @@
 import type { RowKey } from '../../app/model/entity/rows.js'
+import { clusterIdOf } from '../../app/runtime/routing/home.js'
 import type { Entry, Holdfast } from '../../client/types.js'
-import { deployKeys } from '../../common/base/app-keys.js'
+import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
 import { applyRollback } from '../deploy/failure.js'
+import { withoutInheritedSecrets } from '../deploy/inherited-secrets.js'
 import { openChunks, readCode } from '../deploy/release-data.js'
 import { type Manifests, noSuchRelease, readManifests } from '../deploy/releases.js'
 import { type AppSpec, EMPTY_PLAN, EMPTY_SPEC, type Plan, type ReleaseRow } from '../deploy/rows.js'
@@ -14,7 +16,7 @@ export class AppState {
   /** The spec that is in effect, which differs from the stored one after an automatic rollback. */
   spec: AppSpec | null = null
   plan = EMPTY_PLAN
-  readonly versions = { spec: 0, plan: 0, wake: 0 }
+  readonly versions = { home: 0, spec: 0, plan: 0, wake: 0 }
   readonly #onChange: () => void
   #storedSpec: AppSpec | null = null
   #manifests: Manifests = new Map()
@@ -48,10 +50,13 @@ export class AppState {
   }
 
   /** Describes a release for the `Processes` port. `version` is the store version of its row. */
-  async source({ env }: AppSpec, release: number): Promise<{ source: ReleaseSource; version: number }> {
+  async source(spec: AppSpec, release: number): Promise<{ source: ReleaseSource; version: number }> {
     const { db, app } = this
     const entry = await db.getEntry<ReleaseRow>(deployKeys.release(app, release))
     if (entry === undefined) throw noSuchRelease(app, release)
+    // The watch may lag, and a host that is started for a resume must get its secrets.
+    const home = await db.get<HomeRow>(deployKeys.home(app))
+    const env = withoutInheritedSecrets(spec.env, { home, cluster: await clusterIdOf(db) })
     const content = { readCode: () => readCode(this, release), openChunks: () => openChunks(this, release) }
     return { source: { ...entry.value, ...content, app, release, env }, version: entry.version }
   }

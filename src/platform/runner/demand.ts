@@ -49,9 +49,9 @@ export interface Verdict extends Pick<Plan, 'reason' | 'wakeAt'> {
 }
 
 /** Returns why the app needs a host whatever its stored work is, or null if it does not. */
-export function reasonInUse(situation: Situation): string | null {
+export function reasonInUse(situation: Situation, minHosts = situation.manifest.settings.minHosts): string | null {
   const { nowMs, plan, release, manifest, wokenAt } = situation
-  const { minHosts, idleTimeoutMs } = manifest.settings
+  const { idleTimeoutMs } = manifest.settings
   const active = plan.hosts.filter(isActive)
   // Only a host registers a release's types and schedules, so every generation runs once.
   if (plan.served < plan.generation) return `release ${release} is starting`
@@ -61,6 +61,12 @@ export function reasonInUse(situation: Situation): string | null {
     return `it was started or used within the last ${idleTimeoutMs / 1_000} s`
   if (nowMs - wokenAt < WAKE_VALID_MS) return 'a request has asked for a host'
   return active.some(({ phase }) => phase === 'starting') ? plan.reason : null
+}
+
+/** A paused app gets a host only for a request or a rollout, because loading a release runs its top-level code. */
+export function verdictWhilePaused(situation: Situation): Verdict {
+  const reason = reasonInUse(situation, 0)
+  return { isAwake: reason !== null, reason: reason ?? 'it was paused', wakeAt: null }
 }
 
 /** Decides from its stored work whether an app that is not in use needs a host. While that is unknown, nothing changes. */

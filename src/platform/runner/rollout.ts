@@ -23,6 +23,7 @@ export interface Observation {
   readonly plan: Plan
   readonly runners: RunnerViews
   readonly nowMs: number
+  readonly isPaused: boolean
 }
 
 /** Records the progress of the rollout. A new `failure` is not rolled back yet, because that takes reads. */
@@ -37,6 +38,8 @@ export function observeRollout(observation: Observation): Plan {
   }
   if (spec.release === null || spec.isStopped) return next
   const isCanaryPhase = next.served < next.generation
+  // A paused host proves nothing about its release: it does no work, and may crash for lack of a secret.
+  if (observation.isPaused && !isCanaryPhase) return next
   return (isCanaryPhase ? observeCanary : observeBake)({ ...observation, plan: next }, spec.release)
 }
 

@@ -37,7 +37,7 @@ export async function startRunner(ports: RunnerPorts, options: RunnerOptions): P
 type StateRange = { readonly prefix: RowKey } | { readonly start: RowKey; readonly end: RowKey }
 
 function stateRangesOf(app: string): StateRange[] {
-  const rows = [deployKeys.plan(app), deployKeys.spec(app), deployKeys.wake(app)]
+  const rows = [deployKeys.home(app), deployKeys.plan(app), deployKeys.spec(app), deployKeys.wake(app)]
   return rows.map((start) => ({ start, end: [...start, 0] }))
 }
 
@@ -158,7 +158,8 @@ class RunnerImpl implements Runner, ScalerServices {
   }
 
   #onChange(state: AppState): void {
-    if (this.#stop.signal.aborted) return
+    // An app without a spec has self-managed hosts.
+    if (this.#stop.signal.aborted || state.spec === null) return
     const { app } = state
     this.#supervisor.reconcile(state)
     if (!this.membership.isScalerOf(app)) this.#scalers.delete(app)

@@ -1,6 +1,6 @@
-import { keys } from '../../app/model/entity/rows.js'
 import type { HostLoad } from '../../app/runtime/base/load.js'
 import { coalesced } from '../../app/runtime/base/timing.js'
+import { readHome } from '../../app/runtime/routing/home.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
@@ -17,6 +17,7 @@ import {
   START_EARLY_MS,
   type Verdict,
   verdictOnWork,
+  verdictWhilePaused,
 } from './demand.js'
 import { DueTracker } from './due-tracker.js'
 import { Inspector, type InspectorServices } from './inspector.js'
@@ -26,8 +27,6 @@ import { rebalance } from './rebalance.js'
 import { planRollback } from './rollback.js'
 import { observeRollout } from './rollout.js'
 import type { AppDemand } from './types.js'
-
-const RESTORED_POLL_MS = 5_000
 
 /** What a scaler uses of its runner. */
 export interface ScalerServices extends InspectorServices {
@@ -53,8 +52,9 @@ export class Scaler {
   #predecessorUsedAt = 0
   /** The version of the last plan that this scaler has written or accounted for. */
   #planVersion = -1
-  /** A restore happens only before a cluster starts, so this is not read again once it is false. */
-  #isRestored = true
+  #isPaused = false
+  /** The version of the home row for which `#isPaused` was read. */
+  #homeVersion = -1
   /** Until this cluster time, only a change of the app's rows can change the plan. */
   #quietUntilMs = 0
 
@@ -73,6 +73,7 @@ export class Scaler {
     const unplacedMb = plan.unplaced * (this.#situation?.manifest.settings.memoryMb ?? 0)
     return {
       app,
+      isPaused: this.#isPaused,
       hosts: plan.hosts.length,
       unplacedHosts: plan.unplaced,
       wantedMemoryMb: sum(plan.hosts.map(({ memoryMb }) => memoryMb)) + subprocessMb + unplacedMb,
@@ -98,10 +99,13 @@ export class Scaler {
       this.#dueTracker.invalidate()
       this.#planVersion = versions.plan
     }
-    this.#isRestored &&= (await db.get(keys.restored(app))) !== undefined
+    if (versions.home !== this.#homeVersion) {
+      this.#isPaused = (await readHome(db, app)).pause !== null
+      this.#homeVersion = versions.home
+    }
     const manifests = await this.#state.manifests(spec)
     if (!membership.isScalerOf(app)) return
-    if (!this.#isRestored) this.#inspector.step(spec).catch(onError)
+    this.#inspector.step(spec).catch(onError)
     const { next, quietUntilMs } = this.#decide(spec, plan, manifests)
     const { failure } = next
     if (failure !== null && failure !== plan.failure) {
@@ -116,12 +120,12 @@ export class Scaler {
     const nowMs = this.#services.membership.nowMs()
     const runners = this.#services.runnerViews(this.#state.app)
     const observed = observeHosts(stored, runners, { generation: spec.generation, nowMs })
-    const plan = observeRollout({ spec, before: stored, plan: observed, runners, nowMs })
+    const plan = observeRollout({ spec, before: stored, plan: observed, runners, nowMs, isPaused: this.#isPaused })
     // The host may have committed more work since the last read.
     if (plan.hosts.length < stored.hosts.length) this.#dueTracker.invalidate()
-    if (spec.release === null || spec.isStopped || this.#isRestored) {
+    if (spec.release === null || spec.isStopped) {
       this.#situation = null
-      const quietUntilMs = this.#isRestored ? nowMs + RESTORED_POLL_MS : Number.POSITIVE_INFINITY
+      const quietUntilMs = Number.POSITIVE_INFINITY
       return { next: { ...this.#sleep(plan), reason: 'it was not allowed to run', wakeAt: null }, quietUntilMs }
     }
     const situation = this.#describe({ nowMs, plan, release: spec.release }, manifests, runners)
@@ -174,6 +178,10 @@ export class Scaler {
   }
 
   #judge(situation: Situation, isMemoryShort: boolean): Verdict {
+    if (this.#isPaused) {
+      this.#dueTracker.invalidate()
+      return verdictWhilePaused(situation)
+    }
     const reason = reasonInUse(situation)
     // A lingering app can spare its last host only if it has no work, so that must be read.
     if (reason !== null && !(isMemoryShort && isLingering(situation))) {

@@ -14,6 +14,7 @@ export interface RunnerOptions extends Omit<RunnerRow, 'libraryVersion'> {
 /** The demand of one app. Only the app's scaler reports it, so a sum over all runners counts each app once. */
 export interface AppDemand {
   readonly app: string
+  readonly isPaused: boolean
   readonly hosts: number
   /** The number of further hosts for which no runner has memory. */
   readonly unplacedHosts: number

@@ -5,7 +5,7 @@ import { POLICY_KEY } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
 import { contains, overlaps } from '../../common/base/span.js'
-import { nextVersion, VERSION_TICKS_PER_MS, versionMs } from '../../common/base/version.js'
+import { nextVersion, VERSION_TICKS_PER_MS } from '../../common/base/version.js'
 import { RangeMap } from '../../common/range/range-map.js'
 import { extendExpiring } from '../../store/kv/ttl.js'
 import type { StateRecord } from '../../store/kv/types.js'
@@ -13,7 +13,6 @@ import { initialBookkeeping, LOG_START } from '../../store/replicas/node/state/f
 import { encodeBatch } from '../../store/storage/state/encode-batch.js'
 import { readRecords, type SnapshotPage } from '../../store/storage/state/snapshot-read.js'
 import type { SnapshotPosition, StateDb, Wal, WalItem } from '../../store/storage/types.js'
-import { APP_INDEX_SPAN, AppPauser } from './app-pauser.js'
 import { type BackupCatalog, formatVersionTime, type RestoreStep } from './catalog.js'
 import { addToSummary, emptySummary, type RecordSummary, summarizeRecord } from './chunks.js'
 import { inParallel } from './parallel.js'
@@ -132,10 +131,8 @@ export async function restoreReplicas(
     })
     return fromCallback((done) => db.batch(encodeBatch({ records: placed, changeLogs: [] }, null).puts, done))
   }
-  const apps = new AppPauser()
-  const spans = [APP_INDEX_SPAN, ...localRanges.map(({ descriptor }) => descriptor.span)]
+  const spans = localRanges.map(({ descriptor }) => descriptor.span)
   for await (const records of recordsOf(repository, plan.steps, spans)) {
-    apps.observe(records)
     const batches = Array.from(
       { length: Math.ceil(records.length / BATCH_RECORDS) },
       (_, index) => index * BATCH_RECORDS,
@@ -144,14 +141,12 @@ export async function restoreReplicas(
   }
   const live = emptySummary()
   await inParallel(localRanges, 2, async (range) => void addToSummary(live, await verifyRange(range, plan, target)))
-  // Add the users and roles, and the rows that pause each app, at a version just above the restored data.
+  // Add the users and roles at a version just above the restored data.
   const clock = nextVersion(plan.version)
-  const { cluster } = plan.steps[0]!.backup
   const users = hasUsers(plan.policy)
     ? [{ key: POLICY_KEY, codec: 'json', value: Buffer.from(plan.policy) } as const]
     : []
-  const added = [...users, ...apps.rows({ cluster, atMs: versionMs(plan.version) })]
-  await store(added.map((row) => ({ ...row, version: clock })))
+  await store(users.map((row) => ({ ...row, version: clock })))
   const stateMarker = await fromCallback<number>((done) => db.sync(done))
   const nextStorage = (wal.node.nextStorage + localRanges.length) as StorageId
   const checkpoints = localRanges.map((range) => checkpointOf(range, node, clock))

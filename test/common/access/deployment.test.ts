@@ -1,11 +1,13 @@
 import { expect, it } from 'vitest'
+import { keys } from '../../../src/app/model/entity/rows.js'
 import { Permissions } from '../../../src/common/access/permissions.js'
-import { appKeys, deployKeys } from '../../../src/common/base/app-keys.js'
+import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { KEYSPACES, storedKey } from '../../../src/common/base/keyspace.js'
 import { encodeTuple } from '../../../src/common/base/tuple.js'
 
 const ROWS = {
   wake: deployKeys.wake('shop'),
+  home: deployKeys.home('shop'),
   deployed: deployKeys.deployed('shop'),
   spec: deployKeys.spec('shop'),
   plan: deployKeys.plan('shop'),
@@ -13,19 +15,19 @@ const ROWS = {
   manifest: deployKeys.manifest('shop', 1),
   logs: [...deployKeys.logs('shop'), 'bytes'],
   runners: deployKeys.runner('a'),
-  hosts: appKeys.hosts('shop', 'h'),
+  hosts: keys.hosts('shop', 'h'),
   code: deployKeys.code('shop', 1, 0),
 }
-const STATUS = 'wake deployed spec plan release manifest logs runners hosts'
+const STATUS = 'wake home deployed spec plan release manifest logs runners hosts'
 
 it.each([
-  ['call:shop/*', 'wake deployed hosts', 'wake'],
-  ['inspect:shop/cart', 'wake deployed hosts', 'wake'],
+  ['call:shop/*', 'wake home deployed hosts', 'wake'],
+  ['inspect:shop/cart', 'wake home deployed hosts', 'wake'],
   ['inspect:shop/*', STATUS, 'wake'],
-  ['host:shop', STATUS, 'wake hosts'],
-  ['deploy:shop', `${STATUS} code`, 'wake deployed spec release manifest code'],
+  ['host:shop', STATUS, 'wake home hosts'],
+  ['deploy:shop', `${STATUS} code`, 'wake home deployed spec release manifest code'],
   ['runner:shop', `${STATUS} code`, 'wake plan manifest logs runners'],
-  ['deploy:*', `${STATUS} code`, 'wake deployed spec release manifest code'],
+  ['deploy:*', `${STATUS} code`, 'wake home deployed spec release manifest code'],
   ['runner:*', `${STATUS} code`, 'wake plan manifest logs runners'],
   ['deploy:sho', 'runners', ''],
   ['runner:sho', 'runners', 'runners'],

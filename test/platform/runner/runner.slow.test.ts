@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest'
 import { consumer, entity, fn, graph, limit, task } from '../../../src/app/index.js'
-import { keys } from '../../../src/app/model/entity/rows.js'
 import { readRegistry } from '../../../src/app/runtime/routing/registry.js'
 import { deployKeys } from '../../../src/common/base/app-keys.js'
 import { setStopped, updateEnv } from '../../../src/platform/deploy/operations.js'
@@ -88,7 +87,7 @@ describe('a sleeping app', () => {
       await platform.until('it wakes', () => machine.children.size > 0, 90_000)
     }))
 
-  it('gets no host while it is stopped or restored', () =>
+  it('gets no host while it is stopped', () =>
     withRunner(async (platform, first) => {
       await platform.deploy(new Model(platform.cluster).program({ minHosts: 1 }))
       await setStopped(platform.context(), true)
@@ -97,13 +96,9 @@ describe('a sleeping app', () => {
       expect(await platform.status()).toMatchObject({ state: 'stopped', hosts: [] })
       await setStopped(platform.context(), false)
       first.crash()
-      await platform.db.put(keys.restored(APP), { cluster: 'original', atMs: 0 })
       const second = await platform.addMachine()
       await platform.sleep(500)
       expect(await (await second.started).httpAddresses(APP, AbortSignal.abort())).toEqual([])
-      await platform.sleep(10_000)
-      expect([(await platform.status()).state, second.starts]).toEqual(['restored', []])
-      await platform.db.delete(keys.restored(APP))
       expect(await counter.add!()).toBe(1)
     }))
 })

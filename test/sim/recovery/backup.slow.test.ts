@@ -6,6 +6,7 @@ import { encodeKey } from '../../../src/client/data/keys.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import type { Version } from '../../../src/common/base/ids.js'
 import { versionAt, versionMs } from '../../../src/common/base/version.js'
+import { resumeApp } from '../../../src/platform/deploy/pause.js'
 import { backupId } from '../../../src/server/backup/catalog.js'
 import { planRestore } from '../../../src/server/backup/restore.js'
 import type { SimCluster } from '../../../src/testing/simulator/cluster.js'
@@ -314,16 +315,6 @@ describe('a restored cluster', () => {
     expect((await planRestore(backups.store.snapshotRepository(), null)).version).toBe(newest)
     await check()
   })
-
-  it('does not pause an app that was deleted before the restore point', async () => {
-    const { cluster, db, backups, follow } = await startCluster()
-    await cluster.run(() => db.put(keys.apps('gone'), null))
-    await follow()
-    await cluster.run(() => db.delete(keys.apps('gone')))
-    await follow()
-    const restored = await startRestoredCluster(cluster, backups, { version: null, seed: 2 })
-    expect(await restored.run(() => restored.client().get(keys.restored('gone')))).toBeUndefined()
-  })
 })
 
 function sleep({ scheduler }: SimCluster, ms: number): Promise<void> {
@@ -364,9 +355,10 @@ describe('an app', () => {
         (await readAppRegistry(restoredDb, 'test')).hosts.size,
         await restoredDb.get(keys.hosts('no app', 'mine')),
       ]).toEqual([0, 1])
-      expect(await errorOf(open())).toMatch(/^FAILED_PRECONDITION: .*holdfast app resume test/)
-      await restoredDb.delete(keys.restored('test'))
       const app = await open()
+      await sleep(restored, 5_000)
+      expect(done).toEqual([])
+      await resumeApp({ db: restoredDb, clock: app.process.clock, app: 'test' })
       await app.getRun(flow, 'r').result()
       await sleep(restored, 15_000)
       expect(done.map(String).sort()).toEqual([

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { entity } from '../../../src/app/index.js'
 import type { Checkpoint } from '../../../src/app/model/entity/live/types.js'
 import { keys } from '../../../src/app/model/entity/rows.js'
+import { resumeApp } from '../../../src/platform/deploy/pause.js'
 import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import { SHARD } from '../../app/runtime/entities/live-fixture.js'
 import { join } from '../../app/runtime/entities/presence-fixture.js'
@@ -53,7 +54,7 @@ it('a room that is restored from the middle of a match disconnects its callers, 
     ((await db.get<Checkpoint>(keys.index(SHARD, 'live', 'a')))!.state as { coins: number }).coins
   const coinsInBackup = await restored.run(coins)
   expect(coinsInBackup).toBeLessThan(COINS - 10)
-  await restored.run(() => db.delete(keys.restored('test')))
+  await restored.run(() => resumeApp({ db, clock: restored.clientCore().process.clock, app: 'test' }))
   const app = await restored.run(() => hosts.add('host', options))
   // No request loads the room, so the host has to find it by itself.
   await restored.runFor(30_000)

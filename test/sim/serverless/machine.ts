@@ -55,12 +55,15 @@ export interface MachineWorld {
 /** Wraps a client, and calls `before` ahead of each of its methods. A promise from `before` delays the call. */
 export function intercept(db: Holdfast, before: (method: string, argument: unknown) => unknown): Holdfast {
   return new Proxy(db, {
-    get:
-      (target, method: 'get') =>
-      (...args: Parameters<Holdfast['get']>) => {
-        const delay = before(method, args[0])
+    get(target, method: 'get') {
+      // The client's brand and internals are not calls to the store.
+      const member: unknown = Reflect.get(target, method)
+      if (typeof member !== 'function') return member
+      return (...args: Parameters<Holdfast['get']>) => {
+        const delay = typeof method === 'string' && before(method, args[0])
         return delay instanceof Promise ? delay.then(() => target[method](...args)) : target[method](...args)
-      },
+      }
+    },
   })
 }
 

@@ -37,8 +37,8 @@ export class Platform implements MachineWorld {
   readonly #machines: Machine[] = []
   readonly #programs = new Map<string, Program>()
 
-  constructor(options: SimClusterOptions) {
-    this.cluster = new SimCluster({ limits: STORE_LIMITS, ...options })
+  constructor(options: SimClusterOptions | SimCluster) {
+    this.cluster = options instanceof SimCluster ? options : new SimCluster({ limits: STORE_LIMITS, ...options })
     this.hosts = new SimHosts(this.cluster)
     this.random = this.cluster.random.fork('platform')
     const { core, process } = this.cluster.clientCore()

@@ -42,7 +42,7 @@ export class SocketServer {
   }
 
   accept(port: SocketPort, handshake: SocketHandshake): SocketEvents {
-    const refusal = this.#isClosed ? new HoldfastError('UNAVAILABLE', 'the server is stopping') : handshake.refusal
+    const refusal = this.#unavailability() ?? handshake.refusal
     const session = new SocketSession(this.#deps, port, { ...handshake, refusal })
     this.#sessions.add(session)
     void session.closed.then(() => this.#sessions.delete(session))
@@ -58,6 +58,11 @@ export class SocketServer {
     for (const type of exposed) if (!types.includes(type)) this.#withheldTypes.add(type)
   }
 
+  /** Closes all sockets at once, in a way that makes their clients reconnect. */
+  disconnectAll(): void {
+    for (const session of this.#sessions) session.move({ inMs: 0, withinMs: 0 })
+  }
+
   /** Asks all clients to move, and resolves when their sockets have closed. */
   async close(): Promise<void> {
     this.#isClosed = true
@@ -66,6 +71,11 @@ export class SocketServer {
     const withinMs = Math.min(DRAIN_MS, this.#graceMs / 2)
     for (const session of sessions) session.move({ inMs: this.#deps.random.next() * spreadMs, withinMs })
     for (const session of sessions) await session.closed
+  }
+
+  #unavailability(): HoldfastError | null {
+    if (this.#isClosed) return new HoldfastError('UNAVAILABLE', 'the server is stopping')
+    return this.#deps.shared.isPaused() ? new HoldfastError('UNAVAILABLE', 'the app is paused') : null
   }
 
   /** This is not an error, because a server may show to spectators what the callers of another server do. */

@@ -46,7 +46,6 @@
  * | `[A, 'hosts', name]` | `HostRow` |
  * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedIndexes`, `hostedTypes` or `hosts` |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
- * | `[A, 'restored']` | `RestoredRow`, from a restore until `holdfast app resume` |
  * | `[['$app', app, null, 'values', workflow, …]]` | the bucket for the large values of the workflow's runs |
  * | `[['$app'], app]` | null: index of apps |
  *
@@ -287,6 +286,8 @@ export interface DeadLetterMessage {
 /** A host's registration. It is rewritten only when the host expires or comes back. */
 export interface HostRow {
   readonly address: string
+  /** The cluster to which the host is connected. Hosts of Holdfast 0.3 do not name it. */
+  readonly cluster?: string
   /** The versions of the host protocol that it serves. Hosts of Holdfast 0.3 do not list them. */
   readonly protocols?: readonly number[]
   readonly entityTypes: readonly {
@@ -316,6 +317,8 @@ export interface HeartbeatRow {
   readonly queued: Readonly<Record<string, number>>
   /** See `HostLoad.isDraining`. */
   readonly isDraining?: true
+  /** The host has seen that its app is paused, and starts no work. */
+  readonly isPaused?: true
 }
 
 /** A task attempt that blocked the event loop until the watchdog killed its host. */
@@ -388,6 +391,8 @@ export const keys = {
   snapshot: ({ shard, id }: EntityKey, revision: number): RowKey => [[APP_KEY_TAG, ...shard], id, -revision, 'state'],
   index: (shard: ShardKey, index: ShardIndex, ...rest: RowKey): RowKey => [[APP_KEY_TAG, ...shard], [index], ...rest],
   ...appKeys,
+  hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],
+  heartbeat: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'heartbeats', name],
   largeValues: (app: string, workflow: string): RowKey => [[APP_KEY_TAG, app, null, 'values', workflow]],
   blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
   blockingHandlers: (app: string, ...rest: string[]): RowKey => [[APP_KEY_TAG, app], 'blockingHandlers', ...rest],

@@ -2,6 +2,7 @@
 
 /** Gauges that are computed from the host's memory. */
 export type MemoryGauge =
+  | 'paused'
   | 'shards'
   | 'entities'
   | 'outbox_bytes'

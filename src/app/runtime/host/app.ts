@@ -25,7 +25,6 @@ import {
 import { newHostId } from '../../model/entity/host-name.js'
 import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
-import { keys } from '../../model/entity/rows.js'
 import { schedulesIn } from '../../model/schedule/schedule.js'
 import { SCHEDULER } from '../../model/schedule/scheduler.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from '../../model/schedule/types.js'
@@ -53,8 +52,10 @@ import { ViewPoller } from '../caller/view-poller.js'
 import { withLimiter } from '../drivers/limits/hosted.js'
 import { withMemoryOptions } from '../owner/memory.js'
 import { HEARTBEAT_MS } from '../routing/failure-detector.js'
+import { registerApp } from '../routing/home.js'
 import { InboundConnections } from '../routing/inbound.js'
 import { TICK_MS } from '../routing/link.js'
+import type { PauseFollower } from '../routing/pause-follower.js'
 import { rejectIncompatibleHosts } from '../routing/protocol-version.js'
 import { Router } from '../routing/router.js'
 import { readSchedules } from '../storage/inspect/schedules.js'
@@ -62,7 +63,7 @@ import { Worker } from '../worker/worker.js'
 import { HostGauges } from './gauges.js'
 import { LoadSampler } from './load-sampler.js'
 import { ShardOwner } from './owner.js'
-import { registerEntityType, rejectIfRestored, withScheduler } from './register.js'
+import { registerEntityType, withScheduler } from './register.js'
 
 export const DEFAULT_TIMEOUT_MS = 10_000
 /** How long a stopping host waits for the store: once for its last batches, and once more to delete its host row. */
@@ -150,6 +151,11 @@ export function viewPollerOf(app: App): ViewPoller {
   return (app as AppImpl).viewPoller
 }
 
+/** Returns the component that tells the HTTP services of this process whether the app is paused. */
+export function pauseFollowerOf(app: App): PauseFollower {
+  return (app as AppImpl).pause
+}
+
 interface Hosting {
   readonly owner: ShardOwner
   readonly inbound: InboundConnections
@@ -205,6 +211,10 @@ class AppImpl implements App {
     return this.#hosting?.owner.name ?? null
   }
 
+  get pause(): PauseFollower {
+    return this.#router.directory.pause
+  }
+
   get #isStopping(): boolean {
     return this.#closed !== null || this.#hostingStopped !== null
   }
@@ -222,13 +232,11 @@ class AppImpl implements App {
     const ports = this.#ports
     const router = this.#router
     if (definitions.size + tasks.size > 0) {
-      await Promise.all([
-        rejectIfRestored(ports, router.directory.app),
-        rejectIncompatibleHosts(ports, router.directory.app),
-      ])
+      await rejectIncompatibleHosts(ports, router.directory.app)
+      await registerApp(ports.db, router.directory.app)
       const registering = [...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each))
       const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, each]))
-      await ports.db.put(keys.apps(router.directory.app), null, { codec: 'msgpack' })
+      await this.pause.refresh()
       const name = newHostId(ports.hostName, randomName(ports.random, 12))
       const worker = new Worker(ports, router, name, tasks, this)
       const onReleased = () => inbound.announce('released')
@@ -434,6 +442,7 @@ class AppImpl implements App {
     const hasConsumers = [...owner.definitions.values()].some(({ category }) => category === 'consumer')
     const livenessTimeoutMs = taskIds.length === 0 && !hasConsumers ? 0 : this.#workerTimeouts.livenessMs
     const { assignment, generation = 0 } = this.#ports
+    const { isPaused } = this.pause
     const isDraining = this.#isStopping && this.#sampler!.hasHandedOver()
     await this.#router.directory.publish(
       owner.name,
@@ -446,7 +455,13 @@ class AppImpl implements App {
         silentSinceMs: null,
         ...(assignment && { planned: { id: assignment.id, generation } }),
       },
-      { ...sizes, tasks, queued: owner.dispatcher.queued, ...(isDraining && { isDraining }) },
+      {
+        ...sizes,
+        tasks,
+        queued: owner.dispatcher.queued,
+        ...(isDraining && { isDraining }),
+        ...(isPaused && { isPaused }),
+      },
     )
   }
 
@@ -455,6 +470,8 @@ class AppImpl implements App {
    * delayed heartbeats would make a host look dead while it takes over shards.
    */
   async #heartbeat(): Promise<void> {
+    // This comes first, because a store that rejects the heartbeat may still serve reads.
+    if (this.pause.hasSubscribers) this.pause.refresh().catch((error) => this.#warnOnce(error))
     await this.#publish()
     this.#pollDirectory().catch((error) => this.#warnOnce(error))
   }

@@ -22,7 +22,8 @@ export class HostGauges implements GaugeSource {
   }
 
   *sampleMemory(): Iterable<Sample<MemoryGauge>> {
-    const { load, shards, worker, dispatcher } = this.#owner
+    const { load, shards, worker, dispatcher, router } = this.#owner
+    yield ['paused', Number(router.directory.pause.isPaused)]
     yield ['pending_bytes', load.bytes]
     yield ['watchers', load.watchers]
     for (const { definition, activations, ticker } of shards) {

@@ -14,7 +14,7 @@ export class LoadSampler {
   }
 
   sample(isClosing: boolean): Omit<HostLoad, 'utilization'> {
-    const { name, ports, worker, dispatcher, load, requestsServed } = this.#owner
+    const { name, ports, worker, dispatcher, load, requestsServed, router } = this.#owner
     const nowMs = ports.clock.monotonicMs()
     const activity = requestsServed + worker.jobsAccepted + this.#owner.indexService.requestsServed
     if (activity !== this.#activity || load.bytes + load.watchers > 0 || !worker.isIdle) this.#activeMs = nowMs
@@ -28,7 +28,8 @@ export class LoadSampler {
       uptimeMs: Math.floor(nowMs - this.#openedMs),
       idleMs: Math.floor(nowMs - this.#activeMs),
       running: Object.fromEntries(running),
-      queued: dispatcher.queued,
+      // More hosts would not shorten the queues of a paused app.
+      queued: router.directory.pause.isPaused ? {} : dispatcher.queued,
       isDraining: isClosing && this.hasHandedOver(),
     }
   }

@@ -128,6 +128,7 @@ export class ShardOwner implements LocalHost, ShardHost {
       this.#slots.set(type, slots)
     }
     this.#timerCancels = [
+      router.directory.pause.subscribe(() => this.#onPauseChanged()),
       every(ports.clock, ports.limits.recentCallsMs, () => {
         this.memory.sweep()
         this.indexRegistrar.tick()
@@ -225,6 +226,12 @@ export class ShardOwner implements LocalHost, ShardHost {
       return slot.shard
     })
     return slot.incoming
+  }
+
+  /** A claim is paused or not for its whole life. The next one finds all pending work, as after any change of owner. */
+  #onPauseChanged(): void {
+    for (const shard of [...this.shards]) shard.release()
+    this.onPlacementChanged()
   }
 
   #hasSuccessor({ key }: Shard): boolean {

@@ -1,4 +1,3 @@
-import type { RestoredRow } from '../../../common/base/app-keys.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Random } from '../../../common/base/ports.js'
 import { isConsumer } from '../../model/consumer/consumer.js'
@@ -167,18 +166,6 @@ export function entityTypeRow(definition: EntityDefinition): EntityTypeRow {
     ...(category === 'entity' ? membersOf(definition) : { members: [] }),
     ...(migrations.length > 0 && { migrations }),
   }
-}
-
-/** Throws `FAILED_PRECONDITION` if the app was restored from a backup and an operator has not resumed it yet. */
-export async function rejectIfRestored({ db }: Pick<AppPorts, 'db'>, app: string): Promise<void> {
-  const restored = await db.get<RestoredRow>(keys.restored(app))
-  if (restored === undefined) return
-  const what = `the app ${app} was restored from cluster ${restored.cluster} as of ${new Date(restored.atMs).toISOString()}`
-  const why = 'a host would run its timers, messages, tasks and consumers, which that cluster may run too'
-  throw new HoldfastError(
-    'FAILED_PRECONDITION',
-    `${what}, and ${why}. If you intend that, run \`holdfast app resume ${app}\``,
-  )
 }
 
 export async function hasEntities({ db }: Pick<AppPorts, 'db'>, type: StoredEntityType): Promise<boolean> {

@@ -314,6 +314,7 @@ export class Activation implements ActiveEntity {
 
   /** Runs the presence handlers and timers that are due, sends pending messages, and sets the alarm for the next work. */
   processPendingWork(): void {
+    if (this.shard.isPaused) return this.#deliverStopOrders()
     if (this.presence === null) this.#maybeClearPresence()
     else this.presence.runDueHandlers()
     const machine = this.#machine
@@ -509,6 +510,21 @@ export class Activation implements ActiveEntity {
 
   #refusalOf(invocation: Invocation): HoldfastError | null {
     return this.#quarantine && quarantineError(this.key, this.#quarantine.quarantined!, invocation)
+  }
+
+  /**
+   * An operator who stops a run of a paused app also stops its children. If those orders waited for the resume, the
+   * children's tasks could start before they arrive.
+   */
+  #deliverStopOrders(): void {
+    const { shard, machine } = this
+    if (machine === null || shard.phase !== 'owned' || shard.definition.category !== 'workflow') return
+    const { entityTypes } = shard.host.router.directory
+    const isStopOrder = ({ type, name }: PendingMessage) =>
+      entityTypes.get(type)?.category === 'workflow' && (name === 'terminate' || name === 'cancel')
+    this.#outbox ??= new EntityOutbox(this)
+    const retryMs = this.#outbox.deliver(machine.pending, shard.nowMs(), isStopOrder)
+    if (Number.isFinite(retryMs)) shard.setAlarm(this.key.id, retryMs)
   }
 
   #maybeClearPresence(): void {

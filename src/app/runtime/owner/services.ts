@@ -70,6 +70,8 @@ export interface ShardServices {
   readonly fence: Fence
   /** Writes rows in batches through the fence, and runs callbacks once they are durable. */
   readonly commits: CommitBatcher
+  /** Whether the app was paused when the claim began. The shard then serves requests, but starts no work by itself. */
+  readonly isPaused: boolean
   /** Only moves forward. Entities take steps only while it is 'owned'; 'releasing' waits for the last batch. */
   readonly phase: 'claiming' | 'owned' | 'releasing' | 'ended'
   /**

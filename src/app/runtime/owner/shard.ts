@@ -46,6 +46,7 @@ export class Shard implements ParentShard {
   readonly host: ShardHost
   readonly definition: EntityDefinition
   readonly key: ShardKey
+  readonly isPaused: boolean
   readonly fence: Fence
   readonly commits: CommitBatcher
   readonly driver: ShardDriver | null
@@ -90,6 +91,7 @@ export class Shard implements ParentShard {
     this.host = host
     this.definition = definition
     this.key = key
+    this.isPaused = host.router.directory.pause.isPaused
     this.fence = new Fence(host.ports, key, { claimId, schemaVersion: definition.schemaVersion })
     this.commits = new CommitBatcher(host.ports, this.fence, host.load, {
       onError: this.end,
@@ -118,7 +120,7 @@ export class Shard implements ParentShard {
       this.#startReads()
       this.scheduleFromTimerIndex()
       this.failures.load((id) => this.#recheckFailures(id))
-      if (this.definition.category !== 'workflow') this.#stopLogCleaner = startLogCleaner(this)
+      if (this.definition.category !== 'workflow' && !this.isPaused) this.#stopLogCleaner = startLogCleaner(this)
       this.driver?.start()
     }
     this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => void claim().catch(this.end))
@@ -257,6 +259,8 @@ export class Shard implements ParentShard {
 
   /** Sets alarms for the entities whose pending work may become due before the next scan of the timer index. */
   scheduleFromTimerIndex(): void {
+    // A paused run may still have to stop its children.
+    if (this.isPaused && this.definition.category !== 'workflow') return
     const read = async () => {
       for await (const { ms, id } of scanTimerIndex(this.host, this.key)) {
         if (this.phase !== 'owned') return

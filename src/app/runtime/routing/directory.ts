@@ -6,6 +6,8 @@ import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.j
 import type { AppPorts } from '../base/ports.js'
 import { coalesced } from '../base/timing.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
+import { clusterIdOf } from './home.js'
+import { PauseFollower } from './pause-follower.js'
 import { type Registry, readRegistry, registryChange } from './registry.js'
 
 const TIME_SAMPLES = 8
@@ -16,12 +18,19 @@ const TIME_SYNC_MS = 60_000
 /** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
 export async function readAppRegistry(db: Holdfast, app: string) {
   const { hosts, entityTypes } = await readRegistry(db, app)
-  const withHeartbeats = [...hosts].map(async ([name, { version: _, taskIds: __, ...row }]) => {
-    const heartbeat = await db.getEntry<HeartbeatRow>(keys.heartbeat(app, name))
-    if (heartbeat === undefined) return []
-    return [[name, { ...row, ...heartbeat.value, writtenMs: versionMs(heartbeat.version as Version) }] as const]
-  })
+  const withHeartbeats = hostsOfCluster(hosts, await clusterIdOf(db)).map(
+    async ([name, { version: _, taskIds: __, ...row }]) => {
+      const heartbeat = await db.getEntry<HeartbeatRow>(keys.heartbeat(app, name))
+      if (heartbeat === undefined) return []
+      return [[name, { ...row, ...heartbeat.value, writtenMs: versionMs(heartbeat.version as Version) }] as const]
+    },
+  )
   return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes }
+}
+
+/** A copy of an app lists the hosts of the original. A call that reached one of them would change the original. */
+function hostsOfCluster(hosts: Registry['hosts'], cluster: string) {
+  return [...hosts].filter(([, host]) => (host.cluster ?? cluster) === cluster)
 }
 
 /**
@@ -30,6 +39,7 @@ export async function readAppRegistry(db: Holdfast, app: string) {
  */
 export class Directory {
   readonly app: string
+  readonly pause: PauseFollower
   /** The name under which this process has published itself. */
   self: string | null = null
   /** The hosts that are alive. */
@@ -52,6 +62,7 @@ export class Directory {
   #registry: Registry = { hosts: new Map(), entityTypes: new Map(), indexes: new Map(), version: 0 }
   /** The store version at which this host last registered, or null before its first heartbeat. */
   #registeredAt: number | null = null
+  #cluster: string | null = null
   #hasWithdrawn = false
   #polls = 0
   #publishedMs = Number.POSITIVE_INFINITY
@@ -60,6 +71,7 @@ export class Directory {
   constructor(ports: AppPorts, app: string, onChange: () => void) {
     this.#ports = ports
     this.app = app
+    this.pause = new PauseFollower(ports, app)
     this.#detector = new FailureDetector(ports.db, app)
     this.#onChange = onChange
   }
@@ -94,13 +106,14 @@ export class Directory {
   async publish(name: string, row: HostRow, heartbeat: HeartbeatRow): Promise<void> {
     if (this.#hasWithdrawn) return
     this.self = name
+    this.#cluster ??= await clusterIdOf(this.#ports.db)
     // A deployed host that was paused may have been replaced meanwhile.
     if (this.#registeredAt === null && (await this.#ports.assignment?.isPlanned()) === false) return
     if (this.#hasWithdrawn) return
     const key = keys.hosts(this.app, name)
     const registration: BatchOperation[] =
       this.#registeredAt === null
-        ? [{ put: key, value: row, codec: 'msgpack' }, registryChange(this.app)]
+        ? [{ put: key, value: { ...row, cluster: this.#cluster }, codec: 'msgpack' }, registryChange(this.app)]
         : [{ check: key, ifVersion: this.#registeredAt }]
     try {
       const put = { put: keys.heartbeat(this.app, name), value: heartbeat, codec: 'msgpack' } as const
@@ -176,12 +189,14 @@ export class Directory {
 
   async #refresh(): Promise<void> {
     const { db } = this.#ports
+    this.#cluster ??= await clusterIdOf(db)
     const before = this.#registry
     const marker = before.version === 0 ? undefined : await db.getEntry(keys.registryChanged(this.app))
     if (marker?.version !== before.version) this.#registry = await readRegistry(db, this.app)
     const { hosts, entityTypes, version } = this.#registry
     this.#sampleIfNewer(version)
-    const workers = [...hosts].filter(([, { silentSinceMs, livenessTimeoutMs }]) => {
+    const ownHosts = hostsOfCluster(hosts, this.#cluster)
+    const workers = ownHosts.filter(([, { silentSinceMs, livenessTimeoutMs }]) => {
       const isRecent = silentSinceMs === null || silentSinceMs + livenessTimeoutMs >= this.#newestMs - HOST_EXPIRY_MS
       return livenessTimeoutMs > 0 && isRecent
     })
@@ -190,7 +205,7 @@ export class Directory {
     this.entityTypes = entityTypes
     this.indexes = this.#registry.indexes
     if (!hasChanged && workers.length === this.workers.size) return
-    this.hosts = new Map([...hosts].filter(([, { silentSinceMs }]) => silentSinceMs === null))
+    this.hosts = new Map(ownHosts.filter(([, { silentSinceMs }]) => silentSinceMs === null))
     this.workers = new Map(workers)
     this.#onChange()
   }

@@ -26,7 +26,7 @@ import { TaskSlots } from './task-slots.js'
 
 /** The part of the host's `Router` with which a worker sends reports to the current owner of a run. */
 interface ReportRouter {
-  readonly directory: { readonly app: string }
+  readonly directory: { readonly app: string; readonly pause: { readonly isPaused: boolean } }
   send(request: RunRequest, respond: Respond): void
 }
 
@@ -102,8 +102,9 @@ export class Worker implements FunctionHost {
     return this.#jobs.size === 0
   }
 
+  /** Whether running jobs may only finish their current steps. */
   get isDraining(): boolean {
-    return this.#phase !== 'open'
+    return this.#phase !== 'open' || this.#router.directory.pause.isPaused
   }
 
   get taskStats(): HeartbeatRow['tasks'] {
@@ -223,7 +224,7 @@ export class Worker implements FunctionHost {
     cancel()
   }
 
-  /** Backpressure: no slots are granted during shutdown, without a lease, or while too many reports are unacknowledged. */
+  /** Backpressure: no slots are granted during shutdown or a pause, without a lease, or while too many reports are unacknowledged. */
   #isFull(): boolean {
     const { limits } = this.ports
     const { count, bytes } = this.#reports
@@ -231,7 +232,7 @@ export class Worker implements FunctionHost {
   }
 
   #takesJobs(): boolean {
-    return this.#phase === 'open' && this.ports.assignment?.hasLease() !== false
+    return !this.isDraining && this.ports.assignment?.hasLease() !== false
   }
 
   #maybeAccept(owner: object, job: Job): boolean {

@@ -6,6 +6,7 @@ const MiB = 2 ** 20
 
 const APP_GAUGES: Readonly<Record<string, readonly [help: string, read: (demand: AppDemand) => number]>> = {
   hosts: ['Hosts of the app, on all runners.', ({ hosts }) => hosts],
+  paused: ['1 while the app is paused, and starts no work.', ({ isPaused }) => Number(isPaused)],
   unplaced_hosts: ['Further hosts for which no runner has memory.', ({ unplacedHosts }) => unplacedHosts],
   running_tasks: ['Tasks that are running.', ({ runningTasks }) => runningTasks],
   queued_tasks: ['Tasks that wait for a slot.', ({ queuedTasks }) => queuedTasks],

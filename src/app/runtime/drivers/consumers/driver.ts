@@ -67,6 +67,7 @@ export class PartitionDriver implements ShardDriver {
   }
 
   start(): void {
+    if (this.#shard.isPaused) return
     retryTransient(
       this.#ports,
       () => !this.#stop.signal.aborted,

@@ -103,6 +103,8 @@ export class Dispatcher {
     this.findWorkers()
     this.#lost.tick()
     this.valueSweeper.tick()
+    // The runs of a paused app must not become stuck for lack of a worker.
+    if (this.#router.directory.pause.isPaused) return
     for (const queue of this.#queues.values()) queue.tick()
   }
 

@@ -25,6 +25,7 @@ interface RetentionHooks {
  * Periodically deletes a shard's finished runs whose retention period has passed. Returns a function that stops this.
  */
 export function startRetention(shard: Shard, hooks: RetentionHooks): () => void {
+  if (shard.isPaused) return () => {}
   const { clock, limits } = shard.host.ports
   const { retentionMs } = workflowOf(shard.definition)
   /**

@@ -38,7 +38,7 @@ export class Ticker {
   }
 
   add(entity: Ticking): void {
-    if (this.#shard.phase !== 'owned') return
+    if (this.#shard.phase !== 'owned' || this.#shard.isPaused) return
     this.#entities.add(entity)
     if (this.#cancelTimer !== null) return
     this.#lastTick = Math.floor(this.#position())

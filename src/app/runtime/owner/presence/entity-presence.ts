@@ -84,7 +84,7 @@ export class EntityPresence {
   /** Runs the handlers that are due. It is cheap if nothing has changed. A failure may make the entity reload. */
   runDueHandlers(): void {
     const { machine, shard } = this.#entity
-    if (machine === null || shard.phase !== 'owned') return
+    if (machine === null || shard.phase !== 'owned' || shard.isPaused) return
     this.#observe(machine)
     if (!this.#needsCheck) return
     this.#needsCheck = false

@@ -1,0 +1,75 @@
+/**
+ * An app records its *home*, the cluster on which it may run. A copy of its rows names another cluster than the one that
+ * holds it, and so is paused without any help from the tool that made it (decision 0144).
+ */
+import { HoldfastClient } from '../../../client/holdfast.js'
+import type { Holdfast } from '../../../client/types.js'
+import { deployKeys, type HomeRow } from '../../../common/base/app-keys.js'
+import { invalidArgument } from '../../../common/base/arguments.js'
+import type { HoldfastError } from '../../../common/base/errors.js'
+import { keys } from '../../model/entity/rows.js'
+import { readRegistry } from './registry.js'
+
+/** Why an app is paused. An app of Holdfast 0.3, or one whose home row was not copied, is `unrecorded`. */
+export type Pause =
+  | { readonly reason: 'copy'; readonly from: string }
+  | { readonly reason: 'unrecorded' | NonNullable<HomeRow['pausedBy']> }
+
+export async function clusterIdOf(db: Holdfast): Promise<string> {
+  const core = HoldfastClient.coreOf(db)
+  if (core === undefined) throw invalidArgument('db', db, 'what connect() resolves to')
+  return (await core.ready()).cluster
+}
+
+/** Returns why an existing app is paused on `cluster`, or null if it may run there. */
+export function pauseOf(home: HomeRow | undefined, cluster: string): Pause | null {
+  if (home === undefined) return { reason: 'unrecorded' }
+  if (home.cluster !== cluster) return { reason: 'copy', from: home.cluster }
+  return home.pausedBy === undefined ? null : { reason: home.pausedBy }
+}
+
+/** Reads the home of an app, and why it is paused. An app that does not exist yet is not paused. */
+export async function readHome(db: Holdfast, app: string): Promise<{ home: HomeRow | undefined; pause: Pause | null }> {
+  let home = await db.get<HomeRow>(deployKeys.home(app))
+  if (home === undefined) {
+    if (!(await appExists(db, app))) return { home, pause: null }
+    // The app may have been created since the first read. Its home is the first row that it gets.
+    home = await db.get<HomeRow>(deployKeys.home(app))
+  }
+  return { home, pause: pauseOf(home, await clusterIdOf(db)) }
+}
+
+/** Adds an app to the list of apps. Only a new app makes this cluster its home, so call this before writing its rows. */
+export async function registerApp(db: Holdfast, app: string): Promise<void> {
+  if (!(await appExists(db, app))) {
+    const home: HomeRow = { cluster: await clusterIdOf(db) }
+    await db.put(deployKeys.home(app), home, { codec: 'msgpack', ifAbsent: true }).catch((error: HoldfastError) => {
+      if (error.code !== 'CONDITION_FAILED') throw error
+    })
+  }
+  await db.put(keys.apps(app), null, { codec: 'msgpack' })
+}
+
+/** A partial copy may lack the app's entry in the list. */
+async function appExists(db: Holdfast, app: string): Promise<boolean> {
+  if ((await db.getEntry(keys.apps(app))) !== undefined) return true
+  return (await readRegistry(db, app)).entityTypes.size > 0
+}
+
+export function causeOfPause(pause: Pause): string {
+  switch (pause.reason) {
+    case 'copy':
+      return `it was copied or restored from cluster ${pause.from}`
+    case 'unrecorded':
+      return 'it may be a copy, because its data names no cluster, as after an upgrade from Holdfast 0.3'
+    case 'recovery':
+      return 'the cluster was recovered from a lost majority, and may have forgotten finished work'
+    case 'operator':
+      return 'an operator has paused it'
+  }
+}
+
+/** Says why an app is paused, and what to do. */
+export function describePause(app: string, pause: Pause): string {
+  return `${causeOfPause(pause)}; it starts no work until \`holdfast app resume ${app}\``
+}

@@ -1,0 +1,91 @@
+/** Pauses and resumes an app, whether it is deployed or has self-managed hosts (decision 0144). */
+
+import { clusterIdOf, type Pause, readHome } from '../../app/runtime/routing/home.js'
+import { type DueWork, readDueWork } from '../../app/runtime/storage/inspect/due-work.js'
+import { readHosts } from '../../app/runtime/storage/inspect/lists.js'
+import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
+import { HoldfastError } from '../../common/base/errors.js'
+import { inheritedSecrets } from './inherited-secrets.js'
+import type { AppSpec } from './rows.js'
+import { updateSpec } from './spec.js'
+import type { DeployContext } from './types.js'
+import { waitForRollout } from './wait-for-rollout.js'
+import { poll, readClusterTime } from './waiting.js'
+
+/** What resuming an app would set off. */
+export interface ResumePreview {
+  readonly pause: Pause
+  readonly due: readonly DueWork[]
+  /** The secrets of the original that a copy would get. */
+  readonly inheritedSecrets: readonly string[]
+}
+
+/**
+ * Pauses an app, and resolves once no live host starts work. Returns the number of tasks that are still finishing.
+ *
+ * @throws HoldfastError `UNAVAILABLE` if a host does not confirm in time.
+ */
+export async function pauseApp(context: DeployContext): Promise<{ runningTasks: number }> {
+  const { db, app } = context
+  const { home, pause } = await readHome(db, app)
+  if (pause === null) await writeHome(context, { ...home, cluster: await clusterIdOf(db), pausedBy: 'operator' })
+  const hosts = await waitForHosts(context, { isPaused: true })
+  const tasks = hosts.flatMap((host) => Object.values(host.tasks))
+  return { runningTasks: tasks.reduce((sum, { running }) => sum + running, 0) }
+}
+
+/** Returns null if the app is not paused. It needs no host. */
+export async function previewResume(context: DeployContext): Promise<ResumePreview | null> {
+  const { db, app } = context
+  const { home, pause } = await readHome(db, app)
+  if (pause === null) return null
+  const spec = await db.get<AppSpec>(deployKeys.spec(app))
+  return {
+    pause,
+    due: await readDueWork(db, app, await readClusterTime(context)),
+    inheritedSecrets: inheritedSecrets(spec?.env ?? {}, { home, cluster: await clusterIdOf(db) }),
+  }
+}
+
+/** Makes this cluster the home of an app, and resolves once its hosts take work. Returns warnings. */
+export async function resumeApp(context: DeployContext): Promise<string[]> {
+  const { db, app } = context
+  const cluster = await clusterIdOf(db)
+  const { home = { cluster: '' } } = await readHome(db, app)
+  const isDeployedCopy = home.cluster !== cluster && (await db.get(deployKeys.spec(app))) !== undefined
+  if (isDeployedCopy) return resumeDeployedCopy(context, cluster)
+  const { pausedBy: _, ...rest }: HomeRow = home
+  await writeHome(context, { ...rest, cluster })
+  await waitForHosts(context, { isPaused: false })
+  return []
+}
+
+/** The present hosts lack the inherited secrets, so they stay paused, and a new generation replaces them. */
+async function resumeDeployedCopy(context: DeployContext, cluster: string): Promise<string[]> {
+  const spec = await updateSpec(
+    context,
+    ({ generation }) => ({ generation: generation + 1 }),
+    ({ generation }) => [
+      { put: deployKeys.home(context.app), value: { cluster, firstGeneration: generation } satisfies HomeRow },
+    ],
+  )
+  // The app is resumed even if its release does not start, as one of Holdfast 0.3 cannot.
+  return waitForRollout(context, spec).catch((error: HoldfastError) => [error.message])
+}
+
+async function writeHome({ db, app }: DeployContext, home: HomeRow): Promise<void> {
+  await db.put(deployKeys.home(app), home, { codec: 'msgpack' })
+}
+
+async function waitForHosts(context: DeployContext, { isPaused }: { isPaused: boolean }) {
+  const { db, app } = context
+  let lagging: string[] = []
+  const confirmed = await poll(context, async () => {
+    const hosts = (await readHosts(db, [app], await readClusterTime(context))).filter(({ up }) => up)
+    lagging = hosts.filter((host) => Boolean(host.isPaused) !== isPaused).map(({ host }) => host)
+    return lagging.length === 0 ? hosts : undefined
+  })
+  if (confirmed !== undefined) return confirmed
+  const problem = `${app} is ${isPaused ? 'paused' : 'resumed'}, but the hosts ${lagging.join(', ')} have not confirmed it`
+  throw new HoldfastError('UNAVAILABLE', `${problem}; check their logs, or stop them`)
+}
