@@ -23,6 +23,7 @@ export default defineApp({ minHosts: 1, fetch: async () => new Response(await ca
 
 const project = new ProjectFolder()
 const path = (name: string) => join(project.path, name)
+const logger = { debug() {}, info() {}, warn() {}, error: console.error }
 const calls: string[] = []
 const provider = createServer((request, response) => {
   calls.push(request.url!)
@@ -34,7 +35,7 @@ let staging: string
 let stagingUrl: string
 
 async function start(name: string, listen = '127.0.0.1:0', peerListen = '127.0.0.1:0') {
-  const node = await startNode({ dataDir: path(name), listen, peerListen })
+  const node = await startNode({ dataDir: path(name), listen, peerListen, logger })
   cleanups.unshift(() => node.stop())
   return node
 }
