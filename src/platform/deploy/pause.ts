@@ -1,8 +1,9 @@
 /** Pauses and resumes an app, whether it is deployed or has self-managed hosts (decision 0144). */
 
-import { clusterIdOf, type Pause, readHome } from '../../app/runtime/routing/home.js'
+import { type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { type DueWork, readDueWork } from '../../app/runtime/storage/inspect/due-work.js'
 import { readHosts } from '../../app/runtime/storage/inspect/lists.js'
+import { clusterIdOf } from '../../client/cluster-id.js'
 import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { inheritedSecrets } from './inherited-secrets.js'

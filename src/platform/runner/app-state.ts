@@ -1,5 +1,5 @@
 import type { RowKey } from '../../app/model/entity/rows.js'
-import { clusterIdOf } from '../../app/runtime/routing/home.js'
+import { clusterIdOf } from '../../client/cluster-id.js'
 import type { Entry, Holdfast } from '../../client/types.js'
 import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
 import { applyRollback } from '../deploy/failure.js'

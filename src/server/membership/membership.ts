@@ -109,10 +109,11 @@ export class Membership {
       this.#repeat(() => this.#tryJoin())
       return this.#repeat(() => this.#resumeBootstrap(), POLL_INTERVAL_MS)
     }
-    const { dataDir, incarnation, hasMoved, isKnownToOthers } = this.#deps
+    const { dataDir, incarnation, isKnownToOthers } = this.#deps
     const { peerAddress: address } = this.#deps.self()
-    if (isKnownToOthers)
-      await checkNotACopy(this.#identity, { dataDir, peerAddress: address, incarnation, hasMoved }, this.#deps.dialer)
+    // A node without peers may move freely. But beside its running original, it would repeat the work of all apps.
+    const hasMoved = this.#deps.hasMoved || !isKnownToOthers
+    await checkNotACopy(this.#identity, { dataDir, peerAddress: address, incarnation, hasMoved }, this.#deps.dialer)
     await checkJoinAddresses(this.#identity, this.#joinAddresses, this.#deps.dialer)
     // The new address is persisted together with this incarnation, when the WAL is opened.
     await this.#open({ ...this.#identity, address })

@@ -1,3 +1,4 @@
+import { clusterIdOf } from '../../../client/cluster-id.js'
 import type { BatchOperation, Holdfast } from '../../../client/types.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import type { Version } from '../../../common/base/ids.js'
@@ -6,7 +7,6 @@ import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.j
 import type { AppPorts } from '../base/ports.js'
 import { coalesced } from '../base/timing.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
-import { clusterIdOf } from './home.js'
 import { PauseFollower } from './pause-follower.js'
 import { type Registry, readRegistry, registryChange } from './registry.js'
 

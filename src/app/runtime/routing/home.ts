@@ -2,10 +2,9 @@
  * An app records its *home*, the cluster on which it may run. A copy of its rows names another cluster than the one that
  * holds it, and so is paused without any help from the tool that made it (decision 0144).
  */
-import { HoldfastClient } from '../../../client/holdfast.js'
+import { clusterIdOf } from '../../../client/cluster-id.js'
 import type { Holdfast } from '../../../client/types.js'
 import { deployKeys, type HomeRow } from '../../../common/base/app-keys.js'
-import { invalidArgument } from '../../../common/base/arguments.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import { keys } from '../../model/entity/rows.js'
 import { readRegistry } from './registry.js'
@@ -15,14 +14,8 @@ export type Pause =
   | { readonly reason: 'copy'; readonly from: string }
   | { readonly reason: 'unrecorded' | NonNullable<HomeRow['pausedBy']> }
 
-export async function clusterIdOf(db: Holdfast): Promise<string> {
-  const core = HoldfastClient.coreOf(db)
-  if (core === undefined) throw invalidArgument('db', db, 'what connect() resolves to')
-  return (await core.ready()).cluster
-}
-
 /** Returns why an existing app is paused on `cluster`, or null if it may run there. */
-export function pauseOf(home: HomeRow | undefined, cluster: string): Pause | null {
+function pauseOf(home: HomeRow | undefined, cluster: string): Pause | null {
   if (home === undefined) return { reason: 'unrecorded' }
   if (home.cluster !== cluster) return { reason: 'copy', from: home.cluster }
   return home.pausedBy === undefined ? null : { reason: home.pausedBy }

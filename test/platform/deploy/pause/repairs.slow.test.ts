@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { type App, workflow } from '../../../src/app/index.js'
-import { pauseApp, resumeApp } from '../../../src/platform/deploy/pause.js'
-import { APP } from '../../sim/serverless/platform.js'
-import { sweep } from '../../support/sweep.js'
+import { type App, workflow } from '../../../../src/app/index.js'
+import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
+import { APP } from '../../../sim/serverless/platform.js'
+import { sweep } from '../../../support/sweep.js'
 import { DUE_MS, WORK } from './shop.js'
 import { Site } from './site.js'
 

@@ -1,5 +1,5 @@
-import { type App, consumer, entity, fn, graph, schedule, task, workflow } from '../../../src/app/index.js'
-import { join } from '../../app/runtime/entities/presence-fixture.js'
+import { type App, consumer, entity, fn, graph, schedule, task, workflow } from '../../../../src/app/index.js'
+import { join } from '../../../app/runtime/entities/presence-fixture.js'
 
 /** Every kind of work that an app starts by itself. */
 export const WORK = ['child', 'consumer', 'message', 'presence', 'run', 'schedule', 'task', 'tick', 'timer']

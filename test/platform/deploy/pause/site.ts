@@ -1,9 +1,9 @@
-import type { Holdfast } from '../../../src/client/types.js'
-import { updateEnv } from '../../../src/platform/deploy/operations.js'
-import type { EnvValue } from '../../../src/platform/deploy/rows.js'
-import type { Program } from '../../sim/serverless/machine.js'
-import { SETTINGS } from '../../sim/serverless/model.js'
-import { APP, Platform } from '../../sim/serverless/platform.js'
+import type { Holdfast } from '../../../../src/client/types.js'
+import { updateEnv } from '../../../../src/platform/deploy/operations.js'
+import type { EnvValue } from '../../../../src/platform/deploy/rows.js'
+import type { Program } from '../../../sim/serverless/machine.js'
+import { SETTINGS } from '../../../sim/serverless/model.js'
+import { APP, Platform } from '../../../sim/serverless/platform.js'
 import { openWork, Provider, shop } from './shop.js'
 
 export const HOSTINGS = ['deployed', 'self-hosted'] as const
