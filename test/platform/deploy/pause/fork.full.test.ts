@@ -88,8 +88,8 @@ it('the app of a fork is paused', async () => {
 
 it('a repair reaches the copy, although its rows list the running host of production', async () => {
   await cli(`workflow terminate order/a ${staging}`)
-  expect(await cli(`workflow list order --status terminated ${staging}`)).toMatch(/\ba +terminated/)
-  expect(await cli(`workflow list order --status running ${production}`)).toMatch(/\ba +running/)
+  expect(await cli(`workflow list order --status terminated ${staging}`)).toMatch(/terminated +order\/a/)
+  expect(await cli(`workflow list order --status running ${production}`)).toMatch(/running +order\/a/)
 })
 
 it('routes and steps do not run, and top-level code gets no production secret', async () => {
