@@ -1,4 +1,4 @@
-# Three nodes and a runner with TLS on one machine: docker compose -f deploy/compose.yaml up -d --build. See docs/guides/deploy.md.
+# Three nodes, a runner and backups with TLS on one machine: docker compose -f deploy/compose.yaml up -d --build. See docs/guides/deploy.md.
 name: holdfast
 
 x-container: &container
@@ -39,6 +39,20 @@ x-node: &node
     timeout: 5s
     start_period: 1m
 
+x-backup: &backup
+  <<: *container
+  entrypoint: [tini, -g, --, sh, -ec]
+  restart: unless-stopped
+  depends_on: [users, holdfast-0, holdfast-1, holdfast-2]
+  logging:
+    driver: local
+  environment:
+    # A folder in the volume `backups`, or s3://… with the AWS variables. A restored cluster needs a new location.
+    BACKUP_LOCATION: /var/lib/holdfast/first
+    HOLDFAST_CERTS: /etc/holdfast/saver
+    HOLDFAST_ENDPOINTS: *endpoints
+  volumes: ["backups:/var/lib/holdfast", "saver-certs:/etc/holdfast/saver:ro"]
+
 services:
   # Creates the CA once, and renews the certificates on every run. The nodes get only their own certificate, not the CA's key.
   certs:
@@ -49,15 +63,20 @@ services:
     entrypoint: [sh, -ec]
     command:
       - |
-        holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2
+        holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2 --host saver=backup-follow --user prometheus
         for name in runner $$APPS; do holdfast cert create certs --host $$name=runner; done
         holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/
+        cp certs/host-saver/* /etc/holdfast/saver/
         to=/etc/holdfast/runner
         cp certs/host-runner/* $$to/
         for app in $$APPS; do mkdir -p $$to/apps/$$app; cp certs/host-$$app/* $$to/apps/$$app/; done
         [ -e $$to/secrets.key ] || holdfast env create-key $$to/secrets.key
-    volumes: ["authority:/var/lib/holdfast", "node-certs:/etc/holdfast/certs", "runner-keys:/etc/holdfast/runner"]
+    volumes:
+      - authority:/var/lib/holdfast
+      - node-certs:/etc/holdfast/certs
+      - runner-keys:/etc/holdfast/runner
+      - saver-certs:/etc/holdfast/saver
 
   holdfast-0:
     <<: *node
@@ -86,15 +105,21 @@ services:
       HOLDFAST_ENDPOINTS: *endpoints
     volumes: ["authority:/var/lib/holdfast"]
 
-  # Creates the users of the runner and its apps. An app's tasks may use the keys that begin with its name and a slash.
+  # Creates the users that have no role yet, so it undoes neither a grant nor a revocation. An app may at first use the keys that
+  # begin with its name, and a deploy says if it needs more.
   users:
     <<: *container
     entrypoint: [sh, -ec]
     command:
       - |
-        holdfast role put runner 'runner:*'
-        for app in $$APPS; do holdfast role put $$app host:$$app "read:$$app/*" "write:$$app/*"; done
-        for name in runner $$APPS; do holdfast user put $$name --role $$name; done
+        roles=$$(holdfast role list)
+        create() { printf '%s\n' "$$roles" | cut -d ' ' -f 1 | grep -qxF "$$1" || holdfast user grant "$$@"; }
+        create runner 'runner:*'
+        create saver backup
+        create prometheus monitor
+        for app in $$APPS; do
+          create $$app host:$$app "read:$$app/*" "write:$$app/*" "read:[\"$$app\",*]" "write:[\"$$app\",*]"
+        done
     restart: on-failure:20
     depends_on: [admin]
     environment: { <<: *apps, HOLDFAST_CERTS: /var/lib/holdfast/certs/user-root, HOLDFAST_ENDPOINTS: *endpoints }
@@ -122,10 +147,26 @@ services:
     # Releases are unpacked in /tmp. A tmpfs would count as memory, and would not let their addons run.
     volumes: ["runner-keys:/etc/holdfast/runner:ro", /tmp]
 
+  # Backs up every change, for point-in-time restore.
+  backup-follow:
+    <<: *backup
+    command: ['exec holdfast backup create "$$BACKUP_LOCATION" --follow --metrics 0.0.0.0:7950']
+
+  # Takes a full backup and keeps a week of them. It is restarted when it ends, so this happens daily.
+  backup:
+    <<: *backup
+    command:
+      - |
+        holdfast backup create "$$BACKUP_LOCATION" --full
+        holdfast backup prune "$$BACKUP_LOCATION" --retention 7d
+        sleep 1d
+
 volumes:
   authority:
   node-certs:
   runner-keys:
+  saver-certs:
+  backups:
   data-0:
   data-1:
   data-2:

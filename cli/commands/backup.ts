@@ -5,6 +5,7 @@ import { realClock, realRandom } from '../../src/client/real-ports.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { limits } from '../../src/common/base/limits.js'
 import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
+import { type HostPort, parseAddress } from '../../src/common/process/addresses.js'
 import { BackupJob, type BackupResult } from '../../src/server/backup/backup-job.js'
 import { formatVersionTime } from '../../src/server/backup/catalog.js'
 import { addToSummary, emptySummary } from '../../src/server/backup/chunks.js'
@@ -47,6 +48,7 @@ interface CreateFlags extends ClusterOptions {
   readonly full?: true
   readonly follow?: true
   readonly interval?: number
+  readonly metrics?: HostPort
 }
 
 function createCommand(context: Context): Command {
@@ -64,12 +66,18 @@ or is killed does not affect the others. With TLS, the command needs the "backup
       new Option('--full', 'write all rows, not only those that changed since the last backup').conflicts([
         'follow',
         'interval',
+        'metrics',
       ]),
     )
     .option('--follow', 'keep running and back up every change, for point-in-time restore')
     .addOption(
       new Option('--interval <duration>', 'how often --follow writes, from 1s to 5m (default: 10s)')
         .argParser(duration({ minMs: 1_000, maxMs: INTERVAL_MS_MAX }))
+        .implies({ follow: true }),
+    )
+    .addOption(
+      new Option('--metrics <host:port>', 'serve Prometheus metrics of --follow; with TLS, it needs a host certificate')
+        .argParser((text) => parseAddress('--metrics', text))
         .implies({ follow: true }),
     )
     .action((location: string, flags: CreateFlags) => createBackup(context, location, flags))
@@ -89,8 +97,14 @@ function createBackup(context: Context, location: string, flags: CreateFlags): P
           random: realRandom,
           note,
         })
-        if (flags.follow) await backup.follow(flags.interval ?? DEFAULT_INTERVAL_MS, (result) => void print(result))
-        else await print(await backup.snapshot({ isFull: flags.full ?? false }))
+        if (!flags.follow) return print(await backup.snapshot({ isFull: flags.full ?? false }))
+        const { serveBackupMetrics } = await import('../admin/backup-metrics.js')
+        const server = flags.metrics && (await serveBackupMetrics(db, backup, { address: flags.metrics, note }))
+        try {
+          await backup.follow(flags.interval ?? DEFAULT_INTERVAL_MS, (result) => void print(result))
+        } finally {
+          server?.close()
+        }
       }),
     ),
   )

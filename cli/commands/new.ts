@@ -1,5 +1,6 @@
 import { relative } from 'node:path'
 import { type Command, Option } from 'commander'
+import { quoteForShell } from '../../src/common/base/shell.js'
 import { localCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { createProject } from '../new/project.js'
@@ -37,8 +38,4 @@ function nextSteps(path: string, template: TemplateName): string {
     'npm test',
   ]
   return `Created ${path || 'a project'} from the template ${template}. Its README.md explains the code. Next:\n\n  ${steps.join('\n  ')}`
-}
-
-function quoteForShell(path: string): string {
-  return /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`
 }

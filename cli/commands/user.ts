@@ -39,7 +39,22 @@ export function userCommand(context: Context): Command {
 A user authenticates with a certificate ("holdfast cert create --user") or with a password. A change
 is in force on all nodes when the command returns.`,
   }
-  return commandGroup('user', spec, [list, putCommand(context), remove])
+  return commandGroup('user', spec, [list, putCommand(context), grantCommand(context), remove])
+}
+
+function grantCommand(context: Context): Command {
+  return clusterCommand('grant', {
+    summary: 'add permissions to a user, who is created if needed',
+    details: `
+The permissions go into the role that has the user's name, which no other user may have. To remove
+one, use "holdfast role put", whose help also lists all permissions.`,
+    examples: [`holdfast user grant shop host:shop 'read:["shop",*]' 'write:["shop",*]'`],
+  })
+    .argument('<name>', 'the user')
+    .argument('<permissions...>', 'the permissions to add')
+    .action((name: string, permissions: string[], options: ClusterOptions) =>
+      changeAuth(context, options, { message: `saved user ${name}` }, (auth) => auth.grant(name, permissions)),
+    )
 }
 
 function putCommand(context: Context): Command {

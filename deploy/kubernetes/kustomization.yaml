@@ -2,7 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holdfast
-resources: [holdfast.yaml, backup.yaml, runner.yaml]
+resources: [holdfast.yaml, backup.yaml, backup-follow.yaml, runner.yaml]
 images:
   - name: holdfast
     newName: registry.example.org/holdfast

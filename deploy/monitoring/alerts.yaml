@@ -297,3 +297,63 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Commits were deleted before the consumer read them, so its output is incomplete.
+  - name: holdfast-runners
+    rules:
+      - alert: HoldfastRunnerDown
+        expr: up{job=~"app-runners.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The runner is unreachable, or rejects the scrape.
+      # Service discovery drops the targets of deleted pods, so this compares with the past.
+      - alert: HoldfastNoRunner
+        expr: count by (job) (last_over_time(up{job=~"app-runners.*"}[7d])) unless count by (job) (up{job=~"app-runners.*"} == 1)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No runner is reachable, so no deployed app runs.
+      - alert: HoldfastAppWithoutRunner
+        expr: count by (job, app) (last_over_time(holdfast_runner_hosts[1d])) unless count by (job, app) (holdfast_runner_hosts)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No runner reports the app any more. See `holdfast app status`, and the runners' --apps.
+      - alert: HoldfastAppCrashLooping
+        expr: sum by (job, app) (increase(holdfast_runner_host_crashes_total[15m])) > 3
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The app's hosts keep crashing. See `holdfast app status` and `holdfast logs`.
+      - alert: HoldfastAppLacksMemory
+        expr: sum by (job, app) (holdfast_runner_unplaced_hosts) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: No runner has memory for some of the app's hosts. Add a runner.
+      # A process that restarts quickly is never down for long enough to fire another alert.
+      - alert: HoldfastProcessRestarting
+        expr: changes(process_start_time_seconds{job=~"(holdfast|app-hosts|app-runners|backup-follow).*"}[15m]) > 3
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The process keeps restarting. See its log.
+  - name: holdfast-backup-follow
+    rules:
+      - alert: HoldfastBackupFollowDown
+        expr: up{job=~"backup-follow.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup is unreachable. After ten minutes without it, some points in time can never be restored.
+      - alert: HoldfastBackupLagging
+        expr: holdfast_backup_lag_seconds > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup has completed nothing for five minutes. See its log.
+      - alert: HoldfastBackupGap
+        expr: holdfast_backup_gap_age_seconds < 3600
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: The continuous backup has missed changes. `holdfast backup list` shows which times can be restored.

@@ -28,6 +28,7 @@ scrape_configs:
     # List the `metrics` address of every host, such as shop-0.shop.svc:7901, with a name that is in its certificate.
     static_configs:
       - targets: []
+  # The alerts expect a job name that starts with "app-runners". Outside Kubernetes, list the runners in static_configs.
   - job_name: app-runners
     scrape_interval: 15s
     scheme: https
@@ -41,3 +42,13 @@ scrape_configs:
     relabel_configs:
       - { source_labels: [__address__], regex: '([^.]+)\..*', target_label: pod }
       - { target_label: namespace, replacement: holdfast }
+  # The alerts expect a job name that starts with "backup-follow". Remove the job if you take only snapshots.
+  - job_name: backup-follow
+    scrape_interval: 15s
+    scheme: https
+    tls_config:
+      ca_file: user-prometheus/ca.crt
+      cert_file: user-prometheus/tls.crt
+      key_file: user-prometheus/tls.key
+    static_configs:
+      - targets: [holdfast-backup-follow.holdfast.svc:7950]

@@ -11,6 +11,8 @@ export default defineApp({
   assets: new URL('public', import.meta.url),
   fetch: loginRoutes,
   authenticate,
+  // The keys of the sessions. A deploy checks that the app's user may use them.
+  permissions: ['read:["arena",*]', 'write:["arena",*]'],
   // Pages cannot call anything else, so only a match can award points.
   expose: [
     expose(Lobby, { commands: ['play', 'cancel'], views: ['hall'], authorize: ({ id }) => id === 'main' }),

@@ -26,6 +26,8 @@ export const Counter = entity(
 )
 
 export default defineApp({
+  // There is no login: everybody is admitted as an anonymous visitor.
+  authenticate: () => null,
   // Pages can use only what is listed here.
   expose: [expose(Counter, { commands: ['add'], views: ['count'] })],
   assets: new URL('page', import.meta.url),

@@ -15,4 +15,4 @@ export async function migrate(db: Holdfast): Promise<void> {
   for (const table of [customers, orders]) await table.migrate(db, { onProgress: console.log })
 }
 
-export default defineApp({ migrate })
+export default defineApp({ migrate, permissions: ['read:["shop",*]', 'write:["shop",*]'] })

@@ -63,6 +63,13 @@ export interface AuthApi {
   list(): Promise<{ users: readonly UserInfo[]; roles: readonly Role[] }>
   /** Creates or updates a user. */
   putUser(name: string, settings?: UserSettings): Promise<{ changed: boolean }>
+  /**
+   * Adds permissions to a user, and removes none. They go into the role of the same name. The user and the role are
+   * created if needed.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` if that role exists, and is not assigned to exactly this user.
+   */
+  grant(user: string, permissions: readonly string[]): Promise<{ changed: boolean }>
   /** Deletes a user, which invalidates their tokens and connections. */
   deleteUser(name: string): Promise<{ changed: boolean }>
   /** Creates a role, or replaces its permissions. */
@@ -118,6 +125,11 @@ export class AuthClient implements AuthApi {
       // In the protocol, an empty string removes the password, and null keeps it.
       password: password === null ? '' : (password ?? null),
     })
+  }
+
+  async grant(name: string, permissions: readonly string[]) {
+    expectArgument('the permissions', permissions, 'an array of strings')
+    return this.#call('grant', { name, permissions })
   }
 
   deleteUser(name: string) {

@@ -12,6 +12,7 @@ import { isCodec, unknownCodec } from './data/values.js'
 import { AuthConnection } from './grpc/auth-connection.js'
 import { GrpcConnector } from './grpc/connector.js'
 import { HoldfastClient } from './holdfast.js'
+import { sdkObservers } from './observers.js'
 import { checkOptions } from './options.js'
 import { newSessionId, realClock, realRandom } from './real-ports.js'
 import type { ConnectOptions, Holdfast } from './types.js'
@@ -71,6 +72,7 @@ export async function connect(
     logger: fromLeveledLogger(options.logger),
     defaultTimeoutMs: parseDuration(timeout),
     newSessionId,
+    onCall: sdkObservers.onCall,
   })
   try {
     await core.ready({ timeout, signal })

@@ -2,6 +2,7 @@ import type { SessionId } from '../common/base/ids.js'
 import type { Limits } from '../common/base/limits.js'
 import type { Clock, Logger, Random } from '../common/base/ports.js'
 import type { Connector } from '../common/grpc/connector-port.js'
+import type { CallBody } from './calls/call.js'
 
 /** The settings and injected dependencies of `ClientCore`. `connect` passes real ones, and the simulator its own. */
 export interface ClientCoreOptions {
@@ -19,6 +20,8 @@ export interface ClientCoreOptions {
   readonly isShared?: boolean
   /** The timeout of calls that do not specify one. */
   readonly defaultTimeoutMs: number
+  /** Sees each call when it starts. */
+  readonly onCall?: ((body: CallBody) => void) | undefined
   /** Creates the unique id under which ranges deduplicate this client's retried writes. */
   newSessionId(): SessionId
 }

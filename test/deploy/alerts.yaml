@@ -418,3 +418,75 @@ tests:
       - expr: count by (app) (ALERTS{alertname="HoldfastConsumerMissedCommits",alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'up{instance="bad",job="app-runners"}', values: 0x30 }
+      - { series: 'up{instance="good",job="app-runners"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastRunnerDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="app-runners-bad"}', values: 1x5 stale }
+      - { series: 'up{job="app-runners-good"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastNoRunner",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{job="app-runners-bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_runner_hosts{app="bad"}', values: 1x5 stale }
+      - { series: 'holdfast_runner_hosts{app="good"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastAppWithoutRunner",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_runner_host_crashes_total{app="bad"}', values: 0+0.5x30 }
+      - { series: 'holdfast_runner_host_crashes_total{app="good"}', values: 0x10 2x20 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastAppCrashLooping",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_runner_unplaced_hosts{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_runner_unplaced_hosts{app="good"}', values: 0x15 1x15 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastAppLacksMemory",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{instance="bad",job="app-runners"}', values: 0+60x30 }
+      - { series: 'process_start_time_seconds{instance="good",job="app-runners"}', values: 0x10 600x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastProcessRestarting",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'up{instance="bad",job="backup-follow"}', values: 0x30 }
+      - { series: 'up{instance="good",job="backup-follow"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastBackupFollowDown",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_backup_lag_seconds{instance="bad"}', values: 0+60x30 }
+      - { series: 'holdfast_backup_lag_seconds{instance="good"}', values: 10x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastBackupLagging",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'holdfast_backup_gap_age_seconds{instance="bad"}', values: 0+60x30 }
+      - { series: 'holdfast_backup_gap_age_seconds{instance="good"}', values: 4000x30 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="HoldfastBackupGap",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

@@ -87,17 +87,28 @@ describe.skipIf(!canBuildImage)('the image (needs root, buildah, debootstrap and
       await expect(compose.run(service)).resolves.toEqual(expect.any(String))
     })
 
-    it('deploys a new project, which the runner serves over HTTPS', async () => {
+    it('backs up continuously, and shows that to Prometheus', async () => {
+      compose.start('backup-follow')
+      compose.start('backup')
+      await expect.poll(() => compose.logs, RETRIES).toMatch(/backup-follow: .*\(version \d+\)/)
+      await expect.poll(() => compose.logs, RETRIES).toContain('backup: deleted 0 backups')
+      const script = `
+        const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => fs.readFileSync('certs/user-prometheus/' + name))
+        https.get('https://backup-follow:7950/metrics', { ca, cert, key }, (response) => response.pipe(process.stdout))`
+      const page = await compose.run('admin', { entrypoint: ['node', '--eval'], command: [script] })
+      expect(page).toContain('holdfast_backup_lag_seconds')
+    })
+
+    it('deploys a new project, which the runner serves to visitors over HTTPS', async () => {
       await run(...image.entrypoint, 'new', 'project')
       await run('sh', '-c', 'cd project && npm install --omit=dev --no-audit')
       await compose.run('admin', {
         command: ['deploy', '/src/app.ts', '--app', 'shop'],
         volumes: [`${folder}/home/project:/src:ro`],
       })
-      // On a cluster with TLS, an app without a login of its own serves only the cluster's users.
       const script = `
-        const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => fs.readFileSync('certs/user-root/' + name))
-        const options = { ca, cert, key, method: 'POST', headers: { 'content-type': 'application/json' } }
+        const ca = fs.readFileSync('certs/client/ca.crt')
+        const options = { ca, method: 'POST', headers: { 'content-type': 'application/json' } }
         https.request('https://runner:7800/counter/visits/add', options, (response) => response.pipe(process.stdout)).end('[3]')`
       expect(await compose.run('admin', { entrypoint: ['node', '--eval'], command: [script] })).toBe('3')
     })

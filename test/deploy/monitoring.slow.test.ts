@@ -3,8 +3,11 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { renderBackupMetrics } from '../../cli/admin/backup-metrics.js'
 import { PrometheusHostMetrics } from '../../src/app/process/monitoring/prometheus.js'
 import { realClock } from '../../src/client/real-ports.js'
+import { renderRunnerMetrics } from '../../src/platform/runner/node/metrics.js'
+import type { Runner } from '../../src/platform/runner/types.js'
 import { root } from '../conventions/project.js'
 import { ServerFixture } from '../server/support.js'
 import { readDeployFile } from './manifests.js'
@@ -19,11 +22,17 @@ const panels = ['dashboard', 'hosts-dashboard'].flatMap(
 )
 const queries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
 
-it('nodes or hosts have every metric that the alerts and the dashboards name, and gauges have their labels', async () => {
+it('some process has every metric that the alerts and the dashboards name, and gauges have their labels', async () => {
   const node = await (await fixture.node()).start({ http: '127.0.0.1:0' })
   await fixture.init(node)
   const nodePage = await (await fetch(`http://${node.http}/metrics`)).text()
-  const page = `${nodePage}\n${await new PrometheusHostMetrics('app', realClock).render()}`
+  const idleRunner = { reservedMemoryMb: 0, crashes: new Map(), demand: () => [] } as unknown as Runner
+  const page = [
+    nodePage,
+    await new PrometheusHostMetrics('app', realClock).render(),
+    await renderRunnerMetrics(idleRunner, 1, []),
+    await renderBackupMetrics({ lagMs: 0, failures: 0, gapAgeMs: 0 }),
+  ].join('\n')
   const types = new Map([...page.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name, type]) => [name!, type!]))
   const named = [...alerts.map(({ expr }) => expr), ...queries].flatMap((expr) => [
     ...expr.matchAll(/((?:holdfast|process|nodejs)_\w+?)(_bucket)?\b(\{[^}]*\})?/g),

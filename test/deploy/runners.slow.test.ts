@@ -29,7 +29,11 @@ it('a pod advertises its name but does not listen on it, because the name may re
 })
 
 it('a runner without apps reports the metric of the autoscaler, and the reference lists every metric', async () => {
-  const page = await renderRunnerMetrics({ reservedMemoryMb: 0, demand: () => [] } as unknown as Runner, 1, [])
+  const page = await renderRunnerMetrics(
+    { reservedMemoryMb: 0, crashes: new Map(), demand: () => [] } as unknown as Runner,
+    1,
+    [],
+  )
   const [{ pods }] = parse(readDeployFile('kubernetes/runner-autoscaler.yaml')).spec.metrics
   expect(page).toContain(`\n${pods.metric.name} 0\n`)
   const namesIn = (text: string) => new Set(text.match(/holdfast_runner_\w+/g))

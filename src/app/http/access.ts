@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { AppVerb } from '../../common/access/permissions.js'
-import { ANONYMOUS } from '../../common/access/policy.js'
 import { ANYBODY, type Principal } from '../../common/access/principal.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
@@ -239,8 +238,8 @@ export class Access {
   async #authenticate(): Promise<string | null> {
     const { authenticate } = this.#policy
     if (authenticate === undefined) {
-      const user = this.#principal?.user ?? ANONYMOUS
-      return user === ANONYMOUS || user === ANYBODY.user ? null : user
+      const user = this.#principal?.user ?? ANYBODY.user
+      return user === ANYBODY.user ? null : user
     }
     const result = (await this.#exchange.login.check(authenticate)) ?? null
     if (result === null) return null

@@ -1,4 +1,5 @@
 import { valueToJson } from '../../client/data/value-json.js'
+import { isKeyDenial } from '../../common/access/grants.js'
 import { type ErrorCode, errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { ValidationError } from '../../common/base/schema.js'
 import { messageOf, RejectedError } from '../model/entity/outcome.js'
@@ -48,7 +49,8 @@ function hasPrivateMessage(error: RejectedError | HoldfastError): boolean {
 
 /** Returns the error to tell a client about, and logs the original if the client does not get its message. */
 export function toKnownError(error: unknown, logError: (error: unknown) => void): RejectedError | HoldfastError {
-  const isKnown = error instanceof RejectedError || error instanceof HoldfastError
+  // If the store denies a key, it is the server that lacks a permission, and not its client.
+  const isKnown = error instanceof RejectedError || (error instanceof HoldfastError && !isKeyDenial(error))
   // The reason for a suspension was already logged by the entity's host.
   if (!isKnown || (hasPrivateMessage(error) && error.code !== 'SUSPENDED')) logError(error)
   return isKnown ? error : new HoldfastError('INTERNAL', messageOf(error))

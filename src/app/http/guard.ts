@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
+import type { AuditLog } from '../../common/access/audit.js'
 import type { AppVerb } from '../../common/access/permissions.js'
-import { ANONYMOUS } from '../../common/access/policy.js'
-import type { Principal } from '../../common/access/principal.js'
+import { ANYBODY, Principal } from '../../common/access/principal.js'
 import type { HoldfastError } from '../../common/base/errors.js'
 import { type HostPort, isLoopback } from '../../common/process/addresses.js'
 import type { ListenerTls } from '../../common/security/acceptor.js'
@@ -10,9 +10,13 @@ import { credentialsOf } from '../../common/security/http.js'
 import { RejectedError } from '../model/entity/outcome.js'
 import { hash } from '../model/entity/rows.js'
 
+type AuditedTls = ListenerTls & { readonly audit: AuditLog }
+
+const NO_VISITORS = `${NO_CREDENTIALS}; to serve visitors, give the app an authenticate option`
+
 /** Authenticates, authorizes and audits the HTTP gateway's requests in a cluster with TLS. */
 export class GatewayGuard {
-  readonly tls: ListenerTls
+  readonly tls: AuditedTls
   readonly #admit: Authenticate
   readonly #app: string
   /**
@@ -22,7 +26,7 @@ export class GatewayGuard {
   readonly #isInsecure: boolean
 
   constructor(
-    security: { tls: ListenerTls; admit: Authenticate },
+    security: { tls: AuditedTls; admit: Authenticate },
     options: { name: string; authenticate?: unknown },
     { host }: HostPort,
   ) {
@@ -75,12 +79,13 @@ export class GatewayGuard {
     principal.requireApp(permission, this.#app, type)
   }
 
-  identify(request: IncomingMessage): Promise<Principal> {
+  async identify(request: IncomingMessage): Promise<Principal> {
     const credentials = { ...credentialsOf(request), ...(this.#hasOwnLogins && { authorization: null }) }
     if (this.#isInsecure || credentials.subject !== null || credentials.authorization !== null)
       return this.#admit(credentials)
-    return this.#admit({ ...credentials, subject: { kind: 'user', name: ANONYMOUS } }).catch((error: HoldfastError) => {
-      throw error.code === 'UNAUTHENTICATED' ? unauthenticated(NO_CREDENTIALS) : error
-    })
+    // The app's `expose` and hooks decide what a visitor may do, as they do without TLS. The host's permissions bound it.
+    if (this.#hasOwnLogins) return new Principal(ANYBODY, { from: credentials.from, wantsAudit: false }, this.tls.audit)
+    this.tls.audit.logRejection(credentials.from, NO_VISITORS)
+    throw unauthenticated(NO_VISITORS)
   }
 }

@@ -57,7 +57,7 @@ export interface HttpHandlerOptions {
    * open stream it is called again every five seconds, and the stream ends unless it returns the same name.
    *
    * `native` is the request object of Node, Express or Fastify, or the context of Hono. Declare its type to use it.
-   * @defaultValue the authenticated cluster user at a gateway with TLS, and otherwise null
+   * @defaultValue a gateway with TLS serves only users of the cluster, under their names; otherwise null
    */
   readonly authenticate?:
     | ((request: Request, native: never, client: ClientInfo) => Authentication | Promise<Authentication>)

@@ -1,4 +1,5 @@
 import type { Holdfast } from '../../client/types.js'
+import { parseDataPermission } from '../../common/access/grants.js'
 import {
   expectNoExtraArguments,
   expectOptions,
@@ -54,6 +55,14 @@ export interface AppConfig extends Omit<HttpOptions, 'http'>, Pick<CreateAppOpti
    */
   readonly memoryMb?: number | undefined
   /**
+   * The keys that the app's code uses directly, such as `['read:["shop",*]', 'write:["shop",*]']`. This grants nothing:
+   * a deploy fails if the app's user lacks one of them, and prints the command that grants it. `holdfast dev` warns of
+   * keys that are missing here. A table needs both verbs, unless this lists another permission on it.
+   *
+   * @defaultValue the app uses only its entities, workflows and tables
+   */
+  readonly permissions?: readonly string[] | undefined
+  /**
    * Prepares the store for this release, typically by calling `migrate` on its tables. Every deploy that passes the
    * compatibility check runs it with the app's permissions, while the previous release still serves. If it throws, the
    * release is not activated.
@@ -100,6 +109,7 @@ export function parseConfig(config: AppConfig): {
   settings: ScalingSettings
   http: HttpOptions
   tracing: boolean | undefined
+  permissions: readonly string[]
   migrate: AppConfig['migrate']
   onStop: AppConfig['onStop']
 } {
@@ -109,6 +119,7 @@ export function parseConfig(config: AppConfig): {
     idleTimeout: 'a duration or undefined',
     memoryMb: 'a positive integer or undefined',
     tracing: 'true or false or undefined',
+    permissions: 'an array of strings or undefined',
     migrate: 'a function or undefined',
     onStop: 'a function or undefined',
     ...HTTP_OPTION_TYPES,
@@ -119,10 +130,12 @@ export function parseConfig(config: AppConfig): {
     idleTimeout = '5m',
     memoryMb = 512,
     tracing,
+    permissions = [],
     migrate,
     onStop,
     ...http
   } = config
+  permissions.forEach(expectDataPermission)
   expectFetchOption(http.fetch)
   expectOrigins(http)
   expectClientLimits(http.clientLimits ?? {})
@@ -131,5 +144,11 @@ export function parseConfig(config: AppConfig): {
   if (maxHosts > HOSTS_MAX) throw invalidArgument('maxHosts', maxHosts, `at most ${HOSTS_MAX}`)
   if (memoryMb < MEMORY_MB_MIN) throw invalidArgument('memoryMb', memoryMb, `at least ${MEMORY_MB_MIN}`)
   const idleTimeoutMs = durationMs('idleTimeout', idleTimeout, { minMs: 1_000 })
-  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, migrate, onStop }
+  return { settings: { minHosts, maxHosts, idleTimeoutMs, memoryMb }, http, tracing, permissions, migrate, onStop }
+}
+
+function expectDataPermission(text: string): void {
+  if (parseDataPermission(text) !== null) return
+  const expected = 'read: or write: with keys such as cart/* or ["shop",*], which must not include the rows of apps'
+  throw invalidArgument('a permission of the app', text, expected)
 }

@@ -73,6 +73,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly #discovery: NodeDiscovery
   readonly #routes = new RouteCache()
   readonly #links: LinkPool
+  readonly #onCall: ClientCoreOptions['onCall']
   #unflushed: NodeLink[] = []
   readonly #unblocked: Call[] = []
   #lastHello: ServerHello | null = null
@@ -82,6 +83,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
     const { clock, connector, defaultTimeoutMs, endpoints, limits, logger = silentLogger, random } = options
     assert(endpoints.length > 0, 'a client has an endpoint')
     this.#limits = limits
+    this.#onCall = options.onCall
     this.#attemptTimeoutMs = 2 * limits.electionTicksMax * limits.tickMs
     this.#clock = clock
     this.#random = random
@@ -142,6 +144,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   }
 
   start(body: CallBody, options: CoreCallOptions, completion: Completion): void {
+    this.#onCall?.(body)
     this.#calls.start(body, options, completion)
   }
 

@@ -8,6 +8,7 @@ import { type AnyQuery, checkQuery, PAGE_ROWS } from '../../common/base/index-ke
 import type { Schema } from '../../common/base/schema.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
+import { sdkObservers } from '../observers.js'
 import { ONE_QUERY } from '../options.js'
 import type { SpanOptions } from '../scans/spans.js'
 import { TransactionAttempt } from '../transactions/attempt.js'
@@ -59,7 +60,9 @@ export function table<Row extends object>(): <
 export function table(...args: unknown[]): unknown {
   const define = (...[name, definition, ...extra]: unknown[]) => {
     expectNoExtraArguments('table', extra, ONE_OPTIONS_OBJECT)
-    return new UntypedTable(new TableLayout(name as string, definition as AnyDefinition))
+    const layout = new TableLayout(name as string, definition as AnyDefinition)
+    sdkObservers.onTableDefined?.(layout.name)
+    return new UntypedTable(layout)
   }
   return args.length === 0 ? define : define(...args)
 }

@@ -144,6 +144,19 @@ export class Permissions {
   }
 }
 
+export interface KeyPermission {
+  readonly verb: KeyVerb
+  readonly span: Span
+}
+
+/** Parses `read:KEYS` or `write:KEYS`. Returns null for any other text. */
+export function parseKeyPermission(text: string): KeyPermission | null {
+  const [, verb, keys] = /^(\w+):(.+)$/s.exec(text) ?? []
+  if (!isOneOf(KEY_VERBS, verb) || keys === undefined) return null
+  const span = spanOf(keys)
+  return span && { verb, span }
+}
+
 export function isOneOf<Name extends string>(names: readonly Name[], text: string | undefined): text is Name {
   return names.includes(text as Name)
 }

@@ -7,8 +7,6 @@ import { Permissions } from './permissions.js'
  * out.
  */
 export const ROOT = 'root'
-/** If a user with this name exists, HTTP gateway requests without credentials run as that user. */
-export const ANONYMOUS = 'anonymous'
 
 export interface User {
   readonly name: string
@@ -103,6 +101,30 @@ export function withoutRole({ users, roles }: Policy, name: string): Policy {
       `the role ${name} is still assigned to ${holders.join(', ')}; remove it from these users first`,
     )
   return { users, roles: replaceByName(roles, name, null) }
+}
+
+/**
+ * Adds permissions to a user's own role, which has the user's name. The user and the role are created if needed.
+ *
+ * @throws HoldfastError `FAILED_PRECONDITION` if the role exists, and is not assigned to exactly this user. Somebody
+ * would otherwise gain more than was granted.
+ */
+export function withGrant({ users, roles }: Policy, user: User, granted: readonly string[]): Policy {
+  const { name } = user
+  const role = roles.find((each) => each.name === name)
+  const holders = users.filter((each) => each.roles.includes(name)).map((each) => each.name)
+  if (role !== undefined && holders.join() !== name) {
+    const problem = `the role ${name} is assigned to ${holders.join(', ') || 'nobody'}, and not to ${name} alone`
+    throw new HoldfastError(
+      'FAILED_PRECONDITION',
+      `${problem}; use \`holdfast role put\` and \`holdfast user put\` instead`,
+    )
+  }
+  const permissions = [...new Set([...(role?.permissions ?? []), ...granted])]
+  return {
+    users: replaceByName(users, name, { ...user, roles: [...new Set([...user.roles, name])] }),
+    roles: replaceByName(roles, name, { name, permissions }),
+  }
 }
 
 function invalid(message: string): HoldfastError {

@@ -5,6 +5,7 @@ import type { ClientId } from '../base/fair-pool.js'
 import type { Key } from '../base/ids.js'
 import type { WriteBody } from '../protocol/write.js'
 import type { Actor, AuditFields, AuditLog } from './audit.js'
+import { keyDenial, suggestPermission } from './grants.js'
 import { type AppVerb, formatAppPermission, type KeyVerb, Permissions, type Verb } from './permissions.js'
 
 /** The result of authentication: who the caller is, and how to look up their current permissions. */
@@ -80,11 +81,11 @@ export class Principal implements Actor {
 
   requireKeys(verb: KeyVerb, keys: readonly Key[]): void {
     const permissions = this.identity.permissions()
-    for (const key of keys) if (!permissions.allowsKey(verb, key)) this.#reject(`${verb} on a key of this call`)
+    for (const key of keys) if (!permissions.allowsKey(verb, key)) this.#rejectKey(verb, key)
   }
 
   requireSpan(span: Span): void {
-    if (!this.identity.permissions().allowsSpan('read', span)) this.#reject('read on the whole span of this call')
+    if (!this.identity.permissions().allowsSpan('read', span)) this.#rejectSpan(span)
   }
 
   /** Authorizes a batch. Conditions and increments reveal stored values, so they need `read` too. */
@@ -130,6 +131,25 @@ export class Principal implements Actor {
 
   logRejection(reason: string): void {
     this.#audit.logRejection(this.from, reason)
+  }
+
+  /** Only the caller is told the key, because a node's log contains no keys. */
+  #rejectKey(verb: KeyVerb, key: Key): never {
+    const { user } = this
+    this.logRejection(`the user ${user} lacks the permission ${verb} on a key of this call`)
+    // Conditions, increments and transactions read what they write.
+    const needsRead = verb === 'write' && !this.identity.permissions().allowsKey('read', key)
+    const verbs: KeyVerb[] = needsRead ? ['read', 'write'] : [verb]
+    const missing = verbs.flatMap((each) => suggestPermission(each, key) ?? [])
+    throw keyDenial({ user, verb, subject: 'the key', key, missing })
+  }
+
+  #rejectSpan(span: Span): never {
+    const { user } = this
+    this.logRejection(`the user ${user} lacks the permission read on the whole span of this call`)
+    const suggested = suggestPermission('read', span.start)
+    const missing = suggested !== null && new Permissions([suggested]).allowsSpan('read', span) ? [suggested] : []
+    throw keyDenial({ user, verb: 'read', subject: 'the whole span from', key: span.start, missing })
   }
 
   #reject(permission: string): never {

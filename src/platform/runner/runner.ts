@@ -74,6 +74,10 @@ class RunnerImpl implements Runner, ScalerServices {
     return reservedMb(this.#supervisor.reports)
   }
 
+  get crashes(): ReadonlyMap<string, number> {
+    return this.#supervisor.crashes
+  }
+
   async start(ranges: readonly StateRange[]): Promise<void> {
     const { db, clock } = this.ports
     // A runner that may not read its apps must fail before it registers, or it would be chosen as their scaler.

@@ -19,6 +19,8 @@ const EXIT_REASON_LENGTH_MAX = 1_000
 export class Supervisor {
   /** Set to refuse new hosts. */
   isDraining = false
+  /** Counts the hosts of each app that have ended without being told to, whatever the cause. */
+  readonly crashes = new Map<string, number>()
   readonly #ports: RunnerPorts
   readonly #options: RunnerOptions
   readonly #onChange: (state: AppState) => void
@@ -38,6 +40,7 @@ export class Supervisor {
   reconcile(state: AppState): void {
     const { app, spec, plan } = state
     if (spec === null || spec.generation < plan.generation) return
+    if (!this.crashes.has(app)) this.crashes.set(app, 0)
     const planned = plan.hosts.filter(({ runner }) => runner === this.#options.name)
     const known = [...this.#hosts].filter(({ report }) => report.app === app)
     for (const host of known) {
@@ -61,7 +64,10 @@ export class Supervisor {
   #add(state: AppState, spec: AppSpec, planned: PlannedHost): void {
     // The scalers of two apps may have given away the same memory.
     const hasMemory = reservedMb(this.reports) + planned.memoryMb <= this.#options.memoryMb
-    const host = new SupervisedHost(this.#ports, state.app, planned, () => this.#onChange(state))
+    const host = new SupervisedHost(this.#ports, state.app, planned, {
+      onChange: () => this.#onChange(state),
+      onCrash: () => this.crashes.set(state.app, (this.crashes.get(state.app) ?? 0) + 1),
+    })
     this.#hosts.add(host)
     if (hasMemory && !this.isDraining && isActive(planned) && planned.generation === spec.generation)
       void host.start(() => this.#prepare(state, spec, planned))
@@ -80,21 +86,26 @@ export class Supervisor {
   }
 }
 
+interface HostEvents {
+  onChange(): void
+  onCrash(): void
+}
+
 /** The life of one host process, with timeouts for starting and stopping. */
 class SupervisedHost {
   report: ProcessReport
   readonly #ports: RunnerPorts
-  readonly #onChange: () => void
+  readonly #events: HostEvents
   #process: HostProcess | null = null
   #graceMs = 0
   #lastLoadMs: number | null = null
   #isStopping = false
   #cancelTimeout = () => {}
 
-  constructor(ports: RunnerPorts, app: string, { id, memoryMb }: PlannedHost, onChange: () => void) {
+  constructor(ports: RunnerPorts, app: string, { id, memoryMb }: PlannedHost, events: HostEvents) {
     this.report = { app, id, memoryMb, phase: 'starting', httpAddress: null, load: null, exitReason: null }
     this.#ports = ports
-    this.#onChange = onChange
+    this.#events = events
   }
 
   currentReport(): ProcessReport {
@@ -155,6 +166,7 @@ class SupervisedHost {
     const { app, id } = this.report
     this.#cancelTimeout()
     this.#ports.logger.log(this.#isStopping ? 'info' : 'warn', `host ${id} of ${app} has ended: ${reason}`)
+    if (!this.#isStopping) this.#events.onCrash()
     const exitReason = reason.slice(0, EXIT_REASON_LENGTH_MAX).toWellFormed()
     this.#update({ phase: 'exited', load: null, exitReason, ...cause })
   }
@@ -162,6 +174,6 @@ class SupervisedHost {
   #update(change: Partial<ProcessReport>): void {
     this.report = { ...this.report, ...change }
     // The listener reconciles, which must not happen in the middle of another reconciliation.
-    void Promise.resolve().then(this.#onChange)
+    void Promise.resolve().then(this.#events.onChange)
   }
 }

@@ -30,6 +30,8 @@ export interface AppDemand {
 export interface Runner {
   /** The memory that this runner's hosts have reserved. */
   readonly reservedMemoryMb: number
+  /** How many hosts of each app have crashed on this runner. */
+  readonly crashes: ReadonlyMap<string, number>
   /** Lists the apps whose scaler this runner currently is. */
   demand(): AppDemand[]
   /**

@@ -1,5 +1,5 @@
 import type { AuditFields } from '../../common/access/audit.js'
-import { type Policy, replaceByName, type User, withoutRole } from '../../common/access/policy.js'
+import { type Policy, replaceByName, type User, withGrant, withoutRole } from '../../common/access/policy.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { randomText } from '../../common/security/passwords.js'
 import type { PolicyEdit, UserStore } from '../../common/security/users.js'
@@ -31,8 +31,9 @@ export function createAuthHandler(users: UserStore): AuthHandler {
      * reported in `rejection`, because an UNAUTHENTICATED error would refer to the host's own credentials.
      */
     async identify({ app, ...claim }, { principal }) {
-      // A runner identifies those who scrape its metrics.
-      if (!principal.identity.permissions().allowsApp('runner', app, '*')) principal.requireApp('host', app)
+      // A runner and a continuous backup identify those who scrape their metrics.
+      const own = principal.identity.permissions()
+      if (!own.allowsApp('runner', app, '*') && !own.has('backup')) principal.requireApp('host', app)
       const expiresInMs = () => Math.max(0, Math.floor(users.remainingMs))
       try {
         const { user, permissions } = await users.identify(claim, principal.from, { app })
@@ -54,9 +55,7 @@ export function createAuthHandler(users: UserStore): AuthHandler {
     async putUser({ name, roles, keepRoles, password }, call) {
       const roleUpdate = { ...(!keepRoles && { roles }) }
       return change(call, 'user put', { name, ...roleUpdate, changesPassword: password !== null }, async (policy) => {
-        const created = { name, roles: [], hash: null, stamp: randomText() }
-        const before = policy.users.find((user) => user.name === name) ?? created
-        const after = await withPassword({ ...before, ...roleUpdate }, password)
+        const after = await withPassword({ ...userOrNew(policy, name), ...roleUpdate }, password)
         return { ...policy, users: replaceByName(policy.users, name, after) }
       })
     },
@@ -66,17 +65,26 @@ export function createAuthHandler(users: UserStore): AuthHandler {
         users: replaceByName(policy.users, name, null),
       })),
     putRole({ name, permissions }, call) {
-      // The audit log must not contain user keys, so `read:cart/*` is logged as `read`. App permissions stay whole.
-      const withoutKeys = permissions.map(
-        (permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0],
-      )
       const edit = (policy: Policy) => ({ ...policy, roles: replaceByName(policy.roles, name, { name, permissions }) })
-      return change(call, 'role put', { name, permissions: withoutKeys }, edit)
+      return change(call, 'role put', { name, permissions: withoutKeys(permissions) }, edit)
+    },
+    grant({ name, permissions }, call) {
+      const edit = (policy: Policy) => withGrant(policy, userOrNew(policy, name), permissions)
+      return change(call, 'user grant', { name, permissions: withoutKeys(permissions) }, edit)
     },
     deleteRole: ({ name }, call) => change(call, 'role delete', { name }, (policy) => withoutRole(policy, name)),
     dump: async (_, call) => ({ json: JSON.stringify(await users.policy(call)) }),
     load: ({ json }, call) => change(call, 'auth import', {}, () => parseDump(json)),
   }
+}
+
+function userOrNew({ users }: Policy, name: string): User {
+  return users.find((user) => user.name === name) ?? { name, roles: [], hash: null, stamp: randomText() }
+}
+
+/** The audit log must not contain user keys, so `read:cart/*` is logged as `read`. App permissions stay whole. */
+function withoutKeys(permissions: readonly string[]): string[] {
+  return permissions.map((permission) => /^(?:(?:call|view|inspect|repair|host):.*|\w*)/.exec(permission)![0])
 }
 
 function parseDump(json: string): Policy {

@@ -41,6 +41,15 @@ export interface BackupJobDeps {
   readonly chunkBytes?: number
 }
 
+/** How well a continuous backup keeps up. */
+export interface FollowProgress {
+  /** The time since the last successful round began, or else since the job did. Later writes may not be backed up. */
+  readonly lagMs: number
+  readonly failures: number
+  /** The time since changes were last found to be gone before they were backed up. Infinite if they never were. */
+  readonly gapAgeMs: number
+}
+
 export interface BackupResult {
   readonly backup: BackupInfo
   readonly manifest: Manifest
@@ -53,9 +62,19 @@ export interface BackupResult {
  */
 export class BackupJob {
   readonly #deps: BackupJobDeps
+  /** Both times are monotonic, so that a wrong clock cannot hide a backup that is stuck. */
+  #coveredUntilMs: number
+  #gapAtMs = Number.NEGATIVE_INFINITY
+  #failures = 0
 
   constructor(deps: BackupJobDeps) {
     this.#deps = deps
+    this.#coveredUntilMs = deps.source.clock.monotonicMs()
+  }
+
+  get progress(): FollowProgress {
+    const nowMs = this.#deps.source.clock.monotonicMs()
+    return { lagMs: nowMs - this.#coveredUntilMs, failures: this.#failures, gapAgeMs: nowMs - this.#gapAtMs }
   }
 
   /**
@@ -109,7 +128,8 @@ export class BackupJob {
     while (!call.signal?.aborted) {
       // Measure the interval from the start of the round. The next round needs all history since that start. After a
       // long round, that history is already old, and a further full interval would let it be garbage-collected.
-      let nextMs = clock.monotonicMs() + intervalMs
+      const startMs = clock.monotonicMs()
+      let nextMs = startMs + intervalMs
       try {
         // Changes are useless without their full backup, which is gone if the location was emptied or moved.
         if (base === undefined || !(await repository.has(base))) {
@@ -120,10 +140,12 @@ export class BackupJob {
         const written = await this.#round(resumeVersions)
         resumeVersions = [written.backup.to]
         if (written.backup.kind !== 'changes') base = undefined
+        this.#coveredUntilMs = startMs
         onWritten(written)
       } catch (error) {
         if (call.signal?.aborted) return
         if (!isTransient(error)) throw error
+        this.#failures++
         note(`${error.message} (${error.code}); trying again`)
         nextMs = clock.monotonicMs() + Math.min(intervalMs, RETRY_MS_MAX)
       }
@@ -174,6 +196,7 @@ export class BackupJob {
     }
     return withPinnedHistory(source, point, nextVersion(from), write).catch((error: unknown) => {
       if (!isHistoryCompacted(error)) throw error
+      this.#gapAtMs = source.clock.monotonicMs()
       const fate = (error as HoldfastError).code === 'COMPACTED' ? 'no longer kept' : 'corrupt or were rolled back'
       note(
         `the changes since ${formatVersionTime(from)} are ${fate}: points in time between then and the next backup cannot be restored`,

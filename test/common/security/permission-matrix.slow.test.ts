@@ -55,7 +55,11 @@ const VERBS: Readonly<Record<string, { required: string[]; narrow?: string[]; im
     impliedBy: ['call', 'view', 'inspect', 'repair', 'host', 'backup'],
   },
   host: { required: ['host:app'], narrow: ['host:apps'] },
-  'host-runner': { required: ['runner:app'], narrow: ['host:apps', 'runner:apps', 'deploy:app'], impliedBy: ['host'] },
+  'host-runner-backup': {
+    required: ['runner:app'],
+    narrow: ['host:apps', 'runner:apps', 'deploy:app'],
+    impliedBy: ['host', 'backup'],
+  },
   monitor: { required: ['monitor'], impliedBy: ['operate', 'backup'] },
   operate: { required: ['operate'] },
   backup: { required: ['backup'] },

@@ -81,7 +81,7 @@ describe('a deployed app with tables', () => {
   }
 
   it('is not activated if its own user may not migrate them', async () => {
-    expect((await deploy()).err).toMatch(/not activated.*its migrate hook failed.*the user app /s)
+    expect((await deploy()).err).toMatch(/not activated.*user grant app 'read:\["\$table","users",\*\]'/s)
   })
 
   it('is activated once it may, even if the migration of an earlier deploy hangs', async () => {

@@ -12,10 +12,18 @@ const ADDRESSES: Readonly<Record<string, string>> = {
   'holdfast-1': '127.0.0.2',
   'holdfast-2': '127.0.0.3',
   runner: '127.0.0.4',
+  'backup-follow': '127.0.0.5',
 }
 
 /** Where the image's user can write. Buildah has no `read_only`, so these are mounted read-only instead. */
-const WRITABLE_FOLDERS = ['/tmp', '/var/tmp', '/var/lib/holdfast', '/etc/holdfast/certs', '/etc/holdfast/runner']
+const WRITABLE_FOLDERS = [
+  '/tmp',
+  '/var/tmp',
+  '/var/lib/holdfast',
+  '/etc/holdfast/certs',
+  '/etc/holdfast/runner',
+  '/etc/holdfast/saver',
+]
 
 /** What the arguments of `docker compose run` can replace or add. */
 type Overrides = Partial<Pick<Service, 'entrypoint' | 'command' | 'volumes'>>

@@ -1,15 +1,19 @@
 import type { Server } from 'node:http'
 import type { HttpBindings } from '@hono/node-server'
 import { Hono } from 'hono'
+import { realClock } from '../../../client/real-ports.js'
+import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Logger } from '../../../common/base/ports.js'
 import type { HostPort } from '../../../common/process/addresses.js'
+import { NodeLogger } from '../../../common/process/node-logger.js'
 import { processMetrics } from '../../../common/process/process-metrics.js'
 import type { ListenerTls, TlsAcceptor } from '../../../common/security/acceptor.js'
 import type { Authenticate } from '../../../common/security/credentials.js'
 import { CHALLENGE, credentialsOf, withTls } from '../../../common/security/http.js'
 import { createHonoServer, listenOn } from '../../http/server.js'
 import { messageOf } from '../../model/entity/outcome.js'
+import { openListenerSecurity } from '../security.js'
 
 export { PrometheusHostMetrics } from './prometheus.js'
 
@@ -21,7 +25,22 @@ interface MetricsServerDeps {
   readonly admit: Authenticate
 }
 
-/** Serves the `/metrics` of a host or runner. With TLS it requires the `monitor` permission, as a node does. */
+/**
+ * Creates the metrics server of a process that hosts no app, with the TLS of its client. Nodes identify scrapers on
+ * behalf of an app, so a runner that may run only some apps must name one of them.
+ */
+export async function openMetricsServer(
+  db: Holdfast,
+  options: { app?: string | undefined; insecure: boolean; logger: Logger },
+  render: () => Promise<string>,
+) {
+  const { app = 'any', insecure } = options
+  const logger = new NodeLogger(options.logger, () => null, realClock)
+  const security = await openListenerSecurity(db, { app, hosts: [], insecure, logger })
+  return new MetricsServer({ render }, { ...security, logger })
+}
+
+/** Serves `/metrics`. With TLS it requires the `monitor` permission, as a node does. */
 export class MetricsServer<Metrics extends { render(): Promise<string> }> {
   readonly metrics: Metrics
   readonly #deps: MetricsServerDeps

@@ -1,4 +1,4 @@
-import { Gauge, Registry } from 'prom-client'
+import { Counter, Gauge, Registry } from 'prom-client'
 import type { AppDemand, Runner } from '../types.js'
 import type { HttpProxy } from './proxy.js'
 
@@ -29,6 +29,13 @@ export function renderRunnerMetrics(runner: Runner, memoryMb: number, proxies: r
   }
   const connections = gauge('waiting_connections', 'HTTP connections that wait for a host.', 'app')
   for (const { app, waiting } of proxies) connections.set({ app }, waiting)
+  const crashes = new Counter({
+    name: 'holdfast_runner_host_crashes_total',
+    help: 'Hosts on this runner that ended without being told to.',
+    labelNames: ['app'],
+    registers: [registry],
+  })
+  for (const [app, count] of runner.crashes) crashes.inc({ app }, count)
   return registry.metrics()
 }
 

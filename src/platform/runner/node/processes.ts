@@ -90,6 +90,10 @@ export class NodeProcesses implements Processes {
           subject = 'its migrate hook'
           if (!isWanted()) controller.abort('was interrupted, because the deploy has ended')
         }
+        if (message.kind === 'denied') {
+          loaded = { error: String(message.error), code: 'FAILED_PRECONDITION' }
+          controller.abort('was checked')
+        }
         if (message.kind !== 'replaying' && message.kind !== 'manifest') return
         const { kind, ...row } = message
         if (kind === 'replaying') {

@@ -64,6 +64,7 @@ export type FromChild =
   /** Answers `scrape`, in the Prometheus text format. */
   | { readonly kind: 'metrics'; readonly text: string }
   | { readonly kind: 'audit'; readonly fields: Readonly<Record<string, unknown>> }
+  | { readonly kind: 'denied'; readonly error: string }
   | { readonly kind: 'failed'; readonly error: string }
 
 /**

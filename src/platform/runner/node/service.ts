@@ -1,8 +1,8 @@
 /** Assembles a runner from real child processes, HTTP ports and a metrics endpoint. */
 import { randomBytes } from 'node:crypto'
 import { hostname, totalmem } from 'node:os'
-import { MetricsServer } from '../../../app/process/monitoring/server.js'
-import { openListenerSecurity, requirePermission } from '../../../app/process/security.js'
+import { openMetricsServer } from '../../../app/process/monitoring/server.js'
+import { requirePermission } from '../../../app/process/security.js'
 import { every } from '../../../app/runtime/base/timing.js'
 import { connectionOf } from '../../../client/connections.js'
 import { realClock as clock } from '../../../client/real-ports.js'
@@ -11,7 +11,6 @@ import { invalidArgument } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Logger } from '../../../common/base/ports.js'
 import { checkLoopbackOnly, type HostPort, isLoopback, isWildcard } from '../../../common/process/addresses.js'
-import { NodeLogger } from '../../../common/process/node-logger.js'
 import { startRunner } from '../runner.js'
 import type { Runner, RunnerOptions } from '../types.js'
 import { LogStore } from './log-store.js'
@@ -78,7 +77,7 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
       urls.set(proxy.app, `${hasTls ? 'https' : 'http'}://${address}`)
     }
     if (options.metrics === undefined) return { name, urls, metricsUrl: null, close }
-    const server = await metricsServer(db, options, async () =>
+    const server = await openMetricsServer(db, { ...options, app: apps?.[0] }, async () =>
       mergeMetrics([await renderRunnerMetrics(runner, memoryMb, proxies), ...(await processes.scrapeHosts())]),
     )
     closers.push(() => server.close())
@@ -87,14 +86,6 @@ export async function startRunnerService(db: Holdfast, options: RunnerServiceOpt
     await close(0)
     throw error
   }
-}
-
-async function metricsServer(db: Holdfast, options: RunnerServiceOptions, render: () => Promise<string>) {
-  const logger = new NodeLogger(options.logger, () => null, clock)
-  // Nodes identify callers on behalf of an app. Any app that the runner may run will do.
-  const app = options.apps?.[0] ?? 'any'
-  const security = await openListenerSecurity(db, { app, hosts: [], insecure: options.insecure, logger })
-  return new MetricsServer({ render }, { ...security, logger })
 }
 
 function checkOptions(

@@ -9,6 +9,7 @@ import { deployedHostLimits } from '../../../../app/process/host-limits.js'
 import type { HostMetrics } from '../../../../app/runtime/base/metrics.js'
 import { hostLoadOf, stopHostingOf } from '../../../../app/runtime/host/app.js'
 import { connect } from '../../../../client/index.js'
+import { sdkObservers } from '../../../../client/observers.js'
 import { realClock } from '../../../../client/real-ports.js'
 import { AUDIT } from '../../../../common/access/audit.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
@@ -21,6 +22,7 @@ import { type FromChild, type HostRequest, WATCHDOG_FD } from '../protocol.js'
 import { HttpTraffic } from './http-traffic.js'
 import { runOnStop } from './on-stop.js'
 import { writeRecord } from './output.js'
+import { UndeclaredKeys } from './permissions.js'
 import { loadRelease } from './release.js'
 
 const REPORT_INTERVAL_MS = 1_000
@@ -39,7 +41,11 @@ export async function runHost(
   metrics?: HostMetrics,
 ): Promise<void> {
   const { tasks, listen, advertise, insecure, env, generation, requestGraceMs } = request
-  const [db, { module, settings, http, tracing, onStop }] = await Promise.all([connect(), loadRelease(request.file)])
+  const undeclaredKeys = new UndeclaredKeys((message) => writeRecord('warn', message))
+  if (env.NODE_ENV === 'development') sdkObservers.onCall = (body) => undeclaredKeys.observe(body)
+  const [db, release] = await Promise.all([connect(), loadRelease(request.file)])
+  const { module, settings, http, tracing, permissions, onStop } = release
+  undeclaredKeys.declare(permissions)
   const address = formatAddress({ host: listen, port: 0 })
   const servesHttp = tasks === null && (isLoopback(listen) || env.HOLDFAST_CERTS !== undefined)
   const assignment = new PlanFollower({ db, clock: realClock }, request)

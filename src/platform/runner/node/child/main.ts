@@ -15,6 +15,7 @@ import { type FromChild, TEXT_LENGTH_MAX, type ToChild, WATCHDOG_FD } from '../p
 import { runHost } from './host.js'
 import { LazyHostMetrics } from './lazy-metrics.js'
 import { captureConsole } from './output.js'
+import { MissingPermissionsError } from './permissions.js'
 import { inspectRelease } from './release.js'
 
 const send = (message: FromChild) => void process.send!(message)
@@ -27,7 +28,10 @@ const stopped = new Promise<void>((resolve) => {
 process.on('message', (message: ToChild) => {
   if (message.kind === 'stop') return stop()
   if (message.kind === 'scrape') return void metrics?.render().then((text) => send({ kind: 'metrics', text }))
-  run(message).catch((error: unknown) => send({ kind: 'failed', error: describeError(error) }))
+  run(message).catch((error: unknown) => {
+    if (error instanceof MissingPermissionsError) send({ kind: 'denied', error: error.message })
+    else send({ kind: 'failed', error: describeError(error) })
+  })
 })
 // Report a fatal error, so that the app's status shows more than an exit code.
 process.on('uncaughtExceptionMonitor', (error) => {

@@ -8,17 +8,23 @@ import { observeTaskDefinitions, tasksIn } from '../../../../app/model/workflow/
 import { isAppConfig, parseConfig } from '../../../../app/process/define-app.js'
 import { openTracer } from '../../../../app/process/monitoring/opentelemetry.js'
 import { connect } from '../../../../client/index.js'
+import { sdkObservers } from '../../../../client/observers.js'
 import { realClock } from '../../../../client/real-ports.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { manifestOf } from '../../../deploy/manifest.js'
 import { hasFunctions, replayOpenRuns } from '../../../deploy/replay-check.js'
 import type { FromChild, InspectRequest, LoadedRelease } from '../protocol.js'
+import { expectGranted, readAppUser, withTables } from './permissions.js'
 
 const HEARTBEAT_INTERVAL_MS = 1_000
+const NO_VISITORS =
+  'the app has no authenticate option, so only users of the cluster can call what it exposes; to admit everybody, add authenticate: () => null'
 
 /** Runs the top-level code of a bundle, and returns its exports and configuration. */
 export async function loadRelease(file: string) {
+  const tables = new Set<string>()
+  sdkObservers.onTableDefined = (name) => tables.add(name)
   const module: Record<string, unknown> = await import(pathToFileURL(file).href)
   if (!Object.values(module).some(isRunnable)) {
     const example = "export const greet = fn('greet', (ctx, name) => …)"
@@ -28,7 +34,8 @@ export async function loadRelease(file: string) {
   if (name !== 'default') {
     throw new HoldfastError('INVALID_ARGUMENT', `defineApp() is exported as ${name}; make it the default export`)
   }
-  return { module, ...parseConfig(config as object) }
+  const parsed = parseConfig(config as object)
+  return { module, ...parsed, permissions: withTables(parsed.permissions, tables) }
 }
 
 /**
@@ -41,17 +48,20 @@ export async function inspectRelease(
 ): Promise<LoadedRelease> {
   const defined = new Set<string>()
   observeTaskDefinitions((id) => defined.add(id))
-  const { module, settings, http, tracing, migrate } = await loadRelease(file)
+  const user = await readAppUser(app)
+  const { module, settings, http, tracing, permissions, migrate } = await loadRelease(file)
   // Whatever would keep every host from starting must fail here, because a sleeping app has no earlier host to keep.
   checkHttpOptions(http)
   if (tracing) await openTracer('')
   checkMemory(settings.memoryMb)
+  if (user !== null) expectGranted(user, app, permissions)
   const exported = tasksIn([module])
   const warnings = [...defined]
     .filter((id) => !exported.has(id))
     .map((id) => `the task ${id} is defined but not exported, so this release will not run it`)
   if (migrate === undefined && typeof module.migrate === 'function' && !isRunnable(module.migrate))
     warnings.push('the exported function migrate was not run; to run it, add export default defineApp({ migrate })')
+  if (user !== null && http.expose?.length && http.authenticate === undefined) warnings.push(NO_VISITORS)
   const manifest = manifestOf([module], settings, warnings, availableParallelism())
   if (!mayMigrate) {
     const loaded: LoadedRelease = migrate === undefined ? { manifest } : { manifest, needsMigration: true }
