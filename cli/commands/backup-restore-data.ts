@@ -1,5 +1,4 @@
 import type { Command } from 'commander'
-import { formatVersionTime } from '../../src/server/backup/catalog.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
 import { type AppCommandOptions, appOption } from '../admin/apps.js'
 import { clusterCommand, JSON_LINES } from '../command.js'
@@ -68,8 +67,8 @@ async function run(context: Context, location: string, flags: RestoreDataFlags):
   const { BackupExtract } = await import('../../src/server/backup/extract.js')
   const { planRestore } = await import('../../src/server/backup/restore.js')
   await withRepository(location, async (repository) => {
-    const { version, steps } = await planRestore(repository, restorePointOf(flags))
-    terminal.note(`reading cluster ${steps[0]!.backup.cluster} as of ${formatVersionTime(version)} (--at ${version})\n`)
+    const { version, timeMs, steps } = await planRestore(repository, restorePointOf(flags))
+    terminal.note(`reading cluster ${steps[0]!.backup.cluster} as of ${new Date(timeMs).toISOString()} (--at ${version})\n`)
     await BackupExtract.with(repository, steps, (extract) =>
       withCluster(context, flags, (db) =>
         restoreData({ db, terminal, extract, selectors, excluded, options: flags, report }),

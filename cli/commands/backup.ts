@@ -7,7 +7,6 @@ import { limits } from '../../src/common/base/limits.js'
 import { pluralize, REPLICAS_MAX } from '../../src/common/base/placement.js'
 import { type HostPort, parseAddress } from '../../src/common/process/addresses.js'
 import { BackupJob, type BackupResult } from '../../src/server/backup/backup-job.js'
-import { formatVersionTime } from '../../src/server/backup/catalog.js'
 import { addToSummary, emptySummary } from '../../src/server/backup/chunks.js'
 import type { BackupSource } from '../../src/server/backup/source.js'
 import { withRepository } from '../../src/server/backup/stores/open.js'
@@ -116,12 +115,12 @@ function backupSource(db: Holdfast, timeout: number, signal: AbortSignal): Backu
   return { core, call: { timeout, signal }, clock: realClock, limits, policy }
 }
 
-function summarize({ backup, manifest: { chunks, ranges } }: BackupResult) {
+function summarize({ backup, timeMs, manifest: { chunks, ranges } }: BackupResult) {
   const { rows, digest } = ranges.reduce(addToSummary, emptySummary())
   return {
     kind: backup.kind,
     version: backup.to,
-    time: formatVersionTime(backup.to),
+    time: new Date(timeMs).toISOString(),
     records: chunks.reduce((sum, chunk) => sum + chunk.records, 0),
     bytes: chunks.reduce((sum, chunk) => sum + chunk.bytes, 0),
     ...(backup.kind !== 'changes' && { rows, digest }),
@@ -150,8 +149,8 @@ function listCommand({ terminal }: Context): Command {
       const restorable = catalog.restorable.map(({ from, to }) => {
         const backups = catalog.backups.filter((backup) => from <= backup.to && backup.to <= to)
         return {
-          from: formatVersionTime(from),
-          to: formatVersionTime(to),
+          from: catalog.timeline.format(from),
+          to: catalog.timeline.format(to),
           version: to,
           kinds: [...new Set(backups.map(({ kind }) => kind))],
         }

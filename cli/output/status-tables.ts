@@ -1,3 +1,4 @@
+import { clockProblems } from '../../src/client/clock-problems.js'
 import type { ClusterStatus, PlacementReport } from '../../src/client/index.js'
 import { describePlacementState, pluralize } from '../../src/common/base/placement.js'
 import { showKey } from '../input/keys.js'
@@ -117,6 +118,12 @@ function transactionsNote({ nodes }: ClusterStatus): string {
   return `${note} The oldest lock, in range ${lock.range}, is ${(lock.ageMs / 1_000).toFixed(1)} s old${home}.`
 }
 
+function clocksNote({ nodes }: ClusterStatus): string {
+  return clockProblems(nodes)
+    .map(({ title, advice }) => `\n${title}. ${advice}`)
+    .join('')
+}
+
 /** The first lines of `holdfast status`: how much of the cluster is up, and advice if anything needs attention. */
 export function statusSummary(status: ClusterStatus, placement: PlacementReport | null): string {
   const up = status.nodes.filter((node) => node.up).length
@@ -124,5 +131,5 @@ export function statusSummary(status: ClusterStatus, placement: PlacementReport 
   const warning = status.nodes.some(({ security }) => security === 'insecure') ? INSECURE : ''
   const unlisted = lacksRanges(status) ? UNLISTED : ''
   const advice = unlisted || status.ranges.some(lacksMajority) ? unlisted + NO_MAJORITY : placementNote(placement)
-  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${mergesNote(status)}${transactionsNote(status)}${warning}`
+  return `cluster ${status.cluster}: ${up} of ${status.nodes.length} nodes are up, ${led} of ${status.ranges.length} ranges have a leader${advice}${replicationNote(status)}${mergesNote(status)}${transactionsNote(status)}${clocksNote(status)}${warning}`
 }

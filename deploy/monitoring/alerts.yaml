@@ -128,6 +128,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The clock differs from the median of all nodes by more than a second.
+      - alert: HoldfastClusterTimeAhead
+        expr: max by (job) (holdfast_cluster_time_ahead_seconds) > 10
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Most clocks were ahead, and the cluster's time still is. Timers may have fired early. See `holdfast status`.
       - alert: HoldfastPeersMissing
         expr: >-
           holdfast_peer_connections{direction="out"}

@@ -37,6 +37,17 @@ export interface NodeReport {
         readonly oldestLock: { readonly range: number; readonly home: number | null; readonly ageMs: number } | null
       }
     | undefined
+  /** Simultaneous readings, in milliseconds since the Unix epoch. Undefined if the node did not answer, or lacks peers. */
+  readonly clocks?:
+    | {
+        /** The node's own wall clock. */
+        readonly ownMs: number
+        /** The median of the nodes' wall clocks. */
+        readonly medianMs: number
+        /** The cluster's time, which new versions bear. It never goes back, so it stays ahead after the clocks were. */
+        readonly versionMs: number
+      }
+    | undefined
   /** Number of ranges with a replica on the node. */
   readonly replicas: number
   /** Number of ranges led by the node. */
@@ -268,6 +279,7 @@ function nodeReport({ info, status }: StatusAnswer, ranges: readonly RangeInfo[]
     softwareVersion: status?.softwareVersion ?? undefined,
     diskFreeBytes: status?.diskFreeBytes ?? undefined,
     requests: status?.requests,
+    clocks: status?.clocks,
     transactions: status?.transactions ?? undefined,
     replicas: ranges.filter((range) => range.replicas.includes(node)).length,
     leaders: ranges.filter((range) => range.leader === node).length,

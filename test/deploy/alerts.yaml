@@ -183,6 +183,14 @@ tests:
         exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_cluster_time_ahead_seconds{job="bad"}', values: 86400-6x30 }
+      - { series: 'holdfast_cluster_time_ahead_seconds{job="good"}', values: 1x30 }
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="HoldfastClusterTimeAhead",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{job="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'holdfast_ready{instance="bad",job="holdfast"}', values: 1x30 }
       - { series: 'holdfast_ready{instance="good",job="holdfast"}', values: 1x30 }
       - { series: 'holdfast_ready{instance="third",job="holdfast"}', values: 1x30 }

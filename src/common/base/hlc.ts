@@ -13,7 +13,7 @@ export interface ClockReading {
  * Log time (see {@link LogClock}) runs at most this much faster or slower than the monotonic clock while it converges
  * on the median of the nodes' wall clocks.
  */
-const SLEW = 1 / 10
+export const SLEW = 1 / 10
 /**
  * If log time lags the median by more than this, it started from wrong clocks, or all clocks were wrong and have been
  * corrected.
@@ -25,7 +25,7 @@ const LAG_MS_MAX = 1_000
  */
 const JUMP_AFTER_MS = 10_000
 /** A Raft log that is this far ahead of the clocks was written while they were wrong. */
-const LOG_AHEAD_MS = 10_000
+export const LOG_AHEAD_MS = 10_000
 /** The clock of a node that has been silent for this long is ignored, if enough other nodes remain. */
 const READING_TTL_MS = 3_600_000
 

@@ -52,6 +52,15 @@ export interface TransactionStatus {
   readonly oldestLock: { readonly range: RangeId; readonly home: RangeId | null; readonly ageMs: number } | null
 }
 
+/** Simultaneous readings on one node, in milliseconds since the Unix epoch. */
+export interface NodeClocks {
+  readonly ownMs: number
+  /** The median of the nodes' wall clocks. */
+  readonly medianMs: number
+  /** The time that new versions bear. */
+  readonly versionMs: number
+}
+
 /** What one node reports about itself and its replicas. */
 export interface NodeStatus {
   /** Set by the server. It is undefined for simulated nodes. */
@@ -73,6 +82,8 @@ export interface NodeStatus {
   /** How many voters each range should have, or null if the node has not learned it yet. */
   readonly replicationFactor: number | null
   readonly transactions: TransactionStatus | null
+  /** Undefined until the node has observed the clocks of a majority. */
+  readonly clocks?: NodeClocks | undefined
 }
 
 export const status: Operation<StatusBody, StatusReplyBody> = {
@@ -90,11 +101,21 @@ export const status: Operation<StatusBody, StatusReplyBody> = {
     const decoded = proto.NodeStatus.read(reader)
     return {
       kind: 'status',
-      status: { ...decoded, security: decoded.security ?? undefined, requests: decoded.requests ?? undefined },
+      status: {
+        ...decoded,
+        security: decoded.security ?? undefined,
+        requests: decoded.requests ?? undefined,
+        clocks: decoded.clocks ?? undefined,
+      },
     }
   },
 }
 
 export function toProtoStatus(nodeStatus: NodeStatus): proto.NodeStatus {
-  return { ...nodeStatus, security: nodeStatus.security ?? null, requests: nodeStatus.requests ?? null }
+  return {
+    ...nodeStatus,
+    security: nodeStatus.security ?? null,
+    requests: nodeStatus.requests ?? null,
+    clocks: nodeStatus.clocks ?? null,
+  }
 }

@@ -3,6 +3,7 @@
 import type { EntityCategory } from '../../app/model/entity/definition.js'
 import { type Problem, type ProblemKind, problemTitle } from '../../app/runtime/diagnostics/problems.js'
 import { typeLabel } from '../../app/runtime/storage/inspect/lists.js'
+import { clockProblems } from '../../client/clock-problems.js'
 import type { ClusterStatus } from '../../client/status.js'
 import { type Content, html } from './html.js'
 import { count, dim, link, PATHS, urlOf, withCode, withoutChildIds } from './layout.js'
@@ -141,6 +142,14 @@ export function clusterItems({ nodes, ranges, replication }: ClusterStatus): Att
       repair: { label: 'Show placement', url: '/placement' },
     })
   }
+  for (const { title, advice } of clockProblems(nodes))
+    items.push({
+      tone: 'warn',
+      title,
+      place: '',
+      cause: withCode(advice),
+      repair: { label: 'Show nodes', url: '/cluster' },
+    })
   return items
 }
 

@@ -1,7 +1,7 @@
 import { errorCatalogue, HoldfastError } from '../../common/base/errors.js'
 import { NO_VERSION, type Version } from '../../common/base/ids.js'
 import { type Random, randomBelow } from '../../common/base/ports.js'
-import { LAST_VERSION, maxVersion, nextVersion, versionAt } from '../../common/base/version.js'
+import { LAST_VERSION, maxVersion, nextVersion, versionAt, versionMs } from '../../common/base/version.js'
 import { BackupWriter, CHUNK_BYTES } from './backup-writer.js'
 import { type BackupCatalog, type BackupInfo, formatVersionTime } from './catalog.js'
 import { writeChanges } from './changes.js'
@@ -53,6 +53,8 @@ export interface FollowProgress {
 export interface BackupResult {
   readonly backup: BackupInfo
   readonly manifest: Manifest
+  /** The wall time that the backup restores, in milliseconds since the Unix epoch. */
+  readonly timeMs: number
 }
 
 /**
@@ -216,6 +218,7 @@ export class BackupJob {
     const writer = new BackupWriter(repository, backup, chunkBytes)
     const deadlineMs = source.clock.wallMs() + BACKUP_DURATION_MS_MAX
     const writeChunks = async (): Promise<Manifest> => {
+      if (point.wallMs !== null) await repository.recordWallTime(backup, point.wallMs)
       const policy = await source.policy()
       const ranges = await fill(writer)
       // Requests for changes check the history themselves, but scans do not.
@@ -232,7 +235,7 @@ export class BackupJob {
       throw error
     })
     await repository.commit(backup, manifest)
-    return { backup, manifest }
+    return { backup, manifest, timeMs: point.wallMs ?? versionMs(point.version) }
   }
 
   async #identify(extent: Pick<BackupInfo, 'kind' | 'from' | 'to'>): Promise<BackupInfo> {

@@ -7,8 +7,10 @@
  * - 'incremental': the rows that differ between the snapshots at `from` and `to`.
  * - 'changes': every write with `from` < version <= `to`.
  */
+
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
+import { BackupTimeline } from './timeline.js'
 
 /** Identifies a backup. All fields are encoded in the names of its files. */
 export interface BackupInfo {
@@ -62,13 +64,14 @@ export class BackupCatalog {
   readonly backups: readonly BackupInfo[]
   /** The intervals of versions that can be restored, oldest first. */
   readonly restorable: readonly RestorableInterval[]
+  readonly timeline: BackupTimeline
   /**
    * Maps the version of each usable snapshot, oldest first, to its chain: a full backup, then the incrementals up to
    * that version.
    */
   readonly #chains = new Map<Version, readonly BackupInfo[]>()
 
-  constructor(backups: readonly BackupInfo[]) {
+  constructor(backups: readonly BackupInfo[], wallTimes: ReadonlyMap<Version, number> = new Map()) {
     const rank = ({ kind }: BackupInfo) => ['full', 'incremental', 'changes'].indexOf(kind)
     this.backups = backups.toSorted((a, b) => a.to - b.to || rank(a) - rank(b) || (backupId(a) < backupId(b) ? -1 : 1))
     const restorable: RestorableInterval[] = []
@@ -82,6 +85,10 @@ export class BackupCatalog {
       if (from !== null) restorable.push({ from, to: backup.to })
     }
     this.restorable = restorable
+    this.timeline = new BackupTimeline(
+      this.backups.map(({ to }) => to),
+      wallTimes,
+    )
   }
 
   /** The newest version that can be restored, or null if there is none. */

@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import type { SpanHistory } from '../../client/changes/history.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
-import { versionAt, versionMs } from '../../common/base/version.js'
+import { nextVersion, versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../../store/storage/checksummed-json.js'
 import { BackupCatalog, type BackupInfo, backupId, formatVersionTime, parseFileName, versionPrefix } from './catalog.js'
@@ -85,11 +85,12 @@ export class BackupRepository {
    * they have format 1.
    */
   async catalog(cluster?: string): Promise<BackupCatalog> {
-    const backups = await this.#list(manifestName)
+    const names = await this.#store.list('manifests', '')
+    const backups = backupsIn(names, manifestName)
     // Format 1 kept its manifests in the folder 'layers'.
     if (backups.length === 0 && (await this.#store.list('layers', '')).some(parseFileName)) throw this.#formatError(1)
     const [first, second] = new Set([cluster ?? [], backups.map((backup) => backup.cluster)].flat())
-    if (second === undefined) return new BackupCatalog(backups)
+    if (second === undefined) return new BackupCatalog(backups, wallTimesIn(names))
     const problem = `${this.location} has backups of cluster ${second}, ${cluster ? 'and this is' : 'and of'} cluster ${first}`
     throw new HoldfastError('WRONG_CLUSTER', `${problem}: each cluster needs a location of its own`)
   }
@@ -110,10 +111,7 @@ export class BackupRepository {
   }
 
   async #list(nameOf: (backup: BackupInfo) => string, prefix = ''): Promise<BackupInfo[]> {
-    return (await this.#store.list('manifests', prefix)).flatMap((name) => {
-      const backup = parseFileName(name)
-      return backup !== null && name === nameOf(backup) ? [backup] : []
-    })
+    return backupsIn(await this.#store.list('manifests', prefix), nameOf)
   }
 
   /**
@@ -179,6 +177,11 @@ export class BackupRepository {
     return { number, first, last, records: records.length, bytes: keys.length + values.length, crc32: checksums }
   }
 
+  /** Records when a backup was taken whose version is ahead of the clocks. Call it before `commit`. */
+  recordWallTime(backup: BackupInfo, ms: number): Promise<void> {
+    return this.#store.write('manifests', `${backupId(backup)}.${ms}.time`, new Uint8Array())
+  }
+
   commit(backup: BackupInfo, manifest: Manifest): Promise<void> {
     return this.#store.write(
       'manifests',
@@ -235,7 +238,9 @@ export class BackupRepository {
    */
   async prune(retentionMs: number): Promise<readonly BackupInfo[]> {
     const catalog = await this.nonEmptyCatalog()
-    const newestMs = versionMs(catalog.newest ?? (0 as Version))
+    const { timeline } = catalog
+    const newest = catalog.newest ?? (0 as Version)
+    const newestMs = versionMs(newest)
     const isAbandoned = ({ to }: BackupInfo) => versionMs(to) < newestMs - 2 * BACKUP_DURATION_MS_MAX
     const known = new Set(catalog.backups.map(backupId))
     // A backup releases its hold after writing its manifest, so listing in this order finds one or the other.
@@ -243,7 +248,7 @@ export class BackupRepository {
       (backup) => backup.kind === 'incremental' && !known.has(backupId(backup)) && !isAbandoned(backup),
     )
     const from = Math.min(
-      versionAt(Math.max(0, newestMs - retentionMs)),
+      nextVersion(timeline.versionAt(timeline.timeOf(newest) - retentionMs - 1)),
       ...running.map((each) => each.from),
     ) as Version
     const obsolete = catalog.obsoleteAt(from)
@@ -277,6 +282,23 @@ export class BackupRepository {
     if (bytes !== null && crc32(bytes) === chunk.crc32[column]) return bytes
     throw new CorruptBackupError(backup, `chunks/${name} ${bytes ? 'does not match its checksum' : 'is missing'}`)
   }
+}
+
+function backupsIn(names: readonly string[], nameOf: (backup: BackupInfo) => string): BackupInfo[] {
+  return names.flatMap((name) => {
+    const backup = parseFileName(name)
+    return backup !== null && name === nameOf(backup) ? [backup] : []
+  })
+}
+
+function wallTimesIn(names: readonly string[]): Map<Version, number> {
+  const times = new Map<Version, number>()
+  for (const name of names) {
+    const [, ms] = /\.(\d+)\.time$/.exec(name) ?? []
+    const backup = ms === undefined ? null : parseFileName(name)
+    if (backup !== null) times.set(backup.to, Number(ms))
+  }
+  return times
 }
 
 function manifestName(backup: BackupInfo): string {

@@ -5,7 +5,7 @@ import { POLICY_KEY } from '../../common/base/keyspace.js'
 import type { Limits } from '../../common/base/limits.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
 import { contains, overlaps } from '../../common/base/span.js'
-import { nextVersion, VERSION_TICKS_PER_MS } from '../../common/base/version.js'
+import { nextVersion } from '../../common/base/version.js'
 import { RangeMap } from '../../common/range/range-map.js'
 import { extendExpiring } from '../../store/kv/ttl.js'
 import type { StateRecord } from '../../store/kv/types.js'
@@ -25,6 +25,8 @@ const PAGE_BYTES = 512 * 1024
 /** The backups from which a cluster is restored. All of its nodes must use the same plan. */
 export interface RestorePlan {
   readonly version: Version
+  /** The wall time of `version`, in milliseconds since the Unix epoch. */
+  readonly timeMs: number
   readonly steps: readonly RestoreStep[]
   /** The last full or incremental backup among the steps. Later steps hold the changes of a continuous backup. */
   readonly snapshot: { readonly version: Version; readonly ranges: Manifest['ranges'] }
@@ -49,10 +51,16 @@ export async function planRestore(repository: BackupRepository, point: RestorePo
   const steps = catalog.plan(version)
   const { backup } = steps.findLast((step) => step.backup.kind !== 'changes')!
   const snapshot = { version: backup.to, ranges: (await repository.manifest(backup)).ranges }
-  return { version, steps, snapshot, policy: (await repository.manifest(steps.at(-1)!.backup)).policy }
+  return {
+    version,
+    timeMs: catalog.timeline.timeOf(version),
+    steps,
+    snapshot,
+    policy: (await repository.manifest(steps.at(-1)!.backup)).policy,
+  }
 }
 
-function versionFor({ restorable, newest }: BackupCatalog, point: RestorePoint): Version {
+function versionFor({ restorable, newest, timeline }: BackupCatalog, point: RestorePoint): Version {
   if (newest === null)
     throw new HoldfastError(
       'DATA_LOSS',
@@ -60,15 +68,15 @@ function versionFor({ restorable, newest }: BackupCatalog, point: RestorePoint):
     )
   if (point === null) return newest
   // One millisecond covers many versions. Pick the highest restorable version from `lowest` to `highest`.
-  const lowest = 'ms' in point ? point.ms * VERSION_TICKS_PER_MS : point.version
-  const highest = 'ms' in point ? lowest + VERSION_TICKS_PER_MS - 1 : lowest
+  const lowest = 'ms' in point ? nextVersion(timeline.versionAt(point.ms - 1)) : point.version
+  const highest = 'ms' in point ? timeline.versionAt(point.ms) : lowest
   const before = restorable.findLast(({ from }) => from <= highest)?.to
   if (before !== undefined && before >= lowest) return Math.min(before, highest) as Version
   const nearest = [before, restorable.find(({ from }) => from > highest)?.from].flatMap((each) => each ?? [])
   const requested = 'ms' in point ? new Date(point.ms).toISOString() : `version ${point.version}`
   throw new HoldfastError(
     'NOT_FOUND',
-    `${requested} is not covered by any backup; nearest restorable times: ${nearest.map(formatVersionTime).join(' and ')}`,
+    `${requested} is not covered by any backup; nearest restorable times: ${nearest.map((each) => timeline.format(each)).join(' and ')}`,
   )
 }
 

@@ -10,6 +10,8 @@ import { maxVersion, nextVersion, versionMs } from '../../common/base/version.js
 import { inParallel } from './parallel.js'
 
 const RANGE_CONCURRENCY = 32
+/** A version that is at most this far ahead of the clocks counts as the time of its backup. */
+const LEAD_MS_MAX = 2_000
 const ALL_KEYS = storedSpan({ keyType: 'all' })
 
 export interface KeySpan {
@@ -19,7 +21,7 @@ export interface KeySpan {
 
 /** The cluster that is backed up. */
 export interface BackupSource {
-  readonly core: Pick<ClientCore, 'ready' | 'routes' | 'scanPage' | 'changesPage'>
+  readonly core: Pick<ClientCore, 'ready' | 'routes' | 'scanPage' | 'changesPage' | 'status'>
   /** The timeout and abort signal of every request. */
   readonly call: CoreCallOptions
   readonly clock: Clock
@@ -38,6 +40,8 @@ export interface BackupSource {
 export interface PointInTime {
   readonly version: Version
   readonly ranges: readonly SpanHistory[]
+  /** The wall time just after the version was closed, or null if the version itself tells that time. */
+  readonly wallMs: number | null
 }
 
 /**
@@ -60,11 +64,23 @@ export async function closePointInTime(source: BackupSource, above: Version): Pr
     maxVersion(now.version, nextVersion(above)),
   )
   await probeRanges(source, routedSpans, version, { weak: { kind: 'follower' } })
+  const wallMs = await readWallTime(source, version)
   const ranges: SpanHistory[] = []
   await inParallel(routedSpans, RANGE_CONCURRENCY, async (span) => {
     ranges.push(...(await probeHistory(source.core, { ...span, after: version }, source.call)))
   })
-  return { version, ranges: ranges.sort((a, b) => (a.start < b.start ? -1 : 1)) }
+  return { version, wallMs, ranges: ranges.sort((a, b) => (a.start < b.start ? -1 : 1)) }
+}
+
+/** Returns the time if `version` is ahead of it. The nodes must confirm that, because this machine's clock may be slow. */
+async function readWallTime({ core, call, clock }: BackupSource, version: Version): Promise<number | null> {
+  const isAheadOf = (ms: number) => versionMs(version) - ms > LEAD_MS_MAX
+  const ownMs = Math.ceil(clock.wallMs())
+  if (!isAheadOf(ownMs)) return null
+  const { nodes } = await core.status(call)
+  const medians = nodes.flatMap(({ clocks }) => clocks?.medianMs ?? [])
+  const wallMs = Math.max(ownMs, ...medians)
+  return medians.length > 0 && isAheadOf(wallMs) ? wallMs : null
 }
 
 /**

@@ -131,6 +131,10 @@ export function nodeGauges(sources: GaugeSources): Readonly<Record<string, Sampl
       'Offset of the local clock from the median of all nodes; positive if ahead',
       ({ clockAheadMs }) => clockAheadMs / 1_000,
     ),
+    cluster_time_ahead_seconds: store(
+      "How far the time of versions is ahead of the nodes' clocks, because most of them once were",
+      ({ timeLeadMs }) => timeLeadMs / 1_000,
+    ),
     snapshots_in_progress: {
       help: 'Raft snapshots being received (in) or sent (out)',
       label: 'direction',

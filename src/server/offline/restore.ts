@@ -8,7 +8,6 @@ import { limits } from '../../common/base/limits.js'
 import { REPLICAS_MAX } from '../../common/base/placement.js'
 import type { Logger } from '../../common/base/ports.js'
 import { RANGE_VERSION } from '../../common/base/range-version.js'
-import { versionMs } from '../../common/base/version.js'
 import { formatAddress, parseDialAddress } from '../../common/process/addresses.js'
 import { restoreDataDirectory } from '../../store/storage/data-directory.js'
 import { isDiskFull } from '../../store/storage/disk-full.js'
@@ -135,7 +134,7 @@ export async function restoreNode(options: RestoreOptions): Promise<RestoreResul
       })
       const { version, steps } = plan
       const clusters = { cluster: config.cluster, from: steps[0]!.backup.cluster }
-      return { node, ...clusters, version, timestamp: versionMs(version), rows, bytes }
+      return { node, ...clusters, version, timestamp: plan.timeMs, rows, bytes }
     }),
   ).catch((error: Error) => {
     if (!isDiskFull(error)) throw error

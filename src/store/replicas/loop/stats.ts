@@ -45,6 +45,8 @@ export interface StoreStats {
    * behind.
    */
   readonly clockAheadMs: number
+  /** See `LogTime.leadMs`. */
+  readonly timeLeadMs: number
   /**
    * How far readers hold back MVCC garbage collection beyond `historyRetentionMs`: the maximum over locally led ranges.
    */
@@ -59,6 +61,7 @@ export function storeStats(deps: {
   readonly lockWaiters: number
   readonly frames: number
   readonly clockAheadMs: number
+  readonly timeLeadMs: number
   readonly snapshots: StoreStats['snapshots']
   readonly state: Pick<StateStore, 'writeBufferBytes' | 'scrub'>
   readonly wal: Pick<Wal, 'diskBytes'>
@@ -80,6 +83,7 @@ export function storeStats(deps: {
     diskFreeBytes: deps.diskFreeBytes,
     scrub: deps.state.scrub,
     clockAheadMs: deps.clockAheadMs,
+    timeLeadMs: deps.timeLeadMs,
   }
 }
 
@@ -92,6 +96,7 @@ export function nodeStatus(deps: {
   readonly nodes: NodeInfo[]
   readonly replicas: Iterable<Replica>
   readonly uptimeMs: number
+  readonly clocks: NodeStatus['clocks']
   readonly transactions: TransactionStatus
   readonly softwareVersion?: string
   readonly diskFreeBytes: number | null
@@ -108,6 +113,7 @@ export function nodeStatus(deps: {
     nodes,
     replicas: [...replicas].map((replica) => replica.status()),
     uptimeMs,
+    clocks: deps.clocks,
     transactions: deps.transactions,
     softwareVersion: deps.softwareVersion ?? null,
     diskFreeBytes: deps.diskFreeBytes,

@@ -462,6 +462,7 @@ export class Store {
       lockWaiters: this.#components.lockWaits.waiting,
       frames: this.#frames.length,
       clockAheadMs: time.aheadMs,
+      timeLeadMs: time.leadMs,
       snapshots: this.snapshots,
       state,
       wal,

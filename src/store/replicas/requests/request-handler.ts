@@ -1,5 +1,6 @@
 import { assertNever } from '../../../common/base/assert.js'
 import { isJoint } from '../../../common/base/descriptor.js'
+import { LOG_AHEAD_MS } from '../../../common/base/hlc.js'
 import type { RangeId, Version } from '../../../common/base/ids.js'
 import { NO_VERSION } from '../../../common/base/ids.js'
 import { splitPoint } from '../../../common/base/key-group.js'
@@ -69,6 +70,8 @@ export interface RequestHandlerDeps {
   isTooFarAhead(version: Version): boolean
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
   clusterMs(): number | null
+  /** See `LogTime.leadMs`. */
+  timeLeadMs(): number
   /** The node's log time in milliseconds since the epoch. It stands still while too few clocks are known. */
   logTimeMs(): number
   /** False if the range certainly has no key whose deadline is at or before this time. */
@@ -283,7 +286,9 @@ export class RequestHandler {
 
   #read(request: GetRequest | ScanRequest, sink: ReplySink): void {
     this.#deps.onRead()
-    const { weak } = request
+    // Versions that are ahead of the clocks would make data of any age look fresh, so the read becomes linearizable.
+    const isAgeUnknown = request.weak?.kind === 'stale' && this.#deps.timeLeadMs() > LOG_AHEAD_MS
+    const weak = isAgeUnknown ? undefined : request.weak
     const replica = isForAnyReplica(weak) ? this.#replicaFor(request, sink) : this.#leaderFor(request, sink)
     if (replica === null) return
     const expiresAt = this.#deps.monotonicMs() + request.timeoutMs

@@ -4,6 +4,7 @@ import { NO_VERSION } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
 import type { Clock } from '../../../../common/base/ports.js'
 import { versionAt, versionMs } from '../../../../common/base/version.js'
+import type { NodeClocks } from '../../../../common/protocol/status.js'
 
 /**
  * If the wall clock jumps by more than this relative to the monotonic clock, the readings of peer clocks are discarded.
@@ -91,6 +92,21 @@ export class LogTime {
   /** The cluster's current time in milliseconds since the epoch; null if too few clocks are known. */
   get clusterMs(): number | null {
     return this.#clusterMs
+  }
+
+  /** How far log time is ahead of the nodes' clocks, in milliseconds, because most of them once were. Never negative. */
+  get leadMs(): number {
+    return this.#clusterMs === null ? 0 : Math.max(0, versionMs(this.#now) - this.#clusterMs)
+  }
+
+  /** The readings of the last `read`, or undefined if too few clocks are known. */
+  get clocks(): NodeClocks | undefined {
+    if (this.#clusterMs === null || this.#last === null) return undefined
+    return {
+      ownMs: Math.ceil(this.#last.wallMs),
+      medianMs: Math.ceil(this.#clusterMs),
+      versionMs: versionMs(this.#now),
+    }
   }
 
   /**
