@@ -8,6 +8,7 @@ import { EventEmitter } from 'node:events'
 import type { IEventEmitter } from 'keyv'
 import { type Bucket, type Holdfast, HoldfastError, type TupleElement } from '../client/index.js'
 import { CallOrder } from './shared/call-order.js'
+import { failFast } from './shared/fail-fast.js'
 import { keyElement } from './shared/key-element.js'
 import { expectClient, expectOptionNames, prefixOf, type Tuple, ttlOf } from './shared/options.js'
 
@@ -33,6 +34,7 @@ export interface KeyvHoldfastOptions {
 
 /**
  * Stores the entries of one Keyv instance. Keys and values can have any size. The client stays yours to close.
+ * While no node accepts connections, `get`, `has` and `set` fail at once.
  *
  * @example
  * ```ts
@@ -43,6 +45,7 @@ export interface KeyvHoldfastOptions {
 export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
   /** Keyv 4 and 5 enable `iterator()` only for stores that they know, so this one says 'redis'. It has no other effect. */
   readonly opts: Record<string, unknown> = { dialect: 'redis' }
+  readonly #db: Holdfast
   readonly #bucket: Bucket
   readonly #order = new CallOrder()
   #namespace: string | undefined
@@ -56,6 +59,7 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
     super()
     expectClient(db)
     expectOptionNames(options, ['prefix'])
+    this.#db = db
     this.#bucket = db.bucket(prefixOf(options.prefix, 'keyv'))
   }
 
@@ -77,7 +81,7 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
   /** Returns the serialized value of `key`, or undefined if it does not exist. */
   async get<Value>(key: string): Promise<Value | undefined> {
     const row = this.#row(key)
-    const item = await this.#order.after(key, () => this.#bucket.get<Item>(row))
+    const item = await this.#order.after(key, () => failFast(this.#db, (call) => this.#bucket.get<Item>(row, call)))
     return item?.value as Value | undefined
   }
 
@@ -85,7 +89,8 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
   async set(key: string, value: unknown, ttl?: number): Promise<boolean> {
     const row = this.#row(key)
     const item: Item = { key: JSON.stringify(key), value }
-    const put = () => this.#bucket.put(row, item, { codec: 'msgpack', ...(ttl ? ttlOf(ttl) : {}) })
+    const options = { codec: 'msgpack', ...(ttl ? ttlOf(ttl) : {}) } as const
+    const put = () => failFast(this.#db, (call) => this.#bucket.put(row, item, { ...options, ...call }))
     const isSmall = typeof value === 'string' && item.key.length + value.length <= SINGLE_REQUEST_CHARACTERS_MAX
     await (isSmall ? this.#order.after(key, put) : this.#order.exclusive(key, put))
     return true
@@ -94,7 +99,7 @@ export class KeyvHoldfast extends EventEmitter implements IEventEmitter {
   /** Returns whether `key` exists. */
   async has(key: string): Promise<boolean> {
     const row = this.#row(key)
-    const info = await this.#order.after(key, () => this.#bucket.stat(row))
+    const info = await this.#order.after(key, () => failFast(this.#db, (call) => this.#bucket.stat(row, call)))
     return info !== undefined
   }
 

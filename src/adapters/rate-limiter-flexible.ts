@@ -8,6 +8,7 @@ import { RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flex
 // @ts-expect-error The package declares the base class of its stores in its index, but exports it only from this file.
 import UntypedStoreLimiter from 'rate-limiter-flexible/lib/RateLimiterStoreAbstract.js'
 import type { Holdfast, TupleElement } from '../client/index.js'
+import { failFast } from './shared/fail-fast.js'
 import { keyElement } from './shared/key-element.js'
 import { expectClient, invalidArgument, prefixOf, type Tuple, ttlOf } from './shared/options.js'
 
@@ -59,19 +60,21 @@ export class RateLimiterHoldfast extends StoreLimiter {
     const row = this.#row(key)
     const options = { codec: 'msgpack', ...(windowMs > 0 ? ttlOf(windowMs) : {}) } as const
     if (replaces) {
-      await this.#db.put(row, Math.ceil(points), options)
+      await failFast(this.#db, (call) => this.#db.put(row, Math.ceil(points), { ...options, ...call }))
       return { points }
     }
     if (!Number.isSafeInteger(Number(points))) throw invalidArgument('the number of points', points, 'an integer')
     // The client keeps the order of calls on a key, so the read need not wait. It only finds the end of the window.
-    const [total, entry] = await Promise.all([this.#db.increment(row, Number(points), options), this.#db.getEntry(row)])
+    const [total, entry] = await failFast(this.#db, (call) =>
+      Promise.all([this.#db.increment(row, Number(points), { ...options, ...call }), this.#db.getEntry(row, call)]),
+    )
     const hasEnded = entry === undefined
     return { points: total, expiresAt: hasEnded ? 0 : entry.expiresAt }
   }
 
   /** Returns the counter of the current window, or null if there is none. */
   protected async _get(key: string): Promise<Counter | null> {
-    const entry = await this.#db.getEntry<number>(this.#row(key))
+    const entry = await failFast(this.#db, (call) => this.#db.getEntry<number>(this.#row(key), call))
     return entry === undefined ? null : { points: entry.value, expiresAt: entry.expiresAt }
   }
 

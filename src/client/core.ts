@@ -104,6 +104,11 @@ export class ClientCore {
     return this.#closing.signal
   }
 
+  /** See `Holdfast.outageSignal`. A closed client must not dial again. */
+  outageSignal(): AbortSignal {
+    return this.closed.aborted ? this.closed : this.#dispatcher.outages.signal()
+  }
+
   /** Waits for `ms`. Fails with CANCELLED as soon as `signal` aborts or the client is closed. */
   sleep(ms: number, signal?: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {

@@ -389,6 +389,10 @@ export class HoldfastClient implements Holdfast {
     return new ElectionClient(this.#core, expectNoTableKey(encodeKey(key)))
   }
 
+  outageSignal(): AbortSignal {
+    return this.#core.outageSignal()
+  }
+
   async close(): Promise<void> {
     this.#core.close()
     this.#authPort?.close()

@@ -724,6 +724,17 @@ export interface Holdfast {
   readonly cluster: ClusterApi
   /** Users, roles and tokens. */
   readonly auth: AuthApi
+  /**
+   * Returns a signal that aborts once no node accepts connections, with an `UNAVAILABLE` error as its reason. A call
+   * normally waits for the cluster until its timeout. With this signal it fails fast, but still waits for an election.
+   * Get a new signal for each call.
+   *
+   * @example
+   * ```ts
+   * const cached = await db.get('prices', { signal: db.outageSignal() }).catch(() => undefined)
+   * ```
+   */
+  outageSignal(): AbortSignal
   /** Closes all connections. Pending writes that were sent fail with `OUTCOME_UNKNOWN`, other calls with `CANCELLED`. */
   close(): Promise<void>
   /** Calls `close`, so that `await using db = await connect()` closes the client at the end of the block. */

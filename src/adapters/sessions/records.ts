@@ -1,4 +1,5 @@
 import type { Duration, Entry, Holdfast } from '../../client/index.js'
+import { failFast } from '../shared/fail-fast.js'
 import { keyElement } from '../shared/key-element.js'
 import { expectClient, expectOptionNames, prefixOf, type Tuple, ttlOf } from '../shared/options.js'
 import type { HoldfastStoreOptions } from './options.js'
@@ -45,7 +46,7 @@ export class SessionRecords {
   }
 
   async get(id: string): Promise<SessionJson | null> {
-    const entry = await this.#db.getEntry<Row>(this.#key(id))
+    const entry = await failFast(this.#db, (call) => this.#db.getEntry<Row>(this.#key(id), call))
     return entry === undefined ? null : sessionOf(entry)
   }
 

@@ -30,6 +30,7 @@ import { type GetPart, restOf } from './get-parts.js'
 import type { LinkOwner, NodeLink } from './link.js'
 import { LinkPool } from './link-pool.js'
 import { NodeDiscovery } from './node-discovery.js'
+import { OutageDetector } from './outage-detector.js'
 import { pickLink, pickReplica } from './picker.js'
 import { planOf, type RoutingPlan } from './plan.js'
 import { type CachedRoute, isSameRoute, RouteCache } from './route-cache.js'
@@ -67,6 +68,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
   readonly #clock: Clock
   readonly #random: Random
   readonly wheel: HashedTimerWheel
+  readonly outages: OutageDetector
   readonly #calls: CallTracker
   readonly #coordinatorDeps: CommitCoordinatorDeps
   readonly #finder: RouteFinder
@@ -118,6 +120,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       onRouted: (call) => this.#dispatch(call),
     })
     this.#links = new LinkPool(endpoints, { limits, connector, clock, logger, random, wheel: this.wheel }, this)
+    this.outages = new OutageDetector(this.#links)
   }
 
   get routes(): RouteCache {
@@ -393,6 +396,7 @@ export class Dispatcher implements CallOwner, LinkOwner {
       if (attempt.call.current === attempt && nowMs < attempt.call.deadlineAtMs) this.#failOver(attempt.call, link)
     }
     for (const call of ended.unsent) this.#failOver(call, link)
+    this.outages.check()
   }
 
   // ---- retries ----

@@ -166,6 +166,15 @@ export class LinkPool {
     return candidates.length === 0
   }
 
+  /** Whether every address has just refused a connection, or is overdue. Dials those that are in doubt. */
+  probeOutage(): boolean {
+    if (this.hasOpen) return false
+    const nowMs = this.#deps.clock.monotonicMs()
+    const candidates = this.#known().filter((link) => !link.cannotConnect(nowMs))
+    for (const link of candidates) link.maybeConnect()
+    return candidates.length === 0
+  }
+
   /** Describes the state of every link, with the reason if it failed, for error messages. */
   describe(): string {
     return this.#known().map(describeLink).join(', ')

@@ -80,6 +80,8 @@ export class NodeLink extends WheelTimer implements CallLink {
   #lastAnsweredId = 0
   #connectingSinceMs = 0
   #failures = 0
+  /** Whether the last connection had opened before it ended. */
+  #wasOpen = false
   #closedAtMs = 0
   #retryAtMs = 0
 
@@ -117,6 +119,11 @@ export class NodeLink extends WheelTimer implements CallLink {
   isUnreachable(nowMs: number): boolean {
     if (this.state === 'open') return false
     return this.#silent || (this.lastError !== null && nowMs - this.#closedAtMs < FAILURE_TTL_MS)
+  }
+
+  /** Like `isUnreachable`, but a lost connection does not count until opening another has failed. */
+  cannotConnect(nowMs: number): boolean {
+    return this.isUnreachable(nowMs) && (this.#silent || !this.#wasOpen)
   }
 
   /** Whether a request sent now has a good chance to be answered. */
@@ -305,6 +312,7 @@ export class NodeLink extends WheelTimer implements CallLink {
   #onClose(error: Error): void {
     const { clock, logger, random, wheel } = this.#deps
     const fields = { address: this.address, reason: error.message }
+    this.#wasOpen = this.state === 'open'
     if (this.state === 'open') logger.log('warn', 'lost the connection to a node', fields)
     else logger.log('debug', 'could not connect to a node', fields)
     this.#connectionId++
