@@ -2,7 +2,7 @@ import { crc32 } from 'node:zlib'
 import type { SpanHistory } from '../../client/changes/history.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Key, Version } from '../../common/base/ids.js'
-import { nextVersion, versionMs } from '../../common/base/version.js'
+import { versionMs } from '../../common/base/version.js'
 import type { StateRecord } from '../../store/kv/types.js'
 import { decodeChecksummedJson, encodeChecksummedJson } from '../../store/storage/checksummed-json.js'
 import { BackupCatalog, type BackupInfo, backupId, formatVersionTime, parseFileName, versionPrefix } from './catalog.js'
@@ -248,7 +248,7 @@ export class BackupRepository {
       (backup) => backup.kind === 'incremental' && !known.has(backupId(backup)) && !isAbandoned(backup),
     )
     const from = Math.min(
-      nextVersion(timeline.versionAt(timeline.timeOf(newest) - retentionMs - 1)),
+      timeline.versionAt(timeline.timeOf(newest) - retentionMs),
       ...running.map((each) => each.from),
     ) as Version
     const obsolete = catalog.obsoleteAt(from)

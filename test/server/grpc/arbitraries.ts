@@ -268,6 +268,7 @@ const status = record<NodeStatus>({
     }),
   ),
   replicationFactor: nullable(count),
+  clocks: fc.option(fc.record({ ownMs: count, medianMs: count, versionMs: count }), { nil: undefined }),
   writeBufferBytes: count,
   walBytes: count,
 })

@@ -186,6 +186,7 @@ describe('a client generated from the .proto', () => {
       requests: null,
       transactions: null,
       replicationFactor: 3,
+      clocks: null,
       uptimeMs: 5,
       writeBufferBytes: 6,
       walBytes: 7,
