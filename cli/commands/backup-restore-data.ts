@@ -68,7 +68,9 @@ async function run(context: Context, location: string, flags: RestoreDataFlags):
   const { planRestore } = await import('../../src/server/backup/restore.js')
   await withRepository(location, async (repository) => {
     const { version, timeMs, steps } = await planRestore(repository, restorePointOf(flags))
-    terminal.note(`reading cluster ${steps[0]!.backup.cluster} as of ${new Date(timeMs).toISOString()} (--at ${version})\n`)
+    terminal.note(
+      `reading cluster ${steps[0]!.backup.cluster} as of ${new Date(timeMs).toISOString()} (--at ${version})\n`,
+    )
     await BackupExtract.with(repository, steps, (extract) =>
       withCluster(context, flags, (db) =>
         restoreData({ db, terminal, extract, selectors, excluded, options: flags, report }),

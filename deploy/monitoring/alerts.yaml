@@ -250,13 +250,13 @@ groups:
         annotations:
           summary: More than 5% of the task's attempts fail.
       - alert: HoldfastTaskBacklog
-        expr: sum by (app, task) (holdfast_host_tasks_queued) > 1000
+        expr: sum by (app, task) (holdfast_host_tasks_queued unless on (job, app) holdfast_host_paused == 1) > 1000
         for: 15m
         labels: { severity: warning }
         annotations:
           summary: Tasks are waiting for slots. Add hosts, or raise the task's concurrency.
       - alert: HoldfastMessageBacklog
-        expr: sum by (app, type) (holdfast_host_outbox_bytes) > 1000000
+        expr: sum by (app, type) (holdfast_host_outbox_bytes unless on (job, app) holdfast_host_paused == 1) > 1000000
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -286,7 +286,7 @@ groups:
         annotations:
           summary: Runs have a task that has failed permanently or has no worker.
       - alert: HoldfastConsumerLag
-        expr: sum by (app, consumer) (holdfast_host_consumer_lag_commits) > 10000
+        expr: sum by (app, consumer) (holdfast_host_consumer_lag_commits unless on (job, app) holdfast_host_paused == 1) > 10000
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -336,6 +336,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: No runner has memory for some of the app's hosts. Add a runner.
+      - alert: HoldfastAppPaused
+        expr: max by (job, app) (holdfast_runner_paused or holdfast_host_paused) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The app is paused, and starts no work. `holdfast app status` says why. Silence this for a staging copy.
       # A process that restarts quickly is never down for long enough to fire another alert.
       - alert: HoldfastProcessRestarting
         expr: changes(process_start_time_seconds{job=~"(holdfast|app-hosts|app-runners|backup-follow).*"}[15m]) > 3

@@ -468,6 +468,14 @@ tests:
         exp_samples: [{ labels: '{app="bad"}', value: 1 }]
   - interval: 1m
     input_series:
+      - { series: 'holdfast_runner_paused{app="bad"}', values: 1x30 }
+      - { series: 'holdfast_runner_paused{app="good"}', values: 0x10 1x20 }
+    promql_expr_test:
+      - expr: count by (app) (ALERTS{alertname="HoldfastAppPaused",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{app="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
       - { series: 'process_start_time_seconds{instance="bad",job="app-runners"}', values: 0+60x30 }
       - { series: 'process_start_time_seconds{instance="good",job="app-runners"}', values: 0x10 600x20 }
     promql_expr_test:

@@ -67,6 +67,13 @@ describe.skipIf(!hasPrometheus)('an alert fires (needs prometheus)', () => {
     )
   }
 
+  it('while an app is paused', async () => {
+    expect(await fixture.cli('user-root', 'app pause shop')).toMatchObject({ exit: 0 })
+    await firing().toContain('HoldfastAppPaused')
+    expect(await fixture.cli('user-root', 'app resume shop --yes')).toMatchObject({ exit: 0 })
+    await firing().not.toContain('HoldfastAppPaused')
+  })
+
   it.each<[string, string[], () => Promise<unknown>]>([
     ['the backup hangs', ['HoldfastBackupLagging'], hangBackup],
     ['the backup is dead', ['HoldfastBackupFollowDown'], () => backup.stop('SIGKILL')],
