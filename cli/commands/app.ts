@@ -1,14 +1,16 @@
 import { pathToFileURL } from 'node:url'
 import type { Command } from 'commander'
+import type { App } from '../../src/app/index.js'
 import { messageOf } from '../../src/app/model/entity/outcome.js'
 import { keys } from '../../src/app/model/entity/rows.js'
-import { check } from '../../src/app/runtime/diagnostics/check.js'
+import { type CheckResult, check } from '../../src/app/runtime/diagnostics/check.js'
+import type { DamagedIndex } from '../../src/app/runtime/diagnostics/check-indexes.js'
 import { readApps } from '../../src/app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { deployKeys } from '../../src/common/base/app-keys.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { readAppHealth, readPermissionOf } from '../../src/platform/deploy/health.js'
-import { selectApps } from '../admin/apps.js'
+import { selectApps, withApp } from '../admin/apps.js'
 import { clusterCommand, commandGroup } from '../command.js'
 import { type Context, withCluster } from '../context.js'
 import { type ClusterOptions, commaList } from '../input/arguments.js'
@@ -77,7 +79,10 @@ function checkCommand(context: Context): Command {
 Reads the whole history, and is safe while the app is running. It checks that logs have no gaps, that
 no call ran twice, that no timer fired early, and that all pending work is indexed. With --modules it
 also applies the commits and compares the result with each snapshot. It warns about suspended
-entities, and about messages that are stuck or dead-lettered. Exits with 1 if it finds problems.`,
+entities, and about messages that are stuck or dead-lettered. Exits with 1 if it finds problems.
+
+It also compares the indexes of entities with their states. --repair starts to rebuild those that
+differ, which cannot be read until that has finished.`,
     examples: [
       'holdfast app check game',
       'holdfast app check game --modules dist/table.js,dist/wallet.js',
@@ -86,21 +91,36 @@ entities, and about messages that are stuck or dead-lettered. Exits with 1 if it
   })
     .argument('<app>', 'the app')
     .option('--modules <file,…>', "JavaScript modules that export the app's entities", commaList)
-    .action(async (app: string, options: ClusterOptions & { modules?: string[] }) => {
+    .option('--repair', 'rebuild the indexes that have problems')
+    .action(async (app: string, options: ClusterOptions & { modules?: string[]; repair?: true }) => {
+      const damaged: DamagedIndex[] = []
       const modules = await Promise.all((options.modules ?? []).map(importModule))
-      const result = await withCluster(context, options, async (db) => {
+      const result: CheckResult & { repairs?: string[] } = await withCluster(context, options, async (db) => {
         await selectApps(db, app)
-        return check(db, app, { modules })
+        const found = await check(db, app, { modules, onDamagedIndex: (index) => damaged.push(index) })
+        if (!options.repair) return found
+        return { ...found, repairs: await withApp(db, app, options, (client) => repairIndexes(client, damaged)) }
       })
-      const { entities, commits, problems, warnings } = result
+      const { entities, commits, problems, warnings, repairs = [] } = result
       if (problems.length > 0) context.exitCode = EXIT_PROBLEMS
       const lines = [
         ...warnings.map((text) => `warning: ${text}`),
         ...problems.map((text) => `problem: ${text}`),
+        ...repairs.map((text) => `repair: ${text}`),
         `entities: ${entities}, commits: ${commits}, problems: ${problems.length}, warnings: ${warnings.length}`,
       ]
       await writeResult(context.terminal, options, result, lines.map(printable).join('\n'))
     })
+}
+
+async function repairIndexes(app: App, damaged: readonly DamagedIndex[]): Promise<string[]> {
+  const repairs: string[] = []
+  for (const { type, name, isCurrent } of damaged) {
+    const index = app.index(type, name)
+    await (isCurrent ? index.rebuild() : index.drop())
+    repairs.push(`the index ${name} of ${type} ${isCurrent ? 'is being rebuilt' : 'was unused, and has been dropped'}`)
+  }
+  return repairs
 }
 
 async function importModule(file: string): Promise<object> {

@@ -149,3 +149,4 @@ export type {
 export { type CreateAppOptions, createApp, type RunningApp } from './process/create-app.js'
 export { type AppConfig, defineApp } from './process/define-app.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './runtime/diagnostics/check.js'
+export type { DamagedIndex } from './runtime/diagnostics/check-indexes.js'

@@ -31,6 +31,7 @@ const REPAIR_LABELS: Record<Exclude<ProblemKind, 'unchecked'>, string> = {
   suspended: 'Inspect and resume',
   outbox: 'Show the senders',
   deadLetter: 'Resend or discard',
+  index: 'Show the entity',
   stuckRun: 'Inspect and retry',
   consumerLag: 'Show the consumer',
   failedCommit: 'Retry or skip',
@@ -166,7 +167,7 @@ function toneOfProblem({ kind }: Problem): AttentionItem['tone'] {
   return WARNINGS.includes(kind) ? 'warn' : 'bad'
 }
 
-function repairUrl({ kind, app, type }: Problem): string {
+function repairUrl({ kind, app, type, id }: Problem): string {
   switch (kind) {
     case 'deployment':
     case 'unchecked':
@@ -180,6 +181,8 @@ function repairUrl({ kind, app, type }: Problem): string {
     case 'suspended':
     case 'outbox':
       return urlOf(PATHS.entities, { app, type, only: kind })
+    case 'index':
+      return urlOf(PATHS.entity, { app, type, id })
     case 'deadLetter':
       return urlOf(PATHS.deadLetters, { app, type })
     case 'stuckRun':

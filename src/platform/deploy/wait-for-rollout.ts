@@ -2,6 +2,8 @@
 
 import { hostLabel } from '../../app/model/entity/host-name.js'
 import { readAppRegistry } from '../../app/runtime/routing/directory.js'
+import { readRegistry } from '../../app/runtime/routing/registry.js'
+import { describeBuild, readIndexStatuses } from '../../app/runtime/storage/indexes/status.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { ASSIGNMENT_LEASE_MS } from './assignment.js'
 import { describeFailure } from './failure.js'
@@ -13,6 +15,7 @@ import { poll, readClusterTime, WAIT_TIMEOUT_MS } from './waiting.js'
 
 /** A host whose last heartbeat is this old has lost its lease, which it may have renewed a little after that heartbeat. */
 const SILENT_MS = ASSIGNMENT_LEASE_MS + 2_000
+const INDEX_WAIT_MS = 5_000
 const CANNOT_RUN: readonly AppStatus['state'][] = ['stopped', 'no release', 'no runner']
 
 /** The registered hosts of earlier generations that have not confirmed that they take no new work. */
@@ -53,7 +56,10 @@ export async function waitForRollout(
     running = old.running
     return running.length > 0 ? undefined : { warnings: old.silent.map(silentHostWarning) }
   })
-  if (outcome?.warnings !== undefined) return [...warnings, ...outcome.warnings]
+  if (outcome?.warnings !== undefined) {
+    const unbuilt = canRun && isActivation ? await waitForIndexes(context) : []
+    return [...warnings, ...outcome.warnings, ...unbuilt]
+  }
   if (outcome !== undefined) throw await failureError(context, outcome.failure, isActivation)
   const problem =
     running.length > 0
@@ -61,6 +67,24 @@ export async function waitForRollout(
       : `its hosts have not been replaced yet, and any earlier ones keep serving: ${(await readStatus()).reason}`
   const advice = `Follow it with \`holdfast app status ${app}\``
   throw new HoldfastError('UNAVAILABLE', `the change to ${app} is stored, but ${problem}. ${advice}`)
+}
+
+/** Waits briefly for the release's indexes, and returns a warning for each that cannot be read yet. */
+async function waitForIndexes(context: DeployContext): Promise<string[]> {
+  const { db, app } = context
+  const { entityTypes, indexes } = await readRegistry(db, app)
+  const readWarnings = async (type: string) => {
+    const statuses = await readIndexStatuses(db, { app, type, shards: entityTypes.get(type)!.shards })
+    return statuses
+      .filter(({ isCurrent, state }) => isCurrent && state !== 'ready')
+      .map((status) => `reads of the index ${status.name} of ${type} fail until it is built: ${describeBuild(status)}`)
+  }
+  let warnings: string[] = []
+  await poll({ ...context, timeoutMs: INDEX_WAIT_MS }, async () => {
+    warnings = (await Promise.all([...indexes.keys()].map(readWarnings))).flat()
+    return warnings.length === 0 ? true : undefined
+  })
+  return warnings
 }
 
 /** A change of the environment goes on after its release was rolled back, because the rollback keeps the environment. */

@@ -3,12 +3,14 @@
  * has to announce when it wants to be woken, which it could not do if it crashed.
  */
 
+import type { IndexCatalog } from '../../app/model/entity/indexes/catalog.js'
+import { hasIndexWork } from '../../app/model/entity/indexes/progress.js'
 import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../app/model/entity/rows.js'
 import { isFinished } from '../../app/model/workflow/run.js'
 import { needsExpiryBackfill } from '../../app/runtime/owner/log-cleaner.js'
 import type { Registry } from '../../app/runtime/routing/registry.js'
 import { readConsumer } from '../../app/runtime/storage/inspect/consumers.js'
-import { shardsOf } from '../../app/runtime/storage/inspect/lists.js'
+import { readShardRecords, shardsOf } from '../../app/runtime/storage/inspect/lists.js'
 import type { Holdfast } from '../../client/types.js'
 import type { Manifest, ManifestType } from '../deploy/manifest.js'
 
@@ -46,10 +48,12 @@ export class DueReader {
   }
 
   /** Considers only the types in the manifest, because no host could do the work of a dropped one. */
-  async nextDue(manifest: Manifest, { entityTypes }: Registry): Promise<Due> {
+  async nextDue(manifest: Manifest, { entityTypes, indexes }: Registry): Promise<Due> {
     let due = NOTHING_DUE
     for (const type of manifest.types.filter((each) => entityTypes.has(each.type))) {
       if (type.category === 'consumer') due = earliest(due, await this.#readConsumer(type))
+      const catalog = indexes.get(type.type)
+      if (catalog !== undefined) due = earliest(due, await this.#readIndexes(type, catalog))
       const keptMs = lifetimeMs(type, manifest, entityTypes)
       const reason = `deleting expired data of ${type.type}`
       const shards = shardsOf({ app: this.#app, ...type })
@@ -62,6 +66,13 @@ export class DueReader {
       }
     }
     return due
+  }
+
+  /** A blocked build is not due. Only a call or a deploy can end it, and either starts a host. */
+  async #readIndexes(type: ManifestType, catalog: IndexCatalog): Promise<Due> {
+    const records = await readShardRecords(this.#db, { app: this.#app, ...type })
+    const isDue = catalog.dropped.length > 0 || records.some((record) => hasIndexWork(record?.indexes, catalog))
+    return isDue ? { atMs: 0, reason: `updating the indexes of ${type.type}` } : NOTHING_DUE
   }
 
   async #readConsumer(consumer: ManifestType): Promise<Due> {

@@ -1,4 +1,5 @@
 import type { EntityDefinition } from '../../model/entity/definition.js'
+import { applyDelta } from '../../model/entity/delta/format.js'
 import { findDifference, isEqualValue } from '../../model/entity/equality.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { EntityMachine } from '../../model/entity/machine.js'
@@ -6,8 +7,19 @@ import { inSendOrder } from '../../model/entity/outbox-rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { PendingWork } from '../../model/entity/pending-work.js'
 import type { Commit, EntityKey, PendingMessage, Snapshot } from '../../model/entity/rows.js'
+import { needsReducers } from '../../model/entity/rows.js'
 import { emptySnapshotBefore } from '../../model/entity/run-format.js'
+import { decode } from '../../model/entity/values.js'
 import { hasRecord } from '../owner/idempotency.js'
+
+/** An entity's state, with the version and the number of backfills that it has. */
+export interface CheckedState {
+  readonly state: unknown
+  readonly schemaVersion: number
+  readonly backfills: number
+  /** Whether the check's own migrations have produced it. */
+  readonly isMigrated: boolean
+}
 
 /**
  * Verifies the log of one entity, whose rows must be added oldest first. It keeps only the call ids and the commits
@@ -110,6 +122,29 @@ export class LogCheck {
     this.#expectNoSnapshot()
     if (this.#snapshot === null && this.revision > 0) this.#report('its log has no snapshot')
     return this.#replay()
+  }
+
+  /**
+   * Returns the final state, given the result of `finish`, or null if it is unknown. Without a definition it is the stored
+   * state, which needs no user code. Call it only once, because it applies the deltas in place.
+   */
+  finalState(machine: EntityMachine | undefined): CheckedState | null {
+    if (this.#snapshot === null) return null
+    const { schemaVersion, backfilled: backfills = 0 } = this.#snapshot
+    if (machine !== undefined) {
+      const { state, definition, isMigratedInMemory: isMigrated } = machine
+      return { state, schemaVersion: definition.schemaVersion, backfills, isMigrated }
+    }
+    if (this.#definition !== undefined || this.#commits.some(needsReducers)) return null
+    let { state } = this.#snapshot
+    try {
+      for (const delta of this.#commits.flatMap(({ deltas }) => deltas ?? []))
+        state = applyDelta(state, decode(delta), { operations: 0 })
+    } catch (error) {
+      this.#report(`its commits do not apply to its snapshot: ${messageOf(error)}`)
+      return null
+    }
+    return { state, schemaVersion, backfills, isMigrated: false }
   }
 
   #expectNoSnapshot(): void {

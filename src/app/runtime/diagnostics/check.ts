@@ -9,6 +9,7 @@ import {
   expectName,
   listedDefinitions,
 } from '../../model/entity/definition.js'
+import type { Entries } from '../../model/entity/indexes/entries.js'
 import { INDEX_TAG } from '../../model/entity/indexes/rows.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import {
@@ -35,6 +36,7 @@ import type { RunEntityState } from '../../model/workflow/run.js'
 import { readAppRegistry } from '../routing/directory.js'
 import { describeEntityFailure, timerLabel } from '../storage/inspect/failures.js'
 import { genericLimiter } from '../storage/inspect/limits.js'
+import { type DamagedIndex, IndexCheck } from './check-indexes.js'
 import { IntentCheck } from './check-intents.js'
 import { JournalCheck } from './check-journals.js'
 import { LargeValueCheck } from './check-large-values.js'
@@ -51,6 +53,8 @@ export interface CheckOptions extends AppDefinitions {
    * Called for each entity, so that you can check your own invariants. All entities are read from one snapshot.
    */
   readonly onEntity?: ((entity: CheckedEntity) => void) | undefined
+  /** Called once for each index that has a problem. `rebuild()` of its handle repairs it. */
+  readonly onDamagedIndex?: ((index: DamagedIndex) => void) | undefined
 }
 
 /** An entity as {@link check} read it from the store. */
@@ -95,6 +99,7 @@ const STUCK_MS = 20_000
  * - logs have no gaps, no call ran twice, and no timer fired early or twice;
  * - snapshots match their logs;
  * - the timer index covers all pending timers and messages;
+ * - the declared indexes match the states; a state that awaits a migration is compared only if its definition is listed;
  * - every checkpoint of a live state belongs to an entity that exists;
  * - the run indexes and counts match the runs, and output belongs to a run and has no position twice;
  * - the journals of workflow functions are complete, and none outlives its run;
@@ -110,10 +115,14 @@ const STUCK_MS = 20_000
  */
 export async function check(db: Holdfast, app: string, options: CheckOptions = {}): Promise<CheckResult> {
   expectName('app', app)
-  expectOptions(options, { ...DEFINITION_OPTION_TYPES, onEntity: 'a function or undefined' })
+  expectOptions(options, {
+    ...DEFINITION_OPTION_TYPES,
+    onEntity: 'a function or undefined',
+    onDamagedIndex: 'a function or undefined',
+  })
   const definitions = new Map(definitionsIn(listedDefinitions(options)))
   for (const builtIn of [scheduler, genericLimiter]) definitions.set(builtIn.type, builtIn)
-  const { entityTypes, hosts } = await readAppRegistry(db, app)
+  const { entityTypes, hosts, indexes } = await readAppRegistry(db, app)
   const nowMs = Math.max(0, ...[...hosts.values()].map(({ writtenMs }) => writtenMs))
   if (entityTypes.size === 0) throw notFound('app', app, 'the name of an app that a host has opened')
   const result: CheckResult = { entities: 0, commits: 0, problems: [], warnings: [] }
@@ -122,7 +131,15 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
   let shard = null as ShardCheck | null
   // The end key has a number in the position of the type name, because numbers sort after all strings.
   const span = { start: [[APP_KEY_TAG, app, '']], end: [[APP_KEY_TAG, app, -Number.MAX_VALUE]] }
+  const report = (list: 'problems' | 'warnings', line: string) => {
+    if (result[list].length < LINES_MAX) result[list].push(line)
+  }
   await db.snapshot(span, async (view) => {
+    const indexChecks = new Map<string, IndexCheck>()
+    for (const [type, { shards }] of entityTypes) {
+      const catalog = indexes.get(type)
+      if (catalog) indexChecks.set(type, await IndexCheck.open({ view, type: { app, type, shards }, catalog, report }))
+    }
     for await (const row of view.scan({ ...span, reverse: true })) {
       const key = shardOfRow(row.key as RowKey)
       const [, type, number] = key
@@ -139,12 +156,14 @@ export async function check(db: Holdfast, app: string, options: CheckOptions = {
           nowMs,
           links,
           largeValues,
+          indexes: indexChecks.get(type),
         })
       }
       shard.addRow(row)
     }
+    shard?.finish()
+    for (const each of indexChecks.values()) for (const index of await each.finish()) options.onDamagedIndex?.(index)
   })
-  shard?.finish()
   // The links are checked by loading runs, which needs intact logs.
   if (result.problems.length > 0) return result
   await appendLines(result.problems, links.finish())
@@ -167,6 +186,7 @@ interface CheckContext extends Pick<CheckOptions, 'onEntity'> {
   readonly definition: EntityDefinition | undefined
   readonly result: CheckResult
   readonly links: RunLinkCheck
+  readonly indexes: IndexCheck | undefined
   readonly largeValues: LargeValueCheck
 }
 
@@ -177,6 +197,7 @@ class ShardCheck {
   readonly key: ShardKey
   readonly #context: CheckContext
   readonly #listed = new Set<string>()
+  readonly #suspended = new Set<string>()
   readonly #checkpointed = new Set<string>()
   readonly #inRetentionIndex = new Set<string>()
   readonly #timerIndex = new Map<string, number>()
@@ -206,6 +227,7 @@ class ShardCheck {
       else if (typeof id !== 'string') this.#addIndexRow((id as [ShardIndex])[0], rest, value)
       else if (rest.length === 0) {
         const { quarantined, reason } = value as Suspension
+        if (quarantined === undefined) this.#suspended.add(id)
         this.#report('warnings', id, `${quarantined ? 'has quarantined inputs' : 'suspended'}: ${reason}`)
       } else this.#addLogRow(id, rest, value, version)
     } catch (error) {
@@ -252,6 +274,8 @@ class ShardCheck {
     const id = rest[index === 'timers' ? 1 : 0] as string
     if (index === 'all') this.#listed.add(id)
     else if (index === 'retention' && rest.length === 2) this.#inRetentionIndex.add(rest[1] as string)
+    else if (index === 'entries')
+      this.#context.indexes?.addRecorded(rest[1] as string, rest[0] as number, value as Entries)
     else if (index === 'live') this.#checkpointed.add(id)
     else if (index === 'journal') this.#journals.addRow(rest, value)
     else if (index === 'intents') this.#intents.addRow(rest)
@@ -302,7 +326,9 @@ class ShardCheck {
     this.#overflowRows.delete(id)
     const { pending, revision, calls, rejected } = log
     const report = (problem: string) => this.#report('problems', id, problem)
-    const { state, listing = null } = log.finish() ?? {}
+    const machine = log.finish()
+    const { state, listing = null } = machine ?? {}
+    if (log.exists) this.#context.indexes?.addEntity(log.key, this.#suspended.has(id) ? null : log.finalState(machine))
     const wakeAt = this.#timerIndex.get(id) ?? null
     const firstMs = pending?.requiredWakeAt(1) ?? null
     this.#timerIndex.delete(id)

@@ -15,6 +15,7 @@ import {
   type Suspension,
   shardNumber,
 } from '../../model/entity/rows.js'
+import { describeNotReady, readIndexStatuses } from '../storage/indexes/status.js'
 import { readConsumerProgress } from '../storage/inspect/consumers.js'
 import { readDeadLetters } from '../storage/inspect/dead-letters.js'
 import { describeEntityFailure, listFailures } from '../storage/inspect/failures.js'
@@ -39,6 +40,7 @@ const NAMES = {
   suspended: ['suspended entity', 'suspended entities'],
   outbox: ['blocked outbox', 'blocked outboxes'],
   deadLetter: ['dead letter', 'dead letters'],
+  index: ['blocked index', 'blocked indexes'],
   stuckRun: ['stuck run', 'stuck runs'],
   consumerLag: ['commit of lag', 'commits of lag'],
   failedCommit: ['commit that cannot be consumed', 'commits that cannot be consumed'],
@@ -79,7 +81,14 @@ type Check = (query: ProblemQuery, type: RegisteredType, records: Records) => Pr
 
 const COMMON_CHECKS = [findFailures('load'), findSuspended, findFailures('outbox')]
 const CHECKS: Record<EntityCategory, readonly Check[]> = {
-  entity: [findFailures('timer'), findFailures('tick'), findFailures('presence'), ...COMMON_CHECKS, findDeadLetters],
+  entity: [
+    findFailures('timer'),
+    findFailures('tick'),
+    findFailures('presence'),
+    findBlockedIndexes,
+    ...COMMON_CHECKS,
+    findDeadLetters,
+  ],
   workflow: [findStuckRuns, ...COMMON_CHECKS],
   consumer: [findConsumerProblems, ...COMMON_CHECKS, findDeadLetters],
   scheduler: [findFailingSchedules, ...COMMON_CHECKS],
@@ -166,6 +175,16 @@ async function findDeadLetters(query: ProblemQuery, type: RegisteredType, record
   if (letter === undefined) return []
   const cause = `${letter.name} to ${letter.type}/${letter.to} failed: ${letter.reason}`
   return [{ kind: 'deadLetter', ...counted, id: letter.from, cause }]
+}
+
+async function findBlockedIndexes({ db }: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {
+  if (!records.some((record) => record?.indexes?.builds.length)) return []
+  const blocked = (await readIndexStatuses(db, type)).filter(({ state }) => state === 'blocked')
+  const [first] = blocked
+  if (first === undefined) return []
+  return [
+    { kind: 'index', count: blocked.length, id: first.blockedBy[0]!.id, cause: describeNotReady(type.type, first) },
+  ]
 }
 
 async function findStuckRuns({ db }: ProblemQuery, type: RegisteredType, records: Records): Promise<Finding[]> {

@@ -1,7 +1,9 @@
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
+import { isEqualValue } from '../../model/entity/equality.js'
 import {
   type IndexCatalog,
+  type IndexRelease,
   withDeclared,
   withDropped,
   withoutUnused,
@@ -33,12 +35,10 @@ export class IndexRegistrar {
 
   /** Records this host's release and its indexes. The host must be in the registry, so that no other drops them. */
   async register(): Promise<void> {
-    const { definitions, router, ports } = this.#host
+    const { definitions, router } = this.#host
     for (const definition of definitions.values()) {
-      const { type, schemaVersion, indexes } = definition
-      if (indexes.length === 0 && !router.directory.indexes.has(type)) continue
-      const signatures = indexes.map(signatureOf).sort()
-      const release = { generation: ports.generation ?? null, schemaVersion, signatures }
+      if (definition.indexes.length === 0 && !router.directory.indexes.has(definition.type)) continue
+      const release = this.#releaseOf(definition)
       await this.#update(definition, (catalog) => this.#reconciled(definition, withRelease(catalog, release)))
     }
   }
@@ -80,9 +80,32 @@ export class IndexRegistrar {
     if (!router.directory.hosts.has(name)) return
     if (this.#reconciled(definition, catalog) !== catalog)
       return this.#update(definition, (latest) => this.#reconciled(definition, latest))
+    // The last host to start may have been a canary that is gone again.
+    if (!this.#isRunning(type, catalog.current)) {
+      const release = this.#releaseOf(definition)
+      return this.#update(definition, (latest) =>
+        isEqualValue(latest, catalog) ? withRelease(latest, release) : latest,
+      )
+    }
     if (catalog.dropped.length === 0 || router.hostOf(type, 0) !== this.#host) return
     await purgeDropped(ports.db, { app: router.directory.app, type, shards }, catalog)
     await router.directory.refresh()
+  }
+
+  #releaseOf({ schemaVersion, indexes }: EntityDefinition): IndexRelease {
+    return {
+      generation: this.#host.ports.generation ?? null,
+      schemaVersion,
+      signatures: indexes.map(signatureOf).sort(),
+    }
+  }
+
+  #isRunning(type: string, release: IndexRelease): boolean {
+    return [...this.#host.router.directory.hosts.values()].some(({ entityTypes, planned }) => {
+      const { schemaVersion, indexes = [] } = entityTypes.find((each) => each.type === type) ?? {}
+      const generation = planned?.generation ?? release.generation
+      return isEqualValue(release, { generation, schemaVersion, signatures: indexes.toSorted() })
+    })
   }
 
   #reconciled({ type, indexes, schemaVersion }: EntityDefinition, catalog: IndexCatalog): IndexCatalog {

@@ -1,6 +1,6 @@
 import type { BatchOperation, Entry } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import { maintainedIds } from '../../model/entity/indexes/progress.js'
+import type { EntityDefinition } from '../../model/entity/definition.js'
 import { keys, type RowWrite, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import { ShardSummary } from '../../model/entity/shard-summary.js'
 import { encode } from '../../model/entity/values.js'
@@ -41,21 +41,20 @@ export class Fence {
   summary: ShardSummary
   readonly #ports: AppPorts
   readonly #shard: ShardKey
+  readonly #excludesOldHosts: boolean
   #schemaVersion: number
   readonly #isWanted = () => !this.hasEnded
   #sequence = 0
   #recordVersion = 0
 
   /** `claimId` must never be reused for another claim. */
-  constructor(
-    ports: AppPorts,
-    shard: ShardKey,
-    { claimId, schemaVersion }: Pick<ShardRecord, 'claimId' | 'schemaVersion'>,
-  ) {
+  constructor(ports: AppPorts, shard: ShardKey, claimId: string, { category, schemaVersion }: EntityDefinition) {
     this.summary = new ShardSummary(shard)
     this.#ports = ports
     this.#shard = shard
     this.claimId = claimId
+    // The version of runs protects their shards already, and only an old host can finish an old run.
+    this.#excludesOldHosts = category !== 'workflow'
     this.#schemaVersion = schemaVersion
   }
 
@@ -100,13 +99,12 @@ export class Fence {
   /** Returns null on success. Otherwise returns the conflicting record, or undefined if the record is missing. */
   async #tryCommit(rows: readonly RowWrite[]): Promise<Entry<ShardRecord> | undefined | null> {
     const { db } = this.#ports
-    const { indexes } = this.summary
     const record: ShardRecord = {
       claimId: this.claimId,
       sequence: ++this.#sequence,
       schemaVersion: this.#schemaVersion,
       ...this.summary.stored,
-      ...(indexes !== undefined && maintainedIds(indexes).length > 0 && UNREADABLE_BY_0_3),
+      ...(this.#excludesOldHosts && UNREADABLE_BY_0_3),
     }
     const recordKey = keys.shardRecord(this.#shard)
     // The record is the first write, so its range decides a batch that spans ranges, and is never locked by one.

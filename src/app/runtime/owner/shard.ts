@@ -92,7 +92,7 @@ export class Shard implements ParentShard {
     this.definition = definition
     this.key = key
     this.isPaused = host.router.directory.pause.isPaused
-    this.fence = new Fence(host.ports, key, { claimId, schemaVersion: definition.schemaVersion })
+    this.fence = new Fence(host.ports, key, claimId, definition)
     this.commits = new CommitBatcher(host.ports, this.fence, host.load, {
       onError: this.end,
       onCommitted: () => {

@@ -17,7 +17,7 @@ const TIME_SYNC_MS = 60_000
 
 /** Reads an app's registry together with each host's last heartbeat and its cluster time, for inspection. */
 export async function readAppRegistry(db: Holdfast, app: string) {
-  const { hosts, entityTypes } = await readRegistry(db, app)
+  const { hosts, entityTypes, indexes } = await readRegistry(db, app)
   const withHeartbeats = hostsOfCluster(hosts, await clusterIdOf(db)).map(
     async ([name, { version: _, taskIds: __, ...row }]) => {
       const heartbeat = await db.getEntry<HeartbeatRow>(keys.heartbeat(app, name))
@@ -25,7 +25,7 @@ export async function readAppRegistry(db: Holdfast, app: string) {
       return [[name, { ...row, ...heartbeat.value, writtenMs: versionMs(heartbeat.version as Version) }] as const]
     },
   )
-  return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes }
+  return { hosts: new Map((await Promise.all(withHeartbeats)).flat()), entityTypes, indexes }
 }
 
 /** A copy of an app lists the hosts of the original. A call that reached one of them would change the original. */

@@ -1,6 +1,8 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
+import { dashboard, Ticket } from '../../../../docs/snippets/entities/tickets.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
-import { APP, Auction, auction, failure, openAuctions, prices, type Site, withSite } from './auctions.js'
+import { sweep } from '../../../support/sweep.js'
+import { APP, Auction, auction, failure, openAuctions, prices, type Site, Unindexed, withSite } from './auctions.js'
 
 describe('reading an index', () => {
   it('returns typed rows with the indexed and included fields', () =>
@@ -15,7 +17,7 @@ describe('reading an index', () => {
       expect(await ending.count({ prefix: [1] })).toBe(0)
     }))
 
-  it.each([
+  sweep(it).each([
     [{}, [0, 1, 2, 3, 4]],
     [{ prefix: [2] }, [2]],
     [{ start: [1], end: [4] }, [1, 2, 3]],
@@ -35,6 +37,16 @@ describe('reading an index', () => {
       expect(await index.count(bounds)).toBe(expected.length)
     }),
   )
+
+  it('works as the guide shows, right after the first start', () =>
+    withSite(Unindexed, async ({ cluster }) => {
+      const desk = await cluster.host({ name: 'desk', entities: [Ticket] })
+      for (const day of [3, 1, 2]) await desk.entity(Ticket, `t${day}`).open('acme', `Day ${day}`, new Date(day))
+      await desk.entity(Ticket, 't2').close()
+      await desk.entity(Ticket, 't3').follow('ann')
+      const rows = [{ title: 'Day 1' }, { title: 'Day 3' }]
+      expect(await dashboard(desk, 'acme', 'ann', new Date(3))).toMatchObject({ rows, overdue: 1, watched: 1 })
+    }))
 
   it('keeps a prefix apart from the values that begin like it', () =>
     withSite(Auction, async ({ app }) => {
@@ -77,7 +89,7 @@ describe('reading an index', () => {
 describe('the entries follow', () => {
   const first = ({ app }: Site) => app.entity(Auction, 'a0')
 
-  it.each<[string, (site: Site) => Promise<unknown>, string[]]>([
+  sweep(it).each<[string, (site: Site) => Promise<unknown>, string[]]>([
     ['a command', (site) => first(site).edit({ price: 5 }), ['a1=1', 'a0=5']],
     [
       'commands of one batch that move an entry and move it back',
@@ -131,7 +143,7 @@ describe('bad input is named, and changes nothing', () => {
   const edit = ({ app }: Site, fields: object) => app.entity(Auction, 'a0').edit({ price: 9, ...fields })
   const crowd = Array.from({ length: 400 }, (_, n) => ({ user: `u${n}`, amount: n }))
 
-  it.each<[string, (site: Site) => Promise<unknown>, string, RegExp]>([
+  sweep(it).each<[string, (site: Site) => Promise<unknown>, string, RegExp]>([
     [
       'an object as a key',
       (site) => edit(site, { status: { a: 1 } }),

@@ -32,7 +32,7 @@ export interface IndexCatalog {
   readonly indexes: readonly RegisteredIndex[]
   /** The ids of the dropped indexes whose rows have not been purged yet. */
   readonly dropped: readonly number[]
-  /** The release of the host that has started last. */
+  /** The release of the host that has started last, or of a remaining one once that release has no host. */
   readonly current: IndexRelease
   /** The signatures of the release before it. */
   readonly previous: readonly string[]

@@ -47,21 +47,23 @@ export function maintainedIds({ ready, builds }: IndexProgress): number[] {
   return [...ready, ...builds.map(({ id }) => id)]
 }
 
-/** Starts a build for each index that is new to the shard, and stops maintaining those that were dropped. */
-export function withCatalog(progress: IndexProgress, { revision, indexes }: IndexCatalog): IndexProgress {
-  const known = maintainedIds(progress)
-  const isKept = (id: number) => indexes.some((index) => index.id === id)
-  const added = indexes.filter(({ id }) => !known.includes(id))
-  return {
-    ...progress,
-    revision,
-    ready: progress.ready.filter(isKept),
-    builds: [
-      ...progress.builds.filter(({ id }) => isKept(id)),
-      ...added.map(({ id }) => ({ id, from: '', entities: 0, blockedBy: null })),
-    ],
-    dropping: [...progress.dropping, ...known.filter((id) => !isKept(id))],
-  }
+export function newBuild(id: number, from = ''): Build {
+  return { id, from, entities: 0, blockedBy: null }
+}
+
+/**
+ * Starts a build for each index that is new to the shard, and stops maintaining those that were dropped. The build of an
+ * earlier release's index may never continue, so it forgets its position, which names an entity that may get erased.
+ */
+export function withCatalog(progress: IndexProgress, catalog: IndexCatalog): IndexProgress {
+  const isKept = (id: number) => catalog.indexes.some((index) => index.id === id)
+  const unfinished = catalog.indexes.filter(({ id }) => !progress.ready.includes(id))
+  const builds = unfinished.map((index) => {
+    const started = progress.builds.find(({ id }) => id === index.id)
+    return started !== undefined && isCurrentIndex(catalog, index) ? started : newBuild(index.id)
+  })
+  const dropping = [...progress.dropping, ...maintainedIds(progress).filter((id) => !isKept(id))]
+  return { ...progress, revision: catalog.revision, ready: progress.ready.filter(isKept), builds, dropping }
 }
 
 /** Starts a refresh if this code may see other states than those that were indexed. */

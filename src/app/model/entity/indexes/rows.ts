@@ -37,7 +37,7 @@ export function entrySpan(type: TypeKey, indexId: number, values: RowKey): Bound
 
 /** Returns an entity's rows in an index, by their encoded keys. A row's value is what a reader gets. */
 export function entryRows({ shard, id }: EntityKey, index: RegisteredIndex, { values, included }: Entries) {
-  const rows = new Map<string, { readonly key: RowKey; readonly value: object }>()
+  const rows = new Map<string, { readonly key: RowKey; readonly value: { readonly id: string } }>()
   for (const each of values) {
     const key = indexKeys.entry(shard, index.id, ...keyValues(index.on, each), id)
     const indexed = Object.fromEntries(index.on.map((field, at) => [field, each[at]]))

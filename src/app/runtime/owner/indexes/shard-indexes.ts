@@ -17,6 +17,7 @@ import {
   type IndexingCode,
   type IndexProgress,
   initialProgress,
+  newBuild,
   withBuild,
   withCatalog,
   withCode,
@@ -177,7 +178,8 @@ export class ShardIndexes {
       this.blockers.set(indexId, { id, error: error.slice(0, ERROR_LENGTH_MAX).toWellFormed() })
     const build = this.progress.builds.find((each) => each.id === indexId)
     if (build !== undefined && compareIds(build.from, id) <= 0) return
-    this.save(withBuild(this.progress, indexId, { id: indexId, from: id, entities: 0, blockedBy: null }))
+    const isCurrent = this.#catalog.indexes.some((each) => each.id === indexId && isCurrentIndex(this.#catalog, each))
+    this.save(withBuild(this.progress, indexId, newBuild(indexId, isCurrent ? id : '')))
     this.#onWork()
   }
 }

@@ -1,0 +1,182 @@
+import { describe, expect, it } from 'vitest'
+import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
+import { keys } from '../../../../src/app/model/entity/rows.js'
+import { readTypeProblems } from '../../../../src/app/runtime/diagnostics/problems.js'
+import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
+import { readEntityTypes, shardsOf } from '../../../../src/app/runtime/storage/inspect/lists.js'
+import { sweep } from '../../../support/sweep.js'
+import {
+  APP,
+  Auction,
+  auction,
+  failure,
+  INDEXES,
+  initialState,
+  openAuctions,
+  prices,
+  SHARDS,
+  type Site,
+  type State,
+  Unindexed,
+  withSite,
+} from './auctions.js'
+
+const STORED = { app: APP, type: 'auction', shards: SHARDS }
+
+/** Version 2 multiplies the prices. The source text of its migration is the same for every factor. */
+function repriced(factor: number) {
+  return auction({ version: 2, migrations: { 1: (old: State) => ({ ...old, price: old.price * factor }) } })
+}
+
+const FailsForA1 = auction({ version: 2, migrations: { 1: (old: State) => (old.price === 1 ? JSON.parse('{') : old) } })
+
+async function deploy({ host, cluster }: Site, release: typeof Auction): Promise<void> {
+  await host.close()
+  await host.restart({ entities: [release] })
+  await cluster.clock.sleep('1s')
+}
+
+async function countIndexRows({ cluster: { db } }: Site): Promise<number> {
+  const shared = { start: indexKeys.readiness([APP, 'auction'], 0), end: keys.shardRecord([APP, 'auction', 0]) }
+  const spans = [shared, ...shardsOf(STORED).map((shard) => ({ prefix: keys.index(shard, 'entries') }))]
+  const counts = await Promise.all(spans.map((span) => db.count(span)))
+  return counts.reduce((sum, count) => sum + count)
+}
+
+describe('a build', () => {
+  it('resumes after a crash, follows the commands that run meanwhile, and is never read in part', () =>
+    withSite(Unindexed, async ({ app, host, cluster }) => {
+      await openAuctions(app, 300)
+      await host.close()
+      await host.restart({ entities: [Auction] })
+      const indexed = async () => (await readIndexStatuses(cluster.db, STORED))[0]!.entities
+      while ((await indexed()) === 0) await cluster.clock.sleep(1)
+      await host.restart()
+      expect(await indexed()).toBeGreaterThan(0)
+      const edits = Array.from({ length: 30 }, (_, n) => app.entity(Auction, `a${10 * n}`).edit({ price: -1 }))
+      await app.index(Auction, 'byPrice').ready()
+      expect(await app.index(Auction, 'byPrice').count()).toBe(300)
+      await Promise.all(edits)
+      expect(await app.index(Auction, 'byPrice').count({ prefix: [-1] })).toBe(30)
+    }))
+
+  sweep(it).each<[string, (site: Site) => Promise<unknown>, string[]]>([
+    ['a command', ({ app }) => app.entity(Auction, 'a1').edit({ price: 5 }), ['a0=0', 'a1=5']],
+    ['its deletion', ({ app }) => app.deleteEntity(Auction, 'a1'), ['a0=0']],
+    [
+      'a migration',
+      (site) => deploy(site, auction({ version: 2, migrations: { 1: (old: State) => ({ ...old, price: 3 }) } })),
+      ['a0=3', 'a1=3'],
+    ],
+  ])('names an entity that does not fit, and continues after %s', (_, repair, expected) =>
+    withSite(Unindexed, async (site) => {
+      const { app } = site
+      await openAuctions(app, 2)
+      await app.entity(Auction, 'a1').edit({ price: { euros: 1 } as never })
+      await deploy(site, Auction)
+      await app.entity(Auction, 'a1').edit({ title: 'Its other commands still work' })
+      const message = /byPrice of auction is not ready: 3 of 4 shards.*entity a1.*price is {"euros":1}.*deleted/
+      await expect(prices(app)).rejects.toMatchObject(failure('FAILED_PRECONDITION', message))
+      await repair(site)
+      expect(await prices(app)).toEqual(expected)
+    }),
+  )
+
+  it('is a visible problem while an entity cannot be loaded', () =>
+    withSite(Unindexed, async (site) => {
+      const { db } = site.cluster
+      await openAuctions(site.app, 2)
+      await deploy(site, FailsForA1)
+      const [type] = await readEntityTypes(db, [APP])
+      const problems = () => readTypeProblems({ db, nowMs: 0 }, type!)
+      expect(await problems()).toContainEqual(expect.objectContaining({ kind: 'index', count: 3, id: 'a1' }))
+      await deploy(site, repriced(1))
+      expect(await problems()).toEqual([])
+    }))
+})
+
+describe('across releases', () => {
+  it('a host whose code lacks an index builds and maintains it', () =>
+    withSite(Unindexed, async ({ app, cluster }) => {
+      await openAuctions(app, 8)
+      const canary = await cluster.host({ name: APP, entities: [Auction] })
+      expect(await prices(app)).toHaveLength(8)
+      await canary.close()
+      await app.entity(Auction, 'a0').edit({ price: 9 })
+      expect((await prices(app)).at(-1)).toBe('a0=9')
+    }))
+
+  it('old and new code each read their own declaration of a name', () =>
+    withSite(Auction, async ({ app, cluster }) => {
+      const Next = auction({ indexes: { byPrice: { on: ['price'], include: ['title'] } } })
+      await cluster.host({ name: APP, entities: [Next] })
+      await openAuctions(app, 1)
+      expect((await app.index(Auction, 'byPrice').scanPage()).rows).toEqual([{ id: 'a0', price: 0 }])
+      expect((await app.index(Next, 'byPrice').scanPage()).rows).toEqual([{ id: 'a0', price: 0, title: 'Lot 0' }])
+    }))
+
+  it('the entries follow a migration, its correction and its rollback', () =>
+    withSite(Auction, async (site) => {
+      await openAuctions(site.app, 1, 1)
+      const seen: string[] = []
+      for (const release of [repriced(10), repriced(100), Auction]) {
+        await deploy(site, release)
+        seen.push(...(await prices(site.app)))
+      }
+      expect(seen).toEqual(['a1=10', 'a1=100', 'a1=1'])
+    }))
+
+  it('an entity that cannot be loaded keeps its entries until it is deleted', () =>
+    withSite(Auction, async (site) => {
+      await openAuctions(site.app, 2)
+      await deploy(site, FailsForA1)
+      expect(await prices(site.app)).toEqual(['a0=0', 'a1=1'])
+      await site.app.deleteEntity(Auction, 'a1')
+      expect(await prices(site.app)).toEqual(['a0=0'])
+    }))
+
+  it('a lower version makes an index incomplete, and its own release completes it again', () =>
+    withSite(Unindexed, async (site) => {
+      await openAuctions(site.app, 2)
+      await deploy(site, repriced(10))
+      await deploy(site, Unindexed)
+      await site.app.entity(Auction, 'a0').edit({ price: 5 })
+      await expect(prices(site.app)).rejects.toThrow('3 of 4 shards')
+      await deploy(site, repriced(10))
+      expect(await prices(site.app)).toEqual(['a1=10', 'a0=50'])
+    }))
+
+  it('a version that has renamed a field does not empty the old index in silence', () =>
+    withSite(Auction, async (site) => {
+      const rename = ({ price, ...rest }: State) => ({ ...rest, cents: price })
+      const model = { version: 2, initialState: () => rename(initialState()), migrations: { 1: rename }, indexes: {} }
+      await openAuctions(site.app, 2)
+      await deploy(site, auction(model))
+      expect(await prices(site.app)).toEqual(['a0=0', 'a1=1'])
+      await site.app.entity(Auction, 'a0').edit({ title: 'Renamed' })
+      await expect(prices(site.app)).rejects.toThrow('is not ready')
+    }))
+
+  it('the indexes of a canary that is gone stop being current', () =>
+    withSite(Unindexed, async ({ app, cluster }) => {
+      const canary = await cluster.host({ name: APP, entities: [repriced(10)] })
+      await canary.close()
+      await cluster.clock.sleep('4s')
+      expect(await app.index(Auction, 'byPrice').status()).toMatchObject({ isCurrent: false, isRefreshing: false })
+    }))
+
+  sweep(it).each<[string, (site: Site) => Promise<unknown>]>([
+    ['the next release', (site) => deploy(site, auction({ version: 2, indexes: {} }))],
+    ['drop()', ({ app }) => Promise.all(Object.keys(INDEXES).map((name) => app.index('auction', name).drop()))],
+  ])('a removed index is kept for a rollback, until %s purges it', (_, drop) =>
+    withSite(Auction, async (site) => {
+      await deploy(site, Unindexed)
+      await openAuctions(site.app, 2)
+      expect(await prices(site.app)).toEqual(['a0=0', 'a1=1'])
+      await drop(site)
+      await site.cluster.clock.sleep('5s')
+      await expect(prices(site.app)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+      expect(await countIndexRows(site)).toBe(0)
+    }),
+  )
+})

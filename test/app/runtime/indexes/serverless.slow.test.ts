@@ -1,0 +1,32 @@
+import { expect, it } from 'vitest'
+import { withRebuilt } from '../../../../src/app/model/entity/indexes/catalog.js'
+import { updateCatalog } from '../../../../src/app/runtime/storage/indexes/catalog.js'
+import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
+import { SETTINGS } from '../../../sim/serverless/model.js'
+import { APP, withRunner } from '../../../sim/serverless/platform.js'
+import { Auction, openAuctions, prices, SHARDS, Unindexed } from './auctions.js'
+
+const STORED = { app: APP, type: 'auction', shards: SHARDS }
+const exporting = (release: typeof Auction) => ({ settings: SETTINGS, load: () => [release] })
+
+it('an unfinished build wakes its app, which sleeps again afterwards', () =>
+  withRunner(async (platform) => {
+    await platform.deploy(exporting(Auction))
+    const app = await platform.addCaller()
+    await openAuctions(app, 2)
+    await platform.untilAsleep()
+    await updateCatalog(platform.db, STORED, (catalog) => withRebuilt(catalog, catalog.indexes.at(-1)!))
+    const isBuilt = async () => (await readIndexStatuses(platform.db, STORED)).every(({ state }) => state === 'ready')
+    await platform.until('the index is built', isBuilt, 90_000)
+    await platform.untilAsleep()
+    expect(await prices(app)).toEqual(['a0=0', 'a1=1'])
+  }))
+
+it('a deploy warns about a blocked build, which does not keep the app awake', () =>
+  withRunner(async (platform) => {
+    await platform.deploy(exporting(Unindexed))
+    await (await platform.addCaller()).entity(Auction, 'a').edit({ price: {} as never })
+    const { warnings } = await platform.deploy(exporting(Auction))
+    expect(warnings).toEqual([expect.stringMatching(/byPrice of auction fail until it is built.*the entity a:/)])
+    await platform.untilAsleep()
+  }))
