@@ -25,6 +25,7 @@ import {
   writeBucket,
   writeRows,
 } from './stored-data.js'
+import { checkStrayHost } from './stray-host.js'
 import { Traffic } from './traffic.js'
 
 const AS_CI = { user: 'user-ci' }
@@ -91,6 +92,8 @@ class AppUpgrade {
     await this.#stopNodes()
     await this.#restoreOldBackup()
     await this.#restoreExtendedBackup()
+    this.#checks.begin('starting an old host beside a new one')
+    await this.#checks.run('the old host', () => checkStrayHost(this.#setup.oldBuild))
     this.#checks.begin('done')
     return this.#checks.violations
   }

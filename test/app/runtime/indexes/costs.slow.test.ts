@@ -1,5 +1,7 @@
 import { expect, it, vi } from 'vitest'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
+import { appLimits } from '../../../../src/app/model/entity/limits.js'
+import { Activation } from '../../../../src/app/runtime/owner/activation.js'
 import { EntityEntries } from '../../../../src/app/runtime/owner/indexes/entity-entries.js'
 import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { LockQueue } from '../../../../src/store/replicas/requests/transactions/lock-queue.js'
@@ -78,6 +80,22 @@ it('a page loads no entity, and reads the same rows however many entities there 
   await cluster.run(scenario, { timeout: '1h' })
 })
 
+it('a build keeps one page of entities in memory for each shard', () =>
+  withSite(Unindexed, async ({ app, host }) => {
+    await openAuctions(app, 300)
+    await host.close()
+    const inMemory: number[] = []
+    const { reindex } = Activation.prototype
+    vi.spyOn(Activation.prototype, 'reindex').mockImplementation(function (this: Activation) {
+      inMemory.push(this.shard.activations.size)
+      reindex.call(this)
+    })
+    await host.restart({ entities: [Auction] })
+    await app.index(Auction, 'byPrice').ready()
+    expect(inMemory).toHaveLength(300)
+    expect(Math.max(...inMemory)).toBe(appLimits.indexBuildPageEntities)
+  }))
+
 it('a reader that waits for a host that died between the two phases delays no writer', () =>
   withSite(Auction, async ({ app, host, cluster }) => {
     const { clock } = cluster
@@ -99,11 +117,12 @@ it('a reader that waits for a host that died between the two phases delays no wr
       { put: entry, value: {} },
     ])
     await crashed
-    await clock.sleep(20)
+    // After this commit, a read's version is above that of the lock.
+    await app.entity(Auction, 'a0').edit({ price: 1 })
     const read = prices(host)
     await clock.sleep(20)
     const written = app.entity(Auction, 'a0').edit({ price: 5 })
     const first = Promise.race([read, written.then(() => 'the write'), clock.sleep(200)])
     expect(await first).toBe('the write')
-    expect(await read).toEqual(['a0=0'])
+    expect(await read).toEqual(['a0=1'])
   }))

@@ -1,8 +1,22 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { dashboard, Ticket } from '../../../../docs/snippets/entities/tickets.js'
 import { indexKeys } from '../../../../src/app/model/entity/indexes/rows.js'
+import { shardNumber } from '../../../../src/app/model/entity/rows.js'
+import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
+import { readEarlierTail } from '../../../../src/app/runtime/storage/earlier-tail.js'
 import { sweep } from '../../../support/sweep.js'
-import { APP, Auction, auction, failure, openAuctions, prices, type Site, Unindexed, withSite } from './auctions.js'
+import {
+  APP,
+  Auction,
+  auction,
+  failure,
+  openAuctions,
+  prices,
+  SHARDS,
+  type Site,
+  Unindexed,
+  withSite,
+} from './auctions.js'
 
 describe('reading an index', () => {
   it('returns typed rows with the indexed and included fields', () =>
@@ -110,6 +124,20 @@ describe('the entries follow', () => {
       'a command on a new owner',
       (site) => site.host.restart().then(() => first(site).edit({ price: 5 })),
       ['a1=1', 'a0=5'],
+    ],
+    [
+      'the restore of an earlier state',
+      async ({ app, cluster }) => {
+        const tail = await readEarlierTail(
+          cluster.db,
+          { shard: [APP, 'auction', shardNumber('a1', SHARDS)], id: 'a1' },
+          1,
+        )
+        await app.entity(Auction, 'a1').edit({ price: 5 })
+        const rules = { overwrite: true, dueTimers: 'refuse', dryRun: false } as const
+        await entityRestorerOf(app)({ type: 'auction', id: 'a1' }, tail, rules)
+      },
+      ['a0=0', 'a1=1'],
     ],
     [
       'rebuildEntity',

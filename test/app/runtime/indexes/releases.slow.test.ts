@@ -170,6 +170,7 @@ describe('across releases', () => {
     ['drop()', ({ app }) => Promise.all(Object.keys(INDEXES).map((name) => app.index('auction', name).drop()))],
   ])('a removed index is kept for a rollback, until %s purges it', (_, drop) =>
     withSite(Auction, async (site) => {
+      await site.app.index(Auction, 'byPrice').ready()
       await deploy(site, Unindexed)
       await openAuctions(site.app, 2)
       expect(await prices(site.app)).toEqual(['a0=0', 'a1=1'])

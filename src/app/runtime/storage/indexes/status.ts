@@ -25,7 +25,8 @@ export function describeBuild({ shards, readyShards, entities, blockedBy: [block
 }
 
 export function describeNotReady(type: string, status: IndexStatus): string {
-  const advice = status.state === 'blocked' ? '' : ". Retry later, or await the index's ready()"
+  const remedy = status.isCurrent ? "Retry later, or await the index's ready()" : 'Deploy a release that declares it'
+  const advice = status.state === 'blocked' ? '' : `. ${remedy}`
   return `the index ${status.name} of ${type} is not ready: ${describeBuild(status)}${advice}`
 }
 
