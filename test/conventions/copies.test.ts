@@ -22,6 +22,7 @@ const STATE_PER_COPY = {
   ],
   "only the host's copy runs reducers": ['UNCHANGED', 'USE_BUILT_IN'],
   'only saves a conversion, which another copy would repeat': ['jsonForms'],
+  'is always empty, and never compared': ['NOTHING_STORED'],
   "only the host's copy runs ticks": ['immutability', 'marks'],
   "only the host's copy makes a workflow's ctx": ['inspectorSession', 'scopeStorage'],
   'another copy would compute the same hashes again': ['occurrencesByList', 'valueHashes'],

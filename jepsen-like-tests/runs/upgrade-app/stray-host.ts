@@ -24,7 +24,7 @@ export async function checkStrayHost(oldBuild: Pick<Build, 'app' | 'sdk'>): Prom
   const old = await oldBuild.app()
   const oldDb = await (await oldBuild.sdk()).connect({ endpoints: cluster.endpoints })
   const [OldLot, Lot] = [lot(old.entity, {}), lot(entity, { indexes: { byPrice: { on: ['price'] } } })]
-  const host = await createApp(cluster.db, { name, entities: [Lot], watchdogTimeout: 0 })
+  const host = await createApp(cluster.db, { name, entities: [Lot], replaceHost: false, watchdogTimeout: 0 })
   await host.entity(Lot, 'a').setPrice(1)
   const stray = await old.createApp(oldDb, { name, entities: [OldLot], timeout: '3s', watchdogTimeout: 0 })
   try {

@@ -118,6 +118,7 @@ export class CallerGuard {
   #audit(request: HostRequest, reply: HostReply): void {
     const target = { app: this.#directory.app, type: request.type, idHash: hash(request.id) }
     const outcome = reply.type !== 'failure' ? 'OK' : reply.mayHaveRun ? 'OUTCOME_UNKNOWN' : reply.code
+    if (request.op === 'index') return this.#principal.logChange(`${request.action}Index`, outcome, target)
     if (request.op !== 'calls') return this.#principal.logChange(request.op, outcome, target)
     const answered = reply.type === 'outcomes' ? request.calls.slice(0, reply.outcomes.length) : request.calls
     for (const [at, { name }] of answered.entries()) {
