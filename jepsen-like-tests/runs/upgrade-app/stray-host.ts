@@ -26,13 +26,16 @@ export async function checkStrayHost(oldBuild: Pick<Build, 'app' | 'sdk'>): Prom
   const [OldLot, Lot] = [lot(old.entity, {}), lot(entity, { indexes: { byPrice: { on: ['price'] } } })]
   const host = await createApp(cluster.db, { name, entities: [Lot], replaceHost: false, watchdogTimeout: 0 })
   await host.entity(Lot, 'a').setPrice(1)
-  const stray = await old.createApp(oldDb, { name, entities: [OldLot], timeout: '3s', watchdogTimeout: 0 })
+  const errors: unknown[] = []
+  const logger = { debug() {}, info() {}, warn() {}, error: (...line: unknown[]) => void errors.push(...line) }
+  const stray = await old.createApp(oldDb, { name, entities: [OldLot], logger, timeout: '3s', watchdogTimeout: 0 })
   try {
     await assert.rejects(stray.entity(OldLot, 'a').setPrice(2))
     await host.entity(Lot, 'a').setPrice(3)
     assert.deepEqual((await host.index('lot', 'byPrice').scanPage()).rows, [{ id: 'a', price: 3 }])
     await host.close()
-    await assert.rejects(stray.entity(OldLot, 'a').setPrice(4), /number 0 is not iterable/)
+    await assert.rejects(stray.entity(OldLot, 'a').setPrice(4))
+    assert.match(errors.join(), /number 0 is not iterable/)
     assert.deepEqual((await check(cluster.db, name)).problems, [])
   } finally {
     await Promise.all([host.close(), stray.close()])

@@ -54,7 +54,11 @@ export function reasonInUse(situation: Situation, minHosts = situation.manifest.
   const { idleTimeoutMs } = manifest.settings
   const active = plan.hosts.filter(isActive)
   // Only a host registers a release's types and schedules, so every generation runs once.
-  if (plan.served < plan.generation) return `release ${release} is starting`
+  if (plan.served < plan.generation) {
+    const canary = active.find(({ generation }) => generation === plan.generation)
+    const index = canary && situation.loads.get(canary.id)?.awaitedIndex
+    return `release ${release} is ${index === undefined ? 'starting' : `waiting for ${index}`}`
+  }
   if (minHosts > 0) return `minHosts is ${minHosts}`
   const hasTakenOverWork = nowMs - situation.predecessorUsedAt < idleTimeoutMs
   if (active.some(({ id, phase }) => phase === 'ready' && (hasTakenOverWork || !isIdle(situation, id))))

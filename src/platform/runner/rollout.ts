@@ -5,7 +5,6 @@
  * `minHealthyMs`. A new release then *bakes*: for a while, repeated crashes still count as a failure of its rollout.
  */
 
-import type { HostLoad } from '../../app/runtime/base/load.js'
 import { type AppSpec, isActive, type Plan, type PlannedHost, type RolloutFailure } from '../deploy/rows.js'
 import { isCrashOfRelease, type RunnerViews, reportOn } from './plan.js'
 
@@ -56,7 +55,7 @@ export function fallbackOf({ served, generation, bake, healthyRelease }: Plan, a
 export function preferredForHttp(spec: AppSpec, plan: Plan, runners: RunnerViews): PlannedHost[] {
   const ready = plan.hosts.filter(({ phase, httpAddress }) => phase === 'ready' && httpAddress !== null)
   const tested = ready.filter(
-    (host) => host.generation <= plan.served || hasBeenUp(reportOn(host, runners)?.load, spec.minHealthyMs / 2),
+    (host) => host.generation <= plan.served || isFitToServe(host, { plan, runners }, spec.minHealthyMs / 2),
   )
   const responsive = tested.filter((host) => (reportOn(host, runners)?.silentMs ?? 0) <= SILENT_MS_MAX)
   // A host that is merely busy answers late, whereas an untested one may not answer at all.
@@ -64,14 +63,14 @@ export function preferredForHttp(spec: AppSpec, plan: Plan, runners: RunnerViews
 }
 
 function observeCanary(observation: Observation, release: number): Plan {
-  const { spec, plan, runners, nowMs } = observation
+  const { spec, plan, nowMs } = observation
   const isRollback = plan.failure?.rolledBackTo === release && plan.failure.generation === plan.generation - 1
   // A canary that was ready has run the app's code, whereas one that did not start may be on a misconfigured runner.
   const hasFailed = hasServingHostCrashed(observation) || cannotStart(observation, release)
   // The generation of a rollback may exist only through the earlier failure, which must therefore not be replaced.
   if (hasFailed) return isRollback ? plan : fail(observation, release)
   const minHealthyMs = isRollback ? 0 : spec.minHealthyMs
-  if (!readyHosts(plan).some((host) => hasBeenUp(reportOn(host, runners)?.load, minHealthyMs))) return plan
+  if (!readyHosts(plan).some((host) => isFitToServe(host, observation, minHealthyMs))) return plan
   return {
     ...plan,
     served: plan.generation,
@@ -139,7 +138,16 @@ function readyHosts({ hosts, generation }: Plan): PlannedHost[] {
   return hosts.filter((host) => host.phase === 'ready' && host.generation === generation && host.tasks === null)
 }
 
-/** The host measures its own uptime, so a blocked one makes no progress. */
-function hasBeenUp(load: HostLoad | null | undefined, ms: number): boolean {
-  return (load?.uptimeMs ?? 0) >= ms
+/**
+ * Whether a canary has been up for long enough, and has its new indexes. It measures its own uptime, so a blocked one makes
+ * no progress. A rollback, or a deploy without a canary phase, is urgent and waits for no index.
+ */
+function isFitToServe(
+  host: PlannedHost,
+  { plan, runners }: Pick<Observation, 'plan' | 'runners'>,
+  ms: number,
+): boolean {
+  const load = reportOn(host, runners)?.load
+  const isUrgent = ms === 0 || host.release <= (plan.healthyRelease ?? 0)
+  return (load?.uptimeMs ?? 0) >= ms && (isUrgent || load?.awaitedIndex === undefined)
 }

@@ -15,6 +15,8 @@ export interface HostLoad {
   readonly sockets?: number
   /** The measured memory of the subprocesses of its isolated tasks, in MiB. */
   readonly subprocessMb?: number
+  /** Describes an index that is new in the host's release, while it and the earlier hosts are building it. */
+  readonly awaitedIndex?: string
   /** The host is closing, accepts no tasks, and has handed over all shards that another host can take. */
   readonly isDraining: boolean
 }

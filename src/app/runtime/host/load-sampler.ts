@@ -1,15 +1,18 @@
 import type { HostLoad } from '../base/load.js'
+import { AwaitedIndexes } from './awaited-indexes.js'
 import type { ShardOwner } from './owner.js'
 
 /** Measures a host's load. It compares counters between samples, so that a request costs no reading of the clock. */
 export class LoadSampler {
   readonly #owner: ShardOwner
+  readonly #awaitedIndexes: AwaitedIndexes
   readonly #openedMs: number
   #activity: number | null = null
   #activeMs = 0
 
   constructor(owner: ShardOwner) {
     this.#owner = owner
+    this.#awaitedIndexes = new AwaitedIndexes(owner)
     this.#openedMs = owner.ports.clock.monotonicMs()
   }
 
@@ -23,6 +26,7 @@ export class LoadSampler {
     const running = Object.entries(worker.taskStats).flatMap(([id, task]) =>
       task.running > 0 ? [[id, task.running]] : [],
     )
+    const awaitedIndex = this.#awaitedIndexes.sample()
     return {
       name,
       uptimeMs: Math.floor(nowMs - this.#openedMs),
@@ -30,6 +34,7 @@ export class LoadSampler {
       running: Object.fromEntries(running),
       // More hosts would not shorten the queues of a paused app.
       queued: router.directory.pause.isPaused ? {} : dispatcher.queued,
+      ...(awaitedIndex !== undefined && { awaitedIndex }),
       isDraining: isClosing && this.hasHandedOver(),
     }
   }

@@ -4,7 +4,7 @@ import { updateCatalog } from '../../../../src/app/runtime/storage/indexes/catal
 import { readIndexStatuses } from '../../../../src/app/runtime/storage/indexes/status.js'
 import { SETTINGS } from '../../../sim/serverless/model.js'
 import { APP, withRunner } from '../../../sim/serverless/platform.js'
-import { Auction, openAuctions, prices, SHARDS, Unindexed } from './auctions.js'
+import { Auction, auction, openAuctions, prices, SHARDS, Unindexed } from './auctions.js'
 
 const STORED = { app: APP, type: 'auction', shards: SHARDS }
 const exporting = (release: typeof Auction) => ({ settings: SETTINGS, load: () => [release] })
@@ -26,7 +26,30 @@ it('a deploy warns about a blocked build, which does not keep the app awake', ()
   withRunner(async (platform) => {
     await platform.deploy(exporting(Unindexed))
     await (await platform.addCaller()).entity(Auction, 'a').edit({ price: {} as never })
+    await platform.untilAsleep()
     const { warnings } = await platform.deploy(exporting(Auction))
     expect(warnings).toEqual([expect.stringMatching(/byPrice of auction fail until it is built.*the entity a:/)])
     await platform.untilAsleep()
+  }))
+
+it('the earlier release keeps serving until the new indexes are built', () =>
+  withRunner(async (platform) => {
+    await platform.deploy({ ...exporting(Unindexed), settings: { ...SETTINGS, minHosts: 1 } })
+    const lot = (await platform.addCaller()).entity(Auction, 'a')
+    await lot.edit({ price: {} as never })
+    const deployed = platform.deploy(exporting(Auction))
+    await platform.sleep(20_000)
+    expect(platform.children()).toHaveLength(2)
+    expect((await platform.status()).reason).toMatch(/waiting for the index byPrice of auction: 3 of 4.*entity a:/)
+    await lot.edit({ price: 1 })
+    expect((await deployed).warnings).toEqual([])
+  }))
+
+it('a release with a higher version takes the shards first, and then completes its indexes', () =>
+  withRunner(async (platform) => {
+    await platform.deploy({ ...exporting(Unindexed), settings: { ...SETTINGS, minHosts: 2 } })
+    const app = await platform.addCaller()
+    await openAuctions(app, 8)
+    await platform.deploy(exporting(auction({ version: 2 })), { raiseVersion: true })
+    expect(await prices(app)).toHaveLength(8)
   }))
