@@ -88,8 +88,6 @@ describe('a start with reuseId', () => {
         await Promise.all([app.invoke(job, 'a', { ...AGAIN, timeout: '1m' }), crash])
       }
       expect(await app.entity(Wallet, id).query('cents')).toBe(8)
-      // The last crash may follow the end of the run, and a host claims an idle shard only for a request.
-      await app.getRun(job, id).result()
       await cluster.clock.sleep('4m')
       await expect(app.getRun(job, id).graph()).rejects.toThrow('NOT_FOUND')
     }))
