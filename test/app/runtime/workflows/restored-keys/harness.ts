@@ -1,7 +1,7 @@
 /** Backs up an app, lets it go on, restores the backup into a new cluster, and resumes it against the same provider. */
 import { expect } from 'vitest'
 import { type TaskContext, task, workflow } from '../../../../../src/app/index.js'
-import { keys } from '../../../../../src/app/model/entity/rows.js'
+import { resumeApp } from '../../../../../src/platform/deploy/pause.js'
 import { SimCluster } from '../../../../../src/testing/simulator/cluster.js'
 import type { SimHost } from '../../../../../src/testing/simulator/hosts/host.js'
 import { SimHosts } from '../../../../../src/testing/simulator/hosts/hosts.js'
@@ -88,7 +88,7 @@ export async function runWithRestore({ modules, before, lost, after = lost }: Re
   const db = restored.client()
   world.isRestored = true
   world.hosts = new SimHosts(restored)
-  await restored.run(() => db.delete(keys.restored(APP)))
+  await restored.run(() => resumeApp({ db, clock: restored.clientCore().process.clock, app: APP }))
   await runPhase(restored, await restored.run(() => addHost(APP, modules)), after)
   await restored.run(() => world.hosts.check(db))
   expect([...original.violations, ...restored.violations]).toEqual([])
