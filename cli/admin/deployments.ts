@@ -16,7 +16,7 @@ const RUNNER_TIMEOUT_MS = 60_000
 
 interface Access {
   readonly app: string
-  readonly permission: 'deploy' | 'inspect'
+  readonly permission: 'deploy' | 'inspect' | 'host'
   /** Whether the app may be one that has never been deployed. */
   readonly mayBeNew?: true
 }

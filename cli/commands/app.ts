@@ -18,6 +18,7 @@ import { printable } from '../output/printable.js'
 import { problemsText } from '../output/problems.js'
 import { table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
+import { deleteAppCommand } from './app-delete.js'
 import { lifecycleCommands } from './app-lifecycle.js'
 import { pauseCommand, resumeCommand } from './app-pause.js'
 
@@ -27,6 +28,7 @@ export function appCommand(context: Context): Command {
   return commandGroup('app', { summary: 'list, pause and stop apps, and check their stored data' }, [
     listCommand(context),
     ...lifecycleCommands(context),
+    deleteAppCommand(context),
     checkCommand(context),
     pauseCommand(context),
     resumeCommand(context),

@@ -58,6 +58,7 @@ export function entityCommand(context: Context): Command {
     rebuildCommand(context),
     restoreEntityCommand(context),
     deleteCommand(context),
+    eraseHistoryCommand(context),
   ])
 }
 
@@ -213,6 +214,22 @@ to drop them, see \`holdfast outbox\`.`,
       const existed = await withAppOf(context, options, ['entity', type], (app) => app.deleteEntity(type, id))
       if (existed) await writeResult(context.terminal, options, {}, 'deleted')
       else reportNotFound(context, name)
+    })
+}
+
+function eraseHistoryCommand(context: Context): Command {
+  return clusterCommand('erase-history', {
+    summary: "permanently erase an entity's past events, replies and states",
+    details: `
+The current state stays. After \`holdfast entity delete\`, this removes the entity altogether. It waits
+until the entity's messages are delivered and its consumers have read the history. A host must be running.`,
+    examples: ['holdfast entity erase-history table/t-17'],
+  })
+    .addArgument(entityArgument())
+    .addOption(appOption())
+    .action(async ({ type, id }: EntityName, options: AppCommandOptions) => {
+      await withAppOf(context, options, ['entity', type], (app) => app.eraseHistory(type, id))
+      await writeResult(context.terminal, options, {}, 'erased')
     })
 }
 

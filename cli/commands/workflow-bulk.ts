@@ -13,7 +13,13 @@ import { integer, pointInTime } from '../input/arguments.js'
 import { writeResult } from '../output/terminal.js'
 
 const FILTERS = ['status', 'label', 'since', 'until', 'limit'] as const
-const PARTICIPLES = { retry: 'retried', cancel: 'cancelled', terminate: 'terminated' } as const
+const PARTICIPLES = { retry: 'retried', cancel: 'cancelled', terminate: 'terminated', delete: 'deleted' } as const
+const REQUIRED_FILTERS = {
+  retry: '',
+  cancel: '; requires --status',
+  terminate: '; requires --status',
+  delete: '; requires --status or --label',
+}
 
 type Verb = keyof typeof PARTICIPLES
 
@@ -53,14 +59,11 @@ export function withFilters(command: Command, defaultLimit?: number): Command {
 export function runOrAllCommand(verb: Verb, summary: string): Command {
   const examples = [
     `holdfast workflow ${verb} verify-seller/s-1`,
-    `holdfast workflow ${verb} verify-seller --all --status stuck --until 7d`,
+    `holdfast workflow ${verb} verify-seller --all --status ${verb === 'delete' ? 'completed' : 'stuck'} --until 7d`,
   ]
   const command = clusterCommand(verb, { summary, examples })
     .argument('<workflow/id>', 'the run, or with --all only the workflow')
-    .option(
-      '--all',
-      `${verb} all runs that match the following filters${verb === 'retry' ? '' : '; requires --status'}`,
-    )
+    .option('--all', `${verb} all runs that match the following filters${REQUIRED_FILTERS[verb]}`)
   return withFilters(command)
 }
 
@@ -73,7 +76,7 @@ export function singleRunOf(target: string, options: FilterOptions): EntityName 
   return name
 }
 
-/** Retries, cancels or terminates all matching runs, and prints their number. */
+/** Retries, cancels, terminates or deletes all matching runs, and prints their number. */
 export async function changeAllRuns(
   context: Context,
   verb: Verb,
@@ -83,7 +86,9 @@ export async function changeAllRuns(
   const { status, since, until, limit } = options
   if (workflow.includes('/'))
     throw invalidArgument('the workflow', workflow, 'its name without an id, because of --all')
-  if (verb !== 'retry' && status === undefined)
+  if (verb === 'delete' && status === undefined && options.label === undefined)
+    throw new HoldfastError('INVALID_ARGUMENT', 'delete --all cannot be undone: pass --status or --label')
+  if ((verb === 'cancel' || verb === 'terminate') && status === undefined)
     throw new HoldfastError(
       'INVALID_ARGUMENT',
       `${verb} --all cannot be undone: pass --status running or --status stuck`,

@@ -31,6 +31,7 @@ import {
 import { clusterCommand } from '../command.js'
 import type { Context } from '../context.js'
 import { pointInTime } from '../input/arguments.js'
+import { EXIT_NOT_FOUND } from '../output/failure.js'
 import { printable } from '../output/printable.js'
 import { afterOutput } from '../output/run-output.js'
 import { oneLine, table } from '../output/tables.js'
@@ -163,6 +164,7 @@ export function changeRunCommands(context: Context): Command[] {
     ...commands,
     endCommand(context, 'cancel', 'stop a run and its children, and run their compensations'),
     endCommand(context, 'terminate', 'end a run and its children at once, without compensating'),
+    deleteCommand(context),
   ]
 }
 
@@ -209,6 +211,18 @@ function retryCommand(context: Context): Command {
         throw new RejectedError('INVALID_STATE', `${run.id} is ${status}, and has no task to retry`)
       })
     })
+}
+
+function deleteCommand(context: Context): Command {
+  const summary = 'permanently delete a finished run, with its history, output and children'
+  return runOrAllCommand('delete', summary).action(async (target: string, options: BulkOptions) => {
+    if (options.all) return changeAllRuns(context, 'delete', target, options)
+    const { type, id } = singleRunOf(target, options)
+    const existed = await withAppOf(context, options, ['workflow', type], (app) => app.getRun(type, id).delete())
+    if (existed) return writeResult(context.terminal, options, { deleted: 1 }, 'deleted')
+    context.exitCode = EXIT_NOT_FOUND
+    context.terminal.note(`not found: ${type}/${id} does not exist\n`)
+  })
 }
 
 function endCommand(context: Context, verb: 'cancel' | 'terminate', summary: string): Command {

@@ -150,3 +150,4 @@ export { type CreateAppOptions, createApp, type RunningApp } from './process/cre
 export { type AppConfig, defineApp } from './process/define-app.js'
 export { type CheckedEntity, type CheckOptions, type CheckResult, check } from './runtime/diagnostics/check.js'
 export type { DamagedIndex } from './runtime/diagnostics/check-indexes.js'
+export { deleteApp } from './runtime/storage/app-deletion.js'

@@ -4,7 +4,6 @@ killedBy:
   test: test/app/runtime/graphs/owner-faults
   title: a child outlives its retention until its parent has a host to report to
 edits:
-  - file: src/app/runtime/drivers/runs/retention.ts
-    text: |2
-        if (pending.messages.size > 0) return false
-    replacement: ''
+  - file: src/app/model/workflow/deletion.ts
+    text: if (message !== undefined)
+    replacement: if (message?.bytes === -1)

@@ -20,6 +20,7 @@ import { CallOrder } from '../shared/call-order.js'
 import { expectClient, expectOptionNames, invalidArgument, prefixOf } from '../shared/options.js'
 import { type HistoryQuery, history } from './history.js'
 import { type CheckpointAddress, Layout } from './layout.js'
+import { pruneThread } from './prune.js'
 import type { SaverContext } from './row-writer.js'
 import { configOf, readTuple } from './tuple-reader.js'
 import { deleteThread, writeCheckpoint, writePending } from './writes.js'
@@ -124,6 +125,24 @@ export class HoldfastSaver extends BaseCheckpointSaver {
   /** Deletes everything that is stored for a thread. A long thread takes several steps; if one fails, call it again. */
   override async deleteThread(threadId: string): Promise<void> {
     await deleteThread(this.#context, expectThread(threadIdOf(threadId)))
+  }
+
+  /**
+   * Deletes all but the newest `keep` checkpoints of a thread, by default 1, and counts the deleted ones. The thread
+   * continues as before, also from an interrupt, but cannot travel back to them. A graph may be running on it. Checkpoints
+   * from which a delta channel is rebuilt stay. If the call fails, repeat it.
+   *
+   * @example
+   * ```ts
+   * await new HoldfastSaver(db).prune('chat-7', { keep: 10 })
+   * ```
+   */
+  async prune(threadId: string, options: { readonly keep?: number | undefined } = {}): Promise<number> {
+    expectOptionNames(options, ['keep'])
+    const { keep = 1 } = options
+    if (!Number.isSafeInteger(keep) || keep < 1)
+      throw invalidArgument('keep', keep, 'a positive integer; to keep nothing, call deleteThread')
+    return pruneThread(this.#context, expectThread(threadIdOf(threadId)), keep)
   }
 
   /** `serde` is a public property of the base class, which a caller may replace. */

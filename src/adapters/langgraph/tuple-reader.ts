@@ -43,6 +43,17 @@ export async function readTuple(
   }
 }
 
+/** Reads what ties a checkpoint to others. `rootId` is the checkpoint of the outermost graph that has called a subgraph. */
+export async function readDependencies(context: SaverContext, row: CheckpointRow) {
+  const loaded = await new TupleReader(context, row).load([row.checkpoint, row.metadata])
+  const [checkpoint, metadata] = loaded as [Checkpoint, Partial<CheckpointMetadata> | undefined]
+  return {
+    needsParent: checkpoint.v < FORMAT_WITH_TASKS_CHANNEL,
+    deltaChannels: Object.keys(metadata?.counters_since_delta_snapshot ?? {}),
+    rootId: metadata?.parents?.[''],
+  }
+}
+
 class TupleReader {
   readonly #context: SaverContext
   readonly #row: CheckpointRow
@@ -53,7 +64,7 @@ class TupleReader {
   }
 
   async metadata(): Promise<CheckpointMetadata> {
-    const [metadata] = await this.#load([this.#row.metadata])
+    const [metadata] = await this.load([this.#row.metadata])
     return metadata as CheckpointMetadata
   }
 
@@ -73,7 +84,7 @@ class TupleReader {
 
   async #checkpoint(): Promise<Checkpoint> {
     const { checkpoint, channels } = this.#row
-    const [loaded, ...values] = await this.#load([checkpoint, ...channels.map(({ value }) => value)])
+    const [loaded, ...values] = await this.load([checkpoint, ...channels.map(({ value }) => value)])
     const entries = channels.map(({ name }, at) => [name, values[at]])
     return { ...(loaded as Checkpoint), channel_values: Object.fromEntries(entries) }
   }
@@ -89,11 +100,11 @@ class TupleReader {
     writes.sort(
       (a, b) => compareCodePoints(a.taskPath, b.taskPath) || compareCodePoints(a.taskId, b.taskId) || a.index - b.index,
     )
-    const values = await this.#load(writes.map(({ value }) => value))
+    const values = await this.load(writes.map(({ value }) => value))
     return writes.map(({ taskId, channel }, at) => [taskId, channel, values[at]])
   }
 
-  async #load(values: readonly StoredValue[]): Promise<unknown[]> {
+  async load(values: readonly StoredValue[]): Promise<unknown[]> {
     const chunks = await this.#fetchChunks(values)
     const bytesOf = (value: StoredValue) =>
       'bytes' in value ? value.bytes : concat(value.chunks.map((hash) => chunks.get(hash)!))

@@ -354,6 +354,22 @@ export interface App extends WorkflowClient {
    */
   deleteEntity(definition: Entity | string, id: string): Promise<boolean>
   /**
+   * Permanently erases an entity's past events, replies and states now, instead of after its `retention`. Its current
+   * state and timers stay, and it keeps serving calls. After a deletion, this removes the entity altogether. It is safe
+   * to repeat, and needs the permission `repair`. A retry of an erased call gets `OUTCOME_UNKNOWN`, and does not run.
+   *
+   * It first waits until the entity's messages are delivered and its consumers have read the history.
+   *
+   * @throws HoldfastError `FAILED_PRECONDITION` if that takes longer than the app's timeout, or dead letters hold a part
+   * of the history. `OUTCOME_UNKNOWN` if no host confirms the erasure in time.
+   * @example
+   * ```ts
+   * await app.deleteEntity(Counter, 'visits')
+   * await app.eraseHistory(Counter, 'visits')
+   * ```
+   */
+  eraseHistory(definition: Entity | string, id: string): Promise<void>
+  /**
    * Computes an entity's state again from its events, with the reducers that its host runs now, and commits the result.
    * Use it after correcting a reducer: a deploy alone never changes the effect of past events. Resolves with the new
    * revision and state. Calls wait meanwhile. Timers, messages and earlier revisions stay as they are.

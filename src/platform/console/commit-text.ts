@@ -14,6 +14,7 @@ const PRESENT_NAMES_MAX = 50
 export function causeOf(commit: Commit): string {
   const { call, fired, settled, isDiscarded, deleted, rebuilt, sends } = commit
   if (commit.restored) return 'operator'
+  if (commit.erased) return 'the history up to here is no longer kept'
   if (commit.ticked) return 'tick'
   if (commit.connected !== undefined) return `${commit.connected} connected`
   if (commit.disconnected !== undefined) return `${commit.disconnected} disconnected`

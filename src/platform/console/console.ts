@@ -186,6 +186,9 @@ class ConsoleHandler {
     } catch (error) {
       const status =
         error instanceof RejectedError ? 404 : error instanceof HoldfastError ? toErrorResponse(error).status : 500
+      // The form may have deleted what its page has shown.
+      if (status === 404 && notice !== undefined)
+        return respond(status, { title: 'Nothing is left here', isStatic: true, body: null })
       if (status === 401) headers.set(...CHALLENGE)
       const isStatic = [400, 401, 403].includes(status)
       return respond(status, { title: 'Cannot show this page', isStatic, body: errorNote(error) })

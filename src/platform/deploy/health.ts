@@ -14,6 +14,7 @@ import { encodeKey } from '../../client/data/keys.js'
 import type { Holdfast } from '../../client/types.js'
 import { Permissions } from '../../common/access/permissions.js'
 import { deployKeys } from '../../common/base/app-keys.js'
+import { hasDeployment } from './spec.js'
 import { readAppStatus } from './status.js'
 import type { AppStatus } from './types.js'
 
@@ -79,7 +80,7 @@ export async function readAppHealth(query: HealthQuery, app: string, only?: read
 
 async function readFacts({ db, nowMs, mayRead }: HealthQuery, app: string) {
   const [hasSpec, deployedRow, { pause }, allHosts, allTypes] = await Promise.all([
-    mayRead(deployKeys.spec(app)).then(async (may) => may && (await db.get(deployKeys.spec(app))) !== undefined),
+    mayRead(deployKeys.spec(app)).then((may) => may && hasDeployment({ db, app })),
     db.getEntry(deployKeys.deployed(app)),
     readHome(db, app),
     readHosts(db, [app], nowMs),

@@ -35,7 +35,7 @@ import {
   type Plan,
   type ReleaseRow,
 } from './rows.js'
-import { readSpec, tryBatch, updateSpec } from './spec.js'
+import { hasDeployment, readSpec, tryBatch, updateSpec } from './spec.js'
 import type { Activated, ActivateOptions, Bundle, DeployContext, DeployOptions } from './types.js'
 import { expectUpgradedRunners } from './upgrade.js'
 import { waitForRollout } from './wait-for-rollout.js'
@@ -297,6 +297,8 @@ function withUnprovenLast(manifests: Manifests, { release, isStopped }: AppSpec,
 
 /** Erases the release of a failed deploy. Rewriting the spec first settles an activation whose outcome is unknown. */
 async function abandon(context: DeployContext, release: number): Promise<void> {
+  // Rewriting the spec of an app that was deleted meanwhile would create the app again.
+  if (!(await hasDeployment(context))) return eraseRelease(context, release)
   const { history } = await updateSpec(context, ({ candidate }) => (candidate === release ? { candidate: null } : {}))
   if (!history.includes(release)) await eraseRelease(context, release)
   await collectGarbage(context)

@@ -8,7 +8,7 @@ import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { inheritedSecrets } from './inherited-secrets.js'
 import type { AppSpec } from './rows.js'
-import { updateSpec } from './spec.js'
+import { hasDeployment, updateSpec } from './spec.js'
 import type { DeployContext } from './types.js'
 import { waitForRollout } from './wait-for-rollout.js'
 import { poll, readClusterTime } from './waiting.js'
@@ -53,7 +53,7 @@ export async function resumeApp(context: DeployContext): Promise<string[]> {
   const { db, app } = context
   const cluster = await clusterIdOf(db)
   const { home = { cluster: '' } } = await readHome(db, app)
-  const isDeployedCopy = home.cluster !== cluster && (await db.get(deployKeys.spec(app))) !== undefined
+  const isDeployedCopy = home.cluster !== cluster && (await hasDeployment(context))
   if (isDeployedCopy) return resumeDeployedCopy(context, cluster)
   const { pausedBy: _, ...rest }: HomeRow = home
   await writeHome(context, { ...rest, cluster })

@@ -52,6 +52,8 @@ export interface AppSpec {
   /** The highest version that has been active, for each entity type. */
   readonly schemaVersions: readonly (readonly [type: string, version: number])[]
   readonly isStopped: boolean
+  /** Set from the start of the app's deletion until its name is used again. Only the counters then have values. */
+  readonly deletion?: 'started' | 'done'
 }
 
 /** While a deployer waits for a manifest, it rewrites its `ReleaseRow` this often. The row's version is its heartbeat. */

@@ -1,4 +1,5 @@
 import { expectName } from '../../app/model/entity/definition.js'
+import { beingDeletedError } from '../../app/runtime/routing/incarnation.js'
 import type { BatchOperation } from '../../client/types.js'
 import { deployKeys } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
@@ -15,10 +16,16 @@ type AppStore = Pick<DeployContext, 'db' | 'app'>
  */
 export async function readAppRows(store: AppStore): Promise<{ spec: AppSpec; plan: Plan }> {
   const rows = await readVersionedRows(store)
-  if (rows.specVersion > 0) return rows
+  if (rows.specVersion > 0 && rows.spec.deletion !== 'done') return rows
   const advice =
     'check the name with `holdfast app list`. An app that you host yourself has no releases, logs or variables'
   throw new HoldfastError('NOT_FOUND', `the app ${store.app} has never been deployed; ${advice}`)
+}
+
+/** Whether runners manage the app, which includes one that is being deleted. */
+export async function hasDeployment({ db, app }: AppStore): Promise<boolean> {
+  const spec = await db.get<AppSpec>(deployKeys.spec(app))
+  return spec !== undefined && spec.deletion !== 'done'
 }
 
 /** Like `readAppRows`, for the spec alone. */
@@ -37,7 +44,8 @@ export async function updateSpec(
 ): Promise<AppSpec> {
   for (;;) {
     const { spec: current, plan, specVersion, planVersion } = await readVersionedRows({ db, app })
-    const spec = { ...current, ...(await change(current, plan)) }
+    if (current.deletion === 'started') throw beingDeletedError(app)
+    const { deletion: _, ...spec } = { ...current, ...(await change(current, plan)) }
     const put = { put: deployKeys.spec(app), value: spec, ifVersion: specVersion }
     // A newer plan may hold a rollback, which has taken the next generation.
     const check = { check: deployKeys.plan(app), ifVersion: planVersion }
@@ -46,7 +54,7 @@ export async function updateSpec(
 }
 
 /** Reads the plan first. A later plan might no longer hold a rollback that the spec does not hold yet. */
-async function readVersionedRows({ db, app }: AppStore) {
+export async function readVersionedRows({ db, app }: AppStore) {
   expectName('the app', app)
   const planEntry = await db.getEntry<Plan>(deployKeys.plan(app))
   const specEntry = await db.getEntry<AppSpec>(deployKeys.spec(app))

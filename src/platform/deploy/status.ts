@@ -11,7 +11,7 @@ import { versionMs } from '../../common/base/version.js'
 import { describeFailure } from './failure.js'
 import { isNewerLibrary, outdatedReleaseProblem } from './library-version.js'
 import { type AppSpec, type Plan, type ReleaseRow, type RunnerHeartbeat, type RunnerRow, runsApp } from './rows.js'
-import { readAppRows } from './spec.js'
+import { hasDeployment, readAppRows } from './spec.js'
 import type { AppStatus } from './types.js'
 
 /** Longer than the time after which runners expire each other, because a reader cannot allow for store outages. */
@@ -41,8 +41,8 @@ export async function readRunnerRows(db: Holdfast): Promise<Map<string, RunnerRo
 /** Lists the names of the apps that runners manage. */
 export async function readDeployedApps(db: Holdfast): Promise<string[]> {
   const apps = await readApps(db)
-  const specs = await Promise.all(apps.map((app) => db.get(deployKeys.spec(app))))
-  return apps.filter((_, at) => specs[at] !== undefined)
+  const areDeployed = await Promise.all(apps.map((app) => hasDeployment({ db, app })))
+  return apps.filter((_, at) => areDeployed[at])
 }
 
 /**

@@ -90,10 +90,7 @@ export class DueReader {
     const known = this.#shards.get(shard.join())
     if (known?.stamp === stamp) return known
     const finished = Object.keys(record.counts ?? {}).filter((name) => !name.includes('@') && isFinished(name))
-    const expiring =
-      category === 'workflow'
-        ? finished.map((status) => keys.index(shard, 'status', status))
-        : [keys.index(shard, 'retention')]
+    const expiring = [keys.index(shard, 'retention'), ...finished.map((status) => keys.index(shard, 'status', status))]
     const [timer, isBusy, ...oldest] = await Promise.all([
       this.#first(keys.index(shard, 'timers')),
       this.#hasTasks(shard, record),

@@ -35,6 +35,8 @@ export interface Listing {
   readonly labels?: readonly string[] | undefined
   /** The run's fairness key while it has tasks to execute, otherwise null. */
   readonly busyKey: string | null
+  /** For the child of a run, its topmost ancestor as `workflow/id`. */
+  readonly root?: string | undefined
   /** Counters that include this run, besides the counter for its status. They change only with `status` or `tagsKey`. */
   tags(): Iterable<string>
   readonly tagsKey?: string

@@ -36,6 +36,7 @@ import {
   type RowWrite,
   type Snapshot,
   type StoredEvent,
+  type StoredShardSummary,
 } from './rows.js'
 import { expectRunFormat, RUN_FORMAT } from './run-format.js'
 import { validateArguments } from './schema.js'
@@ -247,9 +248,13 @@ export class EntityMachine {
    * Makes a new log start at a higher revision and time than any log that its shard has purged. One of those may have
    * belonged to a deleted entity with the same id, whose revisions and message ids must not be reused.
    */
-  startLogAfter({ purgedRevision, erasedAt }: { readonly purgedRevision: number; readonly erasedAt: number }): void {
+  startLogAfter({
+    purgedRevision = 0,
+    erasedAt = 0,
+    tombstonedAt = 0,
+  }: Pick<StoredShardSummary, 'purgedRevision' | 'erasedAt' | 'tombstonedAt'>): void {
     this.firstRevision = purgedRevision + 1
-    this.timeMs = erasedAt + 1
+    this.timeMs = Math.max(erasedAt, tombstonedAt) + 1
   }
 
   /** An estimate of the state's encoded size. */
@@ -535,6 +540,11 @@ export class EntityMachine {
   /** Makes the next step write a snapshot. */
   requireSnapshot(): void {
     this.#commitBytes = Math.max(this.#commitBytes, this.limits.rowBytesMax)
+  }
+
+  /** Whether the last commit is known to have a snapshot. */
+  get hasSnapshot(): boolean {
+    return this.#commitBytes === 0
   }
 
   /** Returns a snapshot row for the last commit, which must not have one yet. Null if the state cannot be stored. */
@@ -886,6 +896,7 @@ export class EntityMachine {
       before?.status === after?.status &&
       before?.updatedAt === after?.updatedAt &&
       before?.busyKey === after?.busyKey &&
+      before?.root === after?.root &&
       before?.tagsKey === after?.tagsKey &&
       isEqualValue(before?.labels, after?.labels)
     )

@@ -13,6 +13,8 @@
  * | `[S, ['all'], id]` | null: index of all existing entities except workflow runs |
  * | `[S, ['retention'], ms, id]` | null: retention index; the log has commits before this time that will expire |
  * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
+ * | `[S, ['retention'], ms, hashedId, null]` | null: this tombstone will expire |
+ * | `[S, ['tombstones'], hashedId, ms]` | null: a log whose last commit had this time was erased before its retention |
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
@@ -28,6 +30,7 @@
  * | `[S, ['timers'], ms, id]` | null: timer index; a timer or message may be due from this time on; 0 while callers are present |
  * | `[S, ['status'], status, ms, id]` | null: index of runs by status |
  * | `[S, ['label'], label, status, ms, id, ...otherLabels]` | null: the same for each label, as `name=value` |
+ * | `[S, ['descendants'], root, id]` | null: index of child runs by their topmost ancestor, as `workflow/id` |
  * | `[S, ['busy'], fairnessKey, id]` | null: index of runs that have tasks to execute |
  * | `[S, ['output'], id, revision, offset]` | the events of a run's output up to this position; see output-rows.ts |
  * | `[S, ['failedCommits'], id, revision]` | a commit that a consumer has dead-lettered |
@@ -45,6 +48,7 @@
  * | `[A, 'hostedTypes', type]` | `EntityTypeRow` |
  * | `[A, 'hosts', name]` | `HostRow` |
  * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedIndexes`, `hostedTypes` or `hosts` |
+ * | `[A, 'incarnation']` | `IncarnationRow`, whose version fences the hosts of a deleted app |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
  * | `[['$app', app, null, 'values', workflow, …]]` | the bucket for the large values of the workflow's runs |
  * | `[['$app'], app]` | null: index of apps |
@@ -74,6 +78,7 @@ export interface EntityKey {
 /** An entry in one of the indexes of workflow runs: by status and time, the same per label, or of runs with tasks to execute. */
 export type RunIndexEntry =
   | readonly ['status', status: string, ms: number, id: string]
+  | readonly ['descendants', root: string, id: string]
   | readonly ['label', label: string, status: string, ms: number, id: string, ...otherLabels: string[]]
   | readonly ['busy', key: string, id: string]
 
@@ -89,6 +94,8 @@ export interface StoredShardSummary {
   readonly lastCommitAt?: number
   /** The latest timestamp of any commit of an entity that has since been erased. */
   readonly erasedAt?: number
+  /** The same for the erased entities that have a tombstone. They count toward `erasedAt` once that has expired. */
+  readonly tombstonedAt?: number
   /** Counts the ids of erased runs, so that a later run with such an id gets other idempotency keys. */
   readonly erasedRuns?: UseCounts
   /** The highest revision of any entity whose log has been purged. New logs start above it. */
@@ -191,6 +198,8 @@ export interface Commit {
   rebuilt?: true
   /** The commit has no events, but creates or replaces the state of an entity. */
   setsState?: true
+  /** The content of this commit and of all earlier ones is gone. It has a snapshot, and no other field but `timeMs`. */
+  erased?: ErasedCalls
   /** An operator has brought back an earlier state and its timers. The commit always has a snapshot, and empty `events`. */
   restored?: RestoreSource
 }
@@ -204,6 +213,13 @@ export interface RestoreSource {
 /** Returns whether a commit matters to consumers. Shards count such commits, from which consumers compute their lag. */
 export function isChange({ events, setsState }: Commit): boolean {
   return events !== undefined || setsState === true
+}
+
+/** Lets an entity whose history is gone tell a delayed call from a repeated one. */
+export interface ErasedCalls {
+  /** The `hash` of the id of each erased call whose commit was later than `afterMs`. */
+  readonly calls: readonly number[]
+  readonly afterMs: number
 }
 
 /** Returns whether the effect of a commit on the state can be found only by running reducers. */
@@ -323,7 +339,7 @@ export interface HeartbeatRow {
 
 /** A task attempt that blocked the event loop until the watchdog killed its host. */
 export interface BlockedJob {
-  /** The name of the job, which is unique within the app. */
+  /** The name of the job, which is unique within the app. It contains the run's id, so only its hash is stored. */
   readonly name: string
   readonly host: string
   readonly maxAttempts: number
@@ -377,6 +393,7 @@ export type ShardIndex =
   | 'waiters'
   | 'suspended'
   | 'timers'
+  | 'tombstones'
   | 'retention'
   | RunIndexEntry[0]
   | 'failedCommits'
@@ -398,6 +415,7 @@ export const keys = {
   blockingHandlers: (app: string, ...rest: string[]): RowKey => [[APP_KEY_TAG, app], 'blockingHandlers', ...rest],
   deletedConsumer: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'deletedConsumers', name],
   epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
+  incarnation: (app: string): RowKey => [[APP_KEY_TAG, app], 'incarnation'],
   registryChanged: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsChanged'],
   entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],
   /**

@@ -15,7 +15,7 @@ export class RunFormatError extends HoldfastError {
     const advice =
       format > RUN_FORMAT
         ? 'upgrade Holdfast in this process'
-        : 'to read, finish or terminate it, use the release of Holdfast that started it; give new runs other ids'
+        : 'to read, finish or terminate it, use the release of Holdfast that started it; to delete it, run `holdfast workflow delete`'
     super('SUSPENDED', `${problem}. The run is unchanged: ${advice}`)
   }
 }

@@ -22,9 +22,10 @@ export interface ListingChange {
   readonly after: Listing | null
 }
 
-/** The most index rows that a listing change can write: a delete and a put in the busy, status and label indexes. */
+/** The most index rows that a listing change can write: a delete and a put in each index of runs. */
 export function indexRowsMaxOf({ before, after }: ListingChange): number {
-  return 4 + (before?.labels?.length ?? 0) + (after?.labels?.length ?? 0)
+  const descendantRows = before?.root === after?.root ? 0 : 2
+  return 4 + descendantRows + (before?.labels?.length ?? 0) + (after?.labels?.length ?? 0)
 }
 
 /** What the steps of one batch contribute to the shard's summary. */
@@ -32,6 +33,7 @@ export interface BatchStats {
   lastCommitAt: number
   changes: number
   erasedAt: number
+  tombstonedAt: number
   purgedRevision: number
   readonly listingChanges: ListingChange[]
 }
@@ -46,6 +48,7 @@ export interface BatchStats {
 export class ShardSummary {
   lastCommitAt: number
   erasedAt: number
+  tombstonedAt: number
   purgedRevision: number
   erasedRuns: UseCounts
   expireAfterMs: number
@@ -67,6 +70,7 @@ export class ShardSummary {
       changes = 0,
       erasedAt = 0,
       erasedRuns = NO_USES,
+      tombstonedAt = 0,
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
       failures,
@@ -78,6 +82,7 @@ export class ShardSummary {
     this.lastCommitAt = lastCommitAt
     this.erasedAt = erasedAt
     this.erasedRuns = erasedRuns
+    this.tombstonedAt = tombstonedAt
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
     this.failures = failures
@@ -97,6 +102,7 @@ export class ShardSummary {
       ...(this.indexes && { indexes: this.indexes }),
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(this.erasedRuns !== NO_USES && { erasedRuns: this.erasedRuns }),
+      ...(this.tombstonedAt > erasedAt && { tombstonedAt: this.tombstonedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(this.failures && { failures: this.failures }),
     }
@@ -123,12 +129,13 @@ export class ShardSummary {
 
   /** Updates the summary for the next batch. Returns the index rows to write with that batch, at most one per key. */
   applyBatch(
-    { lastCommitAt, changes, erasedAt, purgedRevision, listingChanges }: BatchStats,
+    { lastCommitAt, changes, erasedAt, tombstonedAt, purgedRevision, listingChanges }: BatchStats,
     limits: AppLimits,
   ): RowWrite[] {
     this.lastCommitAt = Math.max(this.lastCommitAt, lastCommitAt)
     this.erasedAt = Math.max(this.erasedAt, erasedAt)
     this.purgedRevision = Math.max(this.purgedRevision, purgedRevision)
+    this.tombstonedAt = Math.max(this.tombstonedAt, tombstonedAt)
     this.#changes += changes
     if (listingChanges.length === 0) return []
     const batch = ++this.#batches
@@ -152,6 +159,7 @@ export class ShardSummary {
       // reads the record first cannot miss it.
       const isShortLived = before === null && after?.busyKey !== null
       replace(statusIndexEntry(id, before), statusIndexEntry(id, after), isShortLived)
+      replace(descendantIndexEntry(id, before), descendantIndexEntry(id, after), false)
       // Entries at different positions are never equal, because each names all labels of its run.
       const [oldEntries, entries] = [labelIndexEntries(id, before), labelIndexEntries(id, after)]
       for (let at = 0; at < Math.max(oldEntries.length, entries.length); at++)
@@ -159,6 +167,7 @@ export class ShardSummary {
       if (before?.status === after?.status && before?.tagsKey === after?.tagsKey) continue
       this.#count(before, -1)
       this.#count(after, 1)
+      this.#maybeClearTaskCounts()
     }
     const rowsMax = listingChanges.reduce((sum, change) => sum + indexRowsMaxOf(change), 0)
     for (const [entryId, buffered] of this.#buffered) {
@@ -169,6 +178,12 @@ export class ShardSummary {
       write(entryId, buffered.entry, NO_VALUE)
     }
     return [...rows.values()]
+  }
+
+  /** Only open runs count toward tasks. The deletion of one in an earlier format cannot tell which those were. */
+  #maybeClearTaskCounts(): void {
+    if (this.#counts.has('running') || this.#counts.has('stuck')) return
+    for (const name of this.#counts.keys()) if (name.includes('@')) this.#counts.delete(name)
   }
 
   #count(listing: Listing | null, delta: number): void {
@@ -188,6 +203,10 @@ export function labelIndexEntries(id: string, listing: Listing | null): RunIndex
   if (listing?.labels === undefined) return []
   const { labels, status, updatedAt } = listing
   return labels.map((label) => ['label', label, status, updatedAt, id, ...labels.filter((other) => other !== label)])
+}
+
+export function descendantIndexEntry(id: string, listing: Listing | null): RunIndexEntry | null {
+  return listing?.root === undefined ? null : ['descendants', listing.root, id]
 }
 
 export function busyIndexEntry(id: string, listing: Listing | null): RunIndexEntry | null {

@@ -11,13 +11,14 @@ export function listingOf({ run }: RunEntityState, createdMs: number): Listing {
   if (run === undefined) return { status: ABSENT, updatedAt: createdMs, busyKey: null, tags: () => [] }
   const { status, updatedAt, fairnessKey } = run
   const labels = run.labels && formatLabels(run.labels)
+  const root = run.parentScope?.slice(0, 2).join('/')
   const index = indexOf(run)
   const isBusy = index.total('runningTasks') + index.size('awaitingLastPage') + index.size('awaitingResolution') > 0
   const busyKey = isBusy ? fairnessKey : null
-  if (isFinished(status)) return { status, updatedAt, labels, busyKey, tags: () => [] }
-  if (run.function === undefined) return { status, updatedAt, labels, busyKey, tags: () => allTasksOf(run) }
+  if (isFinished(status)) return { status, updatedAt, labels, root, busyKey, tags: () => [] }
+  if (run.function === undefined) return { status, updatedAt, labels, root, busyKey, tags: () => allTasksOf(run) }
   const tags = index.openTasks()
-  return { status, updatedAt, labels, busyKey, tags: () => tags, tagsKey: tags.join() }
+  return { status, updatedAt, labels, root, busyKey, tags: () => tags, tagsKey: tags.join() }
 }
 
 function allTasksOf(run: RunState): Set<string> {

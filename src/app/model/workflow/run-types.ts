@@ -176,6 +176,20 @@ export interface Run<Result = unknown, Signals = AnySignals, Updates = AnyUpdate
   cancel(): Promise<void>
   /** Ends the run and its children at once, without compensating. Running tasks are aborted, and their results discarded. */
   terminate(): Promise<void>
+  /**
+   * Permanently deletes a run that has ended, with its history, journal, output, large values and child runs. Resolves
+   * with false if there was no such run. It waits for a run that is just ending, and is safe to repeat. It also deletes
+   * runs that Holdfast 0.3 has stored, even open ones. It needs the permission `repair` for each workflow involved.
+   *
+   * @throws RejectedError `INVALID_STATE` if the run is open; cancel or terminate it first.
+   * @throws HoldfastError `FAILED_PRECONDITION` if a child is open or a message is undelivered after the app's timeout.
+   * Other children may have been deleted by then.
+   * @example
+   * ```ts
+   * await app.getRun('quote', 'q-17').delete()
+   * ```
+   */
+  delete(): Promise<boolean>
   /** Returns the status and value of every step. Reads the store directly, so no host is needed. */
   graph(): Promise<RunGraph>
   /** Returns the run's events, oldest first. Reads the store directly, so no host is needed. */
@@ -338,6 +352,12 @@ export interface RunList extends AsyncIterable<RunSummary> {
    * numbers.
    */
   terminate(): Promise<number>
+  /**
+   * Deletes all matching runs as {@link Run.delete} does, and returns their number.
+   *
+   * @throws HoldfastError if some runs are open or could not be deleted, after deleting the others.
+   */
+  delete(): Promise<number>
 }
 
 /** The methods of an `App` that start and find workflow runs. */

@@ -91,6 +91,21 @@ export interface IndexRequest extends EntityAddress, IndexSelector {
   readonly args: Uint8Array
 }
 
+/** Deletes a run if its last commit has this revision and time. A late retry therefore cannot delete a later run. */
+export interface DeleteRunRequest extends EntityAddress {
+  readonly op: 'deleteRun'
+  readonly revision: number
+  readonly timeMs: number
+}
+
+/** The reply is null once the data is gone, or an `Obstacle`. */
+export type ErasureRequest =
+  | DeleteRunRequest
+  | (EntityAddress & { readonly op: 'eraseHistory'; readonly revision: number })
+
+/** Says what an erasure has to wait for, and what to do if that lasts. It follows "because" in an error message. */
+export type Obstacle = string
+
 export interface QueryRequest extends EntityAddress, ViewInvocation {
   readonly op: 'query'
   readonly isStale: boolean
@@ -263,6 +278,7 @@ export type HostRequest =
   | EventsRequest
   | WatchRequest
   | LeasesRequest
+  | ErasureRequest
   | DeadLetterRequest
   | DiscardMessagesRequest
   | RebuildRequest

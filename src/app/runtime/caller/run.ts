@@ -38,6 +38,7 @@ import { type AppContext, builtInTypeName, callBuiltIn, requireEntityType } from
 import type { IdempotencyKey } from './handle.js'
 import { completeResult, largeInputOf, uploadInput } from './large-values.js'
 import { type OutputBatch, readOutput, readOutputEvent } from './output.js'
+import { deleteRun } from './run-deletion.js'
 import { findRunProblem } from './run-problem.js'
 import { awaitAnswer, followPublished, readPublished, watchPublished } from './run-reads.js'
 
@@ -294,6 +295,10 @@ export class RunHandle implements Run {
 
   async terminate(): Promise<void> {
     await this.#call('terminate')
+  }
+
+  async delete(): Promise<boolean> {
+    return deleteRun(this.#context, await this.#key(), this.#startedAt)
   }
 
   async graph(): Promise<RunGraph> {

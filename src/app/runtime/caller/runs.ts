@@ -12,7 +12,13 @@ import { RunHandle } from './run.js'
 
 const BULK_CONCURRENCY = 128
 /** The errors that concern a single run, and say nothing about the other runs of its shard. */
-const RUN_ERROR_CODES: readonly string[] = ['SUSPENDED', 'COMMAND_FAILED', 'TOO_LARGE', 'DATA_LOSS']
+const RUN_ERROR_CODES: readonly string[] = [
+  'SUSPENDED',
+  'COMMAND_FAILED',
+  'TOO_LARGE',
+  'DATA_LOSS',
+  'FAILED_PRECONDITION',
+]
 
 /** Implements `app.listRuns`. It searches the run indexes in the store, and makes one call per run for bulk changes. */
 export class RunQuery implements RunList {
@@ -64,13 +70,25 @@ export class RunQuery implements RunList {
     return this.#forEachOpen('terminated', (run) => run.terminate().then(() => true))
   }
 
+  async delete(): Promise<number> {
+    // Open runs are selected first, so that one which ends meanwhile is still found.
+    const isLimited = this.#filter.limit !== undefined
+    const ids = new Set(isLimited ? [] : await selectOpenRuns(this.#context.db, await this.#stored(), this.#filter))
+    for await (const { id } of this) ids.add(id)
+    return this.#forEach('deleted', [...ids], (run) => run.delete().catch(failIfOpen))
+  }
+
   /**
    * Applies `action` to each matching open run, and counts those for which it returns true. All runs are selected
    * before the first is changed, because a run whose status changes moves in the index, and would escape a paged search.
    */
   async #forEachOpen(verb: string, action: (run: RunHandle) => Promise<boolean>): Promise<number> {
+    return this.#forEach(verb, await selectOpenRuns(this.#context.db, await this.#stored(), this.#filter), action)
+  }
+
+  async #forEach(verb: string, ids: readonly string[], action: (run: RunHandle) => Promise<boolean>): Promise<number> {
     const stored = await this.#stored()
-    const remaining = (await selectOpenRuns(this.#context.db, stored, this.#filter)).values()
+    const remaining = ids.values()
     const failures: { id: string; error: HoldfastError }[] = []
     // Without this, each run of a shard that has no host would wait for its own timeout.
     const unreachableShards = new Set<number>()
@@ -106,4 +124,9 @@ export class RunQuery implements RunList {
   #stored(): Promise<StoredEntityType> {
     return requireEntityType(this.#context, 'workflow', this.#workflow)
   }
+}
+
+/** Whoever erases a user must learn that a run is left. */
+function failIfOpen(error: unknown): never {
+  throw error instanceof RejectedError ? new HoldfastError('FAILED_PRECONDITION', String(error.details)) : error
 }

@@ -75,6 +75,8 @@ export class LogCheck {
     if (call !== undefined && this.calls.has(call.id)) report(`repeats the call of commit ${this.calls.get(call.id)}`)
     if (call !== undefined) this.calls.set(call.id, revision)
     if (call !== undefined && ('rejected' in outcome || 'failed' in outcome)) this.rejected.add(call.id)
+    // Earlier rows are about to be deleted, and cannot be replayed across this commit.
+    if (commit.erased) [this.pending, this.#snapshot] = [null, null]
     const origin = emptySnapshotBefore(commit)
     if (origin !== null) this.#compare(origin, commit)
     if (this.pending !== null) {

@@ -1,6 +1,11 @@
 import type { Listing } from '../../model/entity/definition.js'
 import type { ShardRecord } from '../../model/entity/rows.js'
-import { busyIndexEntry, labelIndexEntries, statusIndexEntry } from '../../model/entity/shard-summary.js'
+import {
+  busyIndexEntry,
+  descendantIndexEntry,
+  labelIndexEntries,
+  statusIndexEntry,
+} from '../../model/entity/shard-summary.js'
 
 /** Checks that a shard's run index and counters match the runs that it actually stores. */
 export class RunIndexCheck {
@@ -12,8 +17,8 @@ export class RunIndexCheck {
   }
 
   expect(id: string, listing: Listing): void {
-    for (const entry of [statusIndexEntry(id, listing), busyIndexEntry(id, listing), ...labelIndexEntries(id, listing)])
-      if (entry !== null) this.found(entry, -1)
+    const entries = [statusIndexEntry, busyIndexEntry, descendantIndexEntry].map((entryOf) => entryOf(id, listing))
+    for (const entry of [...entries, ...labelIndexEntries(id, listing)]) if (entry !== null) this.found(entry, -1)
     for (const name of [listing.status, ...listing.tags()]) this.#add(`counter ${name}`, -1)
   }
 

@@ -280,7 +280,7 @@ class ShardCheck {
     else if (index === 'journal') this.#journals.addRow(rest, value)
     else if (index === 'intents') this.#intents.addRow(rest)
     else if (index === 'failures') this.#failures.set(id, value as EntityFailure[])
-    else if (index === 'status' || index === 'label' || index === 'busy') this.#runIndexes.found([index, ...rest])
+    else if (['status', 'label', 'busy', 'descendants'].includes(index)) this.#runIndexes.found([index, ...rest])
     else if (index === 'output') this.#outputs.addRow(id, positionOfKey(rest), value)
     else if (index === 'failedCommits') {
       if (rest[2] !== 'state') this.#report('warnings', '*', `commit ${rest[1]} of ${id} is dead-lettered`)

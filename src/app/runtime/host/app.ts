@@ -40,6 +40,7 @@ import type { AppContext } from '../caller/built-in.js'
 import { ConsumerClient } from '../caller/consumer.js'
 import { listDeadLetters, repairDeadLetter } from '../caller/dead-letters.js'
 import { deleteEntity, type EntityRestorer, entityRestorer, listEntities, rebuildEntity } from '../caller/entities.js'
+import { eraseHistory } from '../caller/erasure.js'
 import { callTimeoutMs, EntityHandle, type HandleSettings } from '../caller/handle.js'
 import { IndexClient } from '../caller/index-handle.js'
 import { LeaseRenewer } from '../caller/leases.js'
@@ -54,6 +55,7 @@ import { withMemoryOptions } from '../owner/memory.js'
 import { HEARTBEAT_MS } from '../routing/failure-detector.js'
 import { registerApp } from '../routing/home.js'
 import { InboundConnections } from '../routing/inbound.js'
+import { AppDeletedError, joinIncarnation } from '../routing/incarnation.js'
 import { TICK_MS } from '../routing/link.js'
 import type { PauseFollower } from '../routing/pause-follower.js'
 import { rejectIncompatibleHosts } from '../routing/protocol-version.js'
@@ -170,7 +172,7 @@ class AppImpl implements App {
   readonly #router: Router
   readonly #context: AppContext
   readonly #settings: HandleSettings
-  readonly #workerTimeouts: WorkerTimeouts
+  #workerTimeouts: WorkerTimeouts
   readonly #timerCancels: (() => void)[] = []
   #hosting: Hosting | null = null
   /** It outlives `#hosting`, because a deployed host reports its load until its last HTTP request has ended. */
@@ -234,6 +236,7 @@ class AppImpl implements App {
     if (definitions.size + tasks.size > 0) {
       await rejectIncompatibleHosts(ports, router.directory.app)
       await registerApp(ports.db, router.directory.app)
+      router.directory.incarnation = await joinIncarnation(ports.db, router.directory.app)
       const registering = [...definitions.values()].map((each) => registerEntityType(ports, router.directory.app, each))
       const hosted = new Map((await Promise.all(registering)).map((each) => [each.type, each]))
       await this.pause.refresh()
@@ -258,7 +261,7 @@ class AppImpl implements App {
     if (this.#hosting === null) await router.directory.syncTime().catch(() => {})
     else await this.#hosting.owner.indexRegistrar.register()
     router.setLocal(this.#hosting?.owner ?? null)
-    const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#warnOnce(error)))
+    const heartbeat = coalesced(() => this.#heartbeat().catch((error) => this.#onHeartbeatFailed(error)))
     this.#timerCancels.push(
       every(ports.clock, HEARTBEAT_MS, () => void heartbeat()),
       every(ports.clock, TICK_MS, () => {
@@ -322,6 +325,11 @@ class AppImpl implements App {
 
   get entityRestorer(): EntityRestorer {
     return entityRestorer(this.#context)
+  }
+
+  async eraseHistory(definition: unknown, id: string, ...extra: unknown[]): Promise<void> {
+    expectNoExtraArguments('app.eraseHistory', extra, ONE_ID)
+    return eraseHistory(this.#context, targetOf(definition, id))
   }
 
   async rebuildEntity(definition: unknown, id: string, options: RebuildEntityOptions = {}): Promise<never> {
@@ -481,6 +489,15 @@ class AppImpl implements App {
     if (await this.#router.directory.poll()) this.#hosting?.inbound.announce('registryChanged')
     this.#isStoreUnreachable = false
   })
+
+  #onHeartbeatFailed(error: unknown): void {
+    if (!(error instanceof AppDeletedError)) return this.#warnOnce(error)
+    if (this.#closed !== null) return
+    this.#ports.logger.log('error', `this host is closing, because ${error.message}`)
+    // Its tasks get no grace period, since their runs are gone.
+    this.#workerTimeouts = { ...this.#workerTimeouts, graceMs: 0 }
+    this.close().catch((closeError) => this.#warnOnce(closeError))
+  }
 
   #warnOnce(error: unknown): void {
     if (this.#isStoreUnreachable || this.#hasLeft) return

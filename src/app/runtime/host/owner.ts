@@ -103,7 +103,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.worker = worker
     this.dispatcher = new Dispatcher(ports, router, worker, worker.values)
     this.#onReleased = onReleased
-    this.ownership = new OwnershipChecker(ports, router.directory.app)
+    this.ownership = new OwnershipChecker(ports, router.directory)
     this.#outgoing = new OutgoingHandovers(ports.clock, (shard) => this.#hasSuccessor(shard))
     this.cpuQuotas = new CpuQuotas(ports)
     this.blockingHandlers = new BlockingHandlers(ports, router.directory.app)

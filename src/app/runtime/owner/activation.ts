@@ -21,7 +21,9 @@ import {
   type DeadLetterMessage,
   type EntityKey,
   entityName,
+  keys,
   type PendingMessage,
+  type RowKey,
   type RowWrite,
   type Suspension,
   suspensionRows,
@@ -36,14 +38,17 @@ import {
 } from '../../model/entity/view.js'
 import { entityExists, readEntity, readTail, type StoredEntity, trimmedError } from '../base/log.js'
 import {
+  type DeleteRunRequest,
   type DiscardMessagesRequest,
   DONE,
+  type ErasureRequest,
   type EventsRequest,
   type Failure,
   failure,
   failureOf,
   type HostReply,
   type HostRequest,
+  type Obstacle,
   overloaded,
   type QueryRequest,
   type RebuildRequest,
@@ -59,6 +64,7 @@ import { Backpressure, isFull, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'
 import { cpuAccountsOf } from './cpu-quotas.js'
 import { DeadLetterRepairs } from './dead-letters.js'
+import { readTombstoneMs, tombstoneRows } from './erasure/tombstones.js'
 import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
 import { argsHashOf, hasRecord, recordRows, repeatedOutcome } from './idempotency.js'
@@ -72,7 +78,7 @@ import type { PresenceSweeper } from './presence/sweeper.js'
 import { quarantineError } from './quarantine.js'
 import { rebuildState } from './rebuild.js'
 import { restoreImage } from './restore.js'
-import { type CallBatch, findEarlierCalls, needsSearch, tooOldOutcome } from './search.js'
+import { type CallBatch, findEarlierCalls, mayPrecedeLog, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { HANDLER_BACKOFF, TimerRetries } from './timer-retries.js'
 import { DurableViews } from './watch/durable-views.js'
@@ -93,6 +99,11 @@ const NEW_ENTITY: StoredEntity = { tail: null, snapshotAt: 0, suspension: null }
  */
 export type LoadPriority = 'soon' | 'last' | 'none'
 
+/** What protects an erased id against late retries: its own tombstone, or a time that holds for its whole shard. */
+export type ErasureTrace = 'tombstone' | 'erasedAt'
+
+type ErasedLog = Pick<EntityMachine, 'revision' | 'timeMs' | 'listing' | 'pending'>
+
 /** The background work of a workflow or consumer shard, such as dispatching tasks. A driver lives for one claim. */
 export interface ShardDriver {
   /** Called once the claim is committed. */
@@ -105,6 +116,7 @@ export interface ShardDriver {
   beforeCommit?(activation: Activation, step: Step): void
   /** Serves a workflow-specific request for a loaded entity. */
   serve?(activation: Activation, request: RunRequest, respond: Respond): void
+  deleteRun?(request: DeleteRunRequest): Promise<Obstacle | null>
   /** Returns a retryable failure if the call has arrived too early. */
   deferralOf?(machine: EntityMachine, call: Call): Failure | null
   /** Returns true if the calls must wait for the store. The driver then calls `resume`, or fails them through `respond`. */
@@ -128,6 +140,7 @@ export interface ParentShard extends ShardServices {
   readonly storedIds: { onEmptyLoad(): void }
   evict(activation: Activation, createdByMs?: number): void
   isBeforeClaim(timeMs: number): boolean
+  serveErasure(request: ErasureRequest, respond: Respond): void
 }
 
 /**
@@ -182,6 +195,8 @@ export class Activation implements ActiveEntity {
   /** Consecutive failed steps of a workflow run or consumer partition, which backs off until `#pausedUntilMs`. */
   #handlerFailures = 0
   #pausedUntilMs = 0
+  /** The result of `readTombstoneMs`. Null until a call has needed it. */
+  #tombstoneMs: number | null = null
   #sweepsInSearch = 0
   #lastTimerRevision = 0
 
@@ -282,6 +297,9 @@ export class Activation implements ActiveEntity {
         return machine === null
           ? this.#respondWithLoadFailure(respond)
           : this.#discardMessages(machine, request, respond)
+      case 'eraseHistory':
+      case 'deleteRun':
+        return this.shard.serveErasure(request, respond)
       case 'resend':
       case 'discard':
         this.#deadLetters ??= new DeadLetterRepairs(this)
@@ -289,6 +307,19 @@ export class Activation implements ActiveEntity {
       default:
         return assertNever(request)
     }
+  }
+
+  /** Returns the machine, or throws the reason why there is none. */
+  requireMachine(): EntityMachine {
+    if (this.#machine !== null) return this.#machine
+    const { code, message } = this.#loadFailure ?? unavailable('the entity is being loaded')
+    throw new HoldfastError(code, message)
+  }
+
+  /** Forgets the recent events, and overwrites the last checkpoint, which may be older than the erased commits. */
+  onHistoryErased(): void {
+    this.#events?.clear()
+    this.#live?.checkpoint()
   }
 
   /** Runs `action` as soon as no load is in progress. It never runs if the shard is no longer owned. */
@@ -409,15 +440,23 @@ export class Activation implements ActiveEntity {
   }
 
   /**
-   * Erases an idle entity. `rows` must delete all its rows except the run index entries. Calls that arrive meanwhile
-   * wait, and then see a new entity.
+   * Erases an idle entity. `rowKeys` are those of its log, journal and output. Calls that arrive meanwhile wait, and
+   * then see a new entity. `log` describes a run that cannot be loaded.
    */
-  erase(rows: readonly RowWrite[]): void {
-    const { timeMs, listing, revision } = this.#machine!
+  erase(rowKeys: readonly RowKey[], trace: ErasureTrace, log: ErasedLog = this.#machine!): void {
+    const { timeMs, listing, revision, pending } = log
+    const { shard, id } = this.key
+    const rows: RowWrite[] = rowKeys.map((key) => ({ key, value: null }))
+    if (pending.wakeAt !== null) rows.push({ key: keys.index(shard, 'timers', pending.wakeAt, id), value: null })
+    if (this.#quarantine !== null || this.#machine === null) rows.push(...suspensionRows(this.key, null))
+    if (trace === 'tombstone') rows.push(...tombstoneRows(this.key, timeMs))
+    this.shard.failures.onProgress(id, null)
     const stats = this.shard.commits.add(rows, listing && { id: this.key.id, before: listing, after: null })
     // The log of a run always starts at revision 1, because runs have no consumers, and their message ids have a time.
-    if (listing === null) stats.purgedRevision = Math.max(stats.purgedRevision, revision)
-    stats.erasedAt = Math.max(stats.erasedAt, timeMs)
+    if (this.shard.definition.category !== 'workflow') stats.purgedRevision = Math.max(stats.purgedRevision, revision)
+    if (trace === 'tombstone') stats.tombstonedAt = Math.max(stats.tombstonedAt, timeMs)
+    else stats.erasedAt = Math.max(stats.erasedAt, timeMs)
+    this.#tombstoneMs = timeMs
     if (this.shard.definition.category === 'workflow') this.#countErasedRun()
     this.#machine = null
     this.#recent = null
@@ -803,6 +842,9 @@ export class Activation implements ActiveEntity {
       return respond(unavailable("the call's timestamp is ahead of the host's estimate of the cluster time"))
     }
     if (calls.some(({ issuedAt }) => this.shard.isBeforeClaim(issuedAt))) this.hasCallFromBeforeClaim = true
+    const { tombstonedAt } = this.shard.fence.summary
+    if (this.#tombstoneMs === null && calls.some((call) => mayPrecedeLog(machine, call, tombstonedAt)))
+      return this.#readTombstone(request)
     const deferral = calls[0] && this.shard.driver?.deferralOf?.(machine, calls[0])
     if (deferral) return this.shard.confirmOwnership(() => respond(deferral))
     if (this.shard.driver?.maybeHold?.(this, request, () => this.#resume(request))) return
@@ -851,10 +893,18 @@ export class Activation implements ActiveEntity {
   }
 
   /** Returns whether the call may have run on an earlier entity with the same id, which has since been erased. */
-  #mayBeErased({ revision, createdAt }: EntityMachine, { id, issuedAt }: Call): boolean {
-    if (hasRecord({ id })) return false
-    const { erasedAt } = this.shard.fence.summary
-    return erasedAt > 0 && issuedAt <= erasedAt && (revision === 0 || createdAt > issuedAt)
+  #mayBeErased(machine: EntityMachine, call: Call): boolean {
+    return mayPrecedeLog(machine, call, Math.max(this.shard.fence.summary.erasedAt, this.#tombstoneMs ?? 0))
+  }
+
+  #readTombstone(request: CallBatch): void {
+    this.shard.read(() => readTombstoneMs(this.shard.host.ports.db, this.key), {
+      done: (ms) => {
+        this.#tombstoneMs ??= ms
+        this.#resume(request)
+      },
+      failed: (error) => request.respond(failureOf(error)),
+    })
   }
 
   #run(machine: EntityMachine, call: Call, nowMs: number, isExpired: boolean, gate?: SendGate): Uint8Array {

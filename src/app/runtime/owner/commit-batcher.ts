@@ -125,6 +125,7 @@ export class CommitBatcher {
       lastCommitAt: 0,
       changes: 0,
       erasedAt: 0,
+      tombstonedAt: 0,
       purgedRevision: 0,
       listingChanges: [],
       listingRows: 0,

@@ -8,6 +8,8 @@ import type { ShardServices } from './services.js'
 /** A consumer's claim on the commits of one source shard, which keeps them beyond their retention. */
 export interface RetentionHold {
   readonly consumer: string
+  /** The partition that reads the shard. */
+  readonly partition: number
   /** The consumer needs no commit up to and including this store version. */
   readonly consumedVersion: number
   /** The time of the oldest commit that the consumer may still need, or Infinity if it has caught up. */
@@ -34,6 +36,7 @@ export async function readRetentionHolds({ host, key, definition }: ShardService
       const hasCaughtUp = initialAfterId === undefined && changes >= current.changes
       return {
         consumer,
+        partition,
         consumedVersion: hasCaughtUp ? current.after : after,
         neededFromMs: hasCaughtUp ? Number.POSITIVE_INFINITY : versionMs(after as Version),
         holdMs: retentionHoldMs ?? Number.POSITIVE_INFINITY,

@@ -58,6 +58,11 @@ export class Fence {
     this.#schemaVersion = schemaVersion
   }
 
+  /** The store version of the last batch that is known to be committed. */
+  get recordVersion(): number {
+    return this.#recordVersion
+  }
+
   /**
    * Takes ownership of the shard by rewriting its record. `mayClaim` decides whether to take over a shard that a higher
    * definition version has claimed before.

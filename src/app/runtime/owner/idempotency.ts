@@ -1,9 +1,11 @@
 import { createHash } from 'node:crypto'
+import type { Holdfast } from '../../../client/types.js'
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import { type Commit, type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
 import { decodeArguments, encode } from '../../model/entity/values.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
+import { withHashedId } from './erasure/tombstones.js'
 
 /** 96 bits in base64. */
 const HASH_LENGTH = 16
@@ -35,6 +37,24 @@ export function recordRows(
     { key: recordKey(entity, id), value: encode({ outcome, argsHash } satisfies EarlierCall) },
     { key: keys.index(entity.shard, 'retention', timeMs + limits.idempotencyRecordMs, entity.id, id), value: NO_VALUE },
   ]
+}
+
+/** Like `recordRows`, for a record that only keeps its call from running again. It has neither the outcome nor the id. */
+export function erasedRecordRows(entity: EntityKey, callId: string, indexMs: number): RowWrite[] {
+  const hashed = withHashedId(entity)
+  const message = 'the call has already run, but its outcome has been erased; use a new key for a new call'
+  const outcome = encode({ failed: 'OUTCOME_UNKNOWN', message } satisfies Outcome).slice()
+  return [
+    { key: recordKey(hashed, callId), value: encode({ outcome } satisfies EarlierCall) },
+    { key: keys.index(hashed.shard, 'retention', indexMs, hashed.id, callId), value: NO_VALUE },
+  ]
+}
+
+/** Reads both places of a record at one instant, because an erasure may be moving it. */
+export async function readRecord(db: Holdfast, entity: EntityKey, callId: string): Promise<EarlierCall | undefined> {
+  const places = [entity, withHashedId(entity)].map((each) => recordKey(each, callId))
+  const [record, erased] = await db.getMany<EarlierCall>(places)
+  return record ?? erased
 }
 
 /** Hashes the arguments of a call with an idempotency key. Other calls need no hash, because their ids are generated. */

@@ -1,6 +1,7 @@
 /**
  * Enforces the retention of entities: trims their logs, and purges the logs of deleted entities (decision 0049).
- * Workflow runs keep their whole log, and are erased by `startRetention` instead.
+ * Workflow runs keep their whole log, and are erased by `startRetention` instead. Only their idempotency records and
+ * tombstones expire here.
  *
  * Every commit that can expire is covered by an entry in its shard's retention index. So the cleaner finds entities that
  * nobody calls any more, and its work depends on the rate of commits, not on the number of entities.
@@ -11,29 +12,18 @@ import { versionMs } from '../../../common/base/version.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { commitLifetimeMs, retentionIndexRow, retentionIndexTime } from '../../model/entity/retention.js'
-import {
-  type EntityKey,
-  keys,
-  type RowKey,
-  type RowWrite,
-  type ShardKey,
-  type StoredShardSummary,
-} from '../../model/entity/rows.js'
+import { type EntityKey, keys, type RowKey, type ShardKey, type StoredShardSummary } from '../../model/entity/rows.js'
 import { rowTypeOf } from '../base/log.js'
-import type { Activation, ParentShard } from './activation.js'
+import type { Activation } from './activation.js'
 import { type RetentionHold, readRetentionHolds } from './consumer-holds.js'
+import { redactCommit } from './erasure/redact.js'
+import { type CleanedShard, exclusively, pages, type StoredRow, sharedDelete, write } from './erasure/rows.js'
+import { tombstoneKey } from './erasure/tombstones.js'
 import { recordKey } from './idempotency.js'
 import type { HostServices } from './services.js'
 
 /** The number of entities per shard that are cleaned at a time. Their reads share a queue with loads for calls. */
 const CONCURRENCY = 8
-const PAGE_ROWS = 500
-
-/** What the cleaner uses of a `Shard`, which documents the members. */
-interface CleanedShard extends ParentShard {
-  fetch<T>(read: () => Promise<T>): Promise<T>
-  load(id: string): Promise<Activation>
-}
 
 /** Cleans the logs of an owned shard about once per timer index period. Returns a function that stops this. */
 export function startLogCleaner(shard: CleanedShard): () => void {
@@ -113,11 +103,6 @@ function indexSpan(shard: ShardKey, beforeMs: number): { start: RowKey; end: Row
   return { start: keys.index(shard, 'retention'), end: keys.index(shard, 'retention', beforeMs) }
 }
 
-interface StoredRow {
-  readonly key: RowKey
-  readonly version: number
-}
-
 /** One pass over the due entries of a shard's retention index. It can be interrupted after any batch. */
 class CleaningPass {
   readonly #shard: CleanedShard
@@ -141,20 +126,21 @@ class CleaningPass {
     for await (const page of pages(shard, indexSpan(shard.key, this.#endMs))) {
       const timesById = new Map<string, number[]>()
       for (const { key } of page) {
-        const [ms, id, callId] = key.slice(2) as [number, string, string?]
+        const [ms, id, callId] = key.slice(2) as [number, string, (string | null)?]
         if (callId === undefined) timesById.set(id, [...(timesById.get(id) ?? []), ms])
-        else this.#write([key, recordKey({ shard: shard.key, id }, callId)].map((each) => ({ key: each, value: null })))
+        else if (callId === null) this.#deleteTombstone(key, { shard: shard.key, id }, ms)
+        else write(this.#shard, [key, recordKey({ shard: shard.key, id }, callId)].map(sharedDelete))
       }
       const remaining = timesById.entries()
       const cleanRemaining = async () => {
         for (const [id, times] of remaining) {
           const entity = { shard: shard.key, id }
-          const nextMs = await this.#clean(entity)
+          const nextMs = await exclusively(shard, id, () => this.#clean(entity))
           if (nextMs !== null) {
             const indexMs = retentionIndexTime(shard.definition, id, Math.max(nextMs, this.#endMs))
-            this.#write([retentionIndexRow(entity, indexMs)])
+            write(this.#shard, [retentionIndexRow(entity, indexMs)])
           }
-          for (const ms of times) this.#write([retentionIndexRow(entity, ms, null)])
+          for (const ms of times) write(this.#shard, [retentionIndexRow(entity, ms, null)])
         }
       }
       // Wait for all workers even if one fails, so that two passes never work on the same entity.
@@ -182,13 +168,16 @@ class CleaningPass {
       // The log must start with a snapshot whose commit has expired. That commit proves to `searchLog` that no call
       // within the retention is missing.
       await this.#delete(rows.splice(0, Math.max(0, rows.slice(0, -1).findLastIndex(isSnapshot))))
-      if (kept !== undefined) return versionMs(kept.version as Version)
+      if (kept === undefined) continue
+      const hasLaterSnapshot = [...rows.slice(-1), ...page.slice(page.indexOf(kept))].some(isSnapshot)
+      if (!hasLaterSnapshot) await this.#addSnapshot(entity)
+      return versionMs(kept.version as Version)
     }
     return rows.length === 0 || (await this.#compact(entity, rows)) ? null : shard.nowMs()
   }
 
   /**
-   * Reduces a log whose commits have all expired to its last commit and a snapshot. If the entity is deleted, it purges
+   * Reduces a log whose commits have all expired to a snapshot and an empty commit. If the entity is deleted, it purges
    * those too. Returns false if the entity is in use or suspended, so that this has to be tried again.
    */
   async #compact(entity: EntityKey, rows: readonly StoredRow[]): Promise<boolean> {
@@ -198,20 +187,35 @@ class CleaningPass {
       const { machine } = await load(this.#shard, entity.id)
       const snapshot = machine?.revision === revision ? machine.snapshotRow() : null
       if (snapshot === null) return false
-      this.#write([snapshot])
+      write(this.#shard, [snapshot])
       await this.#delete(rows.slice(0, -1))
     }
     const activation = await load(this.#shard, entity.id)
     const { machine } = activation
     if (machine?.revision !== revision || this.#shard.phase !== 'owned') return false
-    if (machine.exists) return true
-    const { messages, wakeAt } = machine.pending
-    if (!activation.isIdle || messages.size > 0) return false
-    const purged = [keys.snapshot(entity, revision), last.key]
-    if (wakeAt !== null) purged.push(keys.index(entity.shard, 'timers', wakeAt, entity.id))
+    const { exists, pending } = machine
+    if (!exists && pending.messages.size > 0) return false
     this.#recordOverruns([last])
-    activation.erase(purged.map((key) => ({ key, value: null })))
-    return true
+    if (!exists && activation.isIdle) {
+      activation.erase([keys.snapshot(entity, revision), last.key], 'erasedAt')
+      return true
+    }
+    if (machine.definition.category === 'entity') await redactCommit(this.#shard, entity, { revision, callsMax: 1 })
+    return exists
+  }
+
+  /** Expired commits stay until a later snapshot has expired too. A slow trickle of commits could take years to cause one. */
+  async #addSnapshot({ id }: EntityKey): Promise<void> {
+    const { machine } = await load(this.#shard, id)
+    const snapshot = machine === null || machine.hasSnapshot ? null : machine.snapshotRow()
+    if (snapshot !== null) write(this.#shard, [snapshot])
+  }
+
+  /** From then on, the shard's `erasedAt` stands in for the tombstone. */
+  #deleteTombstone(entry: RowKey, hashed: EntityKey, ms: number): void {
+    if (this.#shard.phase !== 'owned') return
+    const stats = this.#shard.commits.add([entry, tombstoneKey(hashed, ms)].map(sharedDelete))
+    stats.erasedAt = Math.max(stats.erasedAt, ms)
   }
 
   #isExpired({ version }: StoredRow): boolean {
@@ -223,7 +227,7 @@ class CleaningPass {
   async #delete(rows: readonly StoredRow[]): Promise<void> {
     if (rows.length === 0) return
     this.#recordOverruns(rows)
-    for (const { key } of rows) this.#write([{ key, value: null }])
+    for (const { key } of rows) write(this.#shard, [{ key, value: null }])
     await this.#shard.commits.flushed()
   }
 
@@ -239,10 +243,6 @@ class CleaningPass {
       host.ports.logger.log('warn', `consumer ${consumer} has exceeded its retentionHold, so ${what}; ${advice}`)
     }
   }
-
-  #write(rows: readonly RowWrite[]): void {
-    if (this.#shard.phase === 'owned') this.#shard.commits.add(rows)
-  }
 }
 
 /** Loads an entity. If only the cleaner needs it, it is the first to be evicted again. */
@@ -251,26 +251,6 @@ async function load(shard: CleanedShard, id: string): Promise<Activation> {
   const activation = await shard.load(id)
   if (!wasInMemory) activation.usedMs = Number.NEGATIVE_INFINITY
   return activation
-}
-
-/** Reads the keys of a span with one scan per page, so that a long pass does not hold back garbage collection. */
-async function* pages(
-  shard: CleanedShard,
-  span: { start: RowKey; end: RowKey; reverse?: boolean },
-): AsyncGenerator<StoredRow[]> {
-  const { db } = shard.host.ports
-  for (let rest = span; ; ) {
-    const options = { ...rest, limit: PAGE_ROWS, keysOnly: true } as const
-    const page = await shard.fetch(async () => {
-      const rows: StoredRow[] = []
-      for await (const { key, version } of db.scan(options)) rows.push({ key: key as RowKey, version })
-      return rows
-    })
-    yield page
-    if (page.length < PAGE_ROWS) return
-    const { key } = page.at(-1)!
-    rest = span.reverse ? { ...span, end: key } : { ...span, start: [...key, null] }
-  }
 }
 
 function isSnapshot({ key }: StoredRow): boolean {

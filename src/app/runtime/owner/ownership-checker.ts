@@ -1,6 +1,7 @@
 import { keys, type RowKey, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import type { AppPorts } from '../base/ports.js'
 import { coalesced, growingTimeout, retryTransient } from '../base/timing.js'
+import type { Directory } from '../routing/directory.js'
 import { FencedError } from './fence.js'
 import type { ShardServices } from './services.js'
 
@@ -18,20 +19,28 @@ const SHARED_READ_OPTIONS = { timeout: 500 }
 export class OwnershipChecker {
   isClosed = false
   readonly #ports: AppPorts
+  readonly #directory: Directory
   readonly #epochKey: RowKey
   /** For each shard, the version of the epoch row after which its record was last seen to hold our claim. */
   readonly #epochs = new WeakMap<ShardServices, number>()
   #waiting = new Map<ShardServices, (() => void)[]>()
 
-  constructor(ports: AppPorts, app: string) {
+  constructor(ports: AppPorts, directory: Directory) {
+    this.#directory = directory
     this.#ports = ports
-    this.#epochKey = keys.epoch(app)
+    this.#epochKey = keys.epoch(directory.app)
   }
 
-  /** Rewrites the epoch row. Resolves after a write that started after this call. */
+  /** @throws AppDeletedError */
+  expectAppExists(): Promise<void> {
+    const check = async () => this.#directory.incarnation?.expectCurrent()
+    return retryTransient(this.#ports, () => !this.isClosed, check)
+  }
+
+  /** Rewrites the epoch row, unless the app has been deleted. Resolves after a write that started after this call. */
   readonly announceClaim = coalesced(async () => {
-    const put = (tries: number) =>
-      this.#ports.db.put(this.#epochKey, null, { codec: 'msgpack', ...growingTimeout(tries) })
+    const writes = [...this.#directory.whileAppExists, { put: this.#epochKey, value: null }]
+    const put = (tries: number) => this.#ports.db.batch(writes, { codec: 'msgpack', ...growingTimeout(tries) })
     await retryTransient(this.#ports, () => !this.isClosed, put)
   })
 

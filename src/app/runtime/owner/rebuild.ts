@@ -39,9 +39,10 @@ export async function rebuildState(deps: RebuildDeps, tail: LogTail, after: numb
   let next = from === null ? createdRevision : from + 1
   for await (const { rowType, revision, bytes } of rowsOldestFirst(db, key, { after: next - 1, upTo: tail.revision })) {
     if (rowType !== 'commit') continue
-    if (revision !== next) throw historyGoneError(key, revision)
+    const { events = [], erased } = decode<Commit>(bytes)
+    if (revision !== next || erased) throw historyGoneError(key, revision)
     next++
-    for (const event of decode<Commit>(bytes).events ?? []) {
+    for (const event of events) {
       try {
         deps.runUserCode(() => protectBuiltIns(() => machine.replayEvents([event])))
       } catch (error) {
@@ -55,5 +56,5 @@ export async function rebuildState(deps: RebuildDeps, tail: LogTail, after: numb
 
 function historyGoneError(key: EntityKey, oldest: number): HoldfastError {
   const advice = `to keep the state as of that commit and apply the later events again, rebuild from ${oldest}`
-  return trimmedError(key, oldest - 1, `the oldest is ${oldest}: ${advice}`)
+  return trimmedError(key, Math.max(1, oldest - 1), `the oldest is ${oldest}: ${advice}`)
 }

@@ -1,13 +1,13 @@
-import type { Call } from '../../model/entity/machine.js'
+import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import { receiptKey } from '../../model/entity/receipts.js'
 import type { RecentCalls } from '../../model/entity/recent-calls.js'
-import { type Commit, type EntityKey, entityName } from '../../model/entity/rows.js'
+import { type Commit, type EntityKey, entityName, hash } from '../../model/entity/rows.js'
 import { decode, encode } from '../../model/entity/values.js'
 import { rowsNewestFirst } from '../base/log.js'
 import { IDEMPOTENT_CALL_PREFIX, type Respond } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
-import { type EarlierCall, hasRecord, recordKey } from './idempotency.js'
+import { type EarlierCall, hasRecord, readRecord } from './idempotency.js'
 
 /** The number of idempotency records that one search reads concurrently. */
 const RECORD_READS_MAX = 64
@@ -34,6 +34,11 @@ export function needsSearch(call: Call, { found, searchedUpTo }: CallBatch, rece
   return found === null || recent.mayHaveRun({ id: call.id, issuedAt: 0 }, searchedUpTo)
 }
 
+/** Returns whether the call may be in an earlier log of the entity, if that has ended at the time `endedMs`. */
+export function mayPrecedeLog({ revision, createdAt }: EntityMachine, call: Call, endedMs: number): boolean {
+  return endedMs > 0 && call.issuedAt <= endedMs && !hasRecord(call) && (revision === 0 || createdAt > call.issuedAt)
+}
+
 /** Looks for earlier attempts of the calls, and stores the results in the requests. Revision `upTo` is committed. */
 export async function findEarlierCalls(
   ports: AppPorts,
@@ -45,7 +50,7 @@ export async function findEarlierCalls(
   const ids = [...new Set(calls.filter(hasRecord).map(({ id }) => id))]
   const records = new Map<string, EarlierCall | undefined>()
   while (ids.length > 0) {
-    const read = async (id: string) => records.set(id, await ports.db.get<EarlierCall>(recordKey(entity, id)))
+    const read = async (id: string) => records.set(id, await readRecord(ports.db, entity, id))
     await Promise.all(ids.splice(0, RECORD_READS_MAX).map(read))
   }
   if (!calls.every(hasRecord)) await searchLog(ports, entity, upTo, requests)
@@ -74,10 +79,16 @@ async function searchLog(
   const searchedMin = requests.reduce((min, { searchedUpTo }) => Math.min(min, searchedUpTo), upTo)
   const wanted = new Set(calls.map(({ id }) => id))
   const earlierCalls = new Map<string, EarlierCall>()
+  let erasedCalls = new Set<number>()
   let oldest = { revision: upTo + 1, timeMs: Number.POSITIVE_INFINITY }
   for await (const { rowType: type, revision, bytes } of rowsNewestFirst(db, entity, upTo)) {
     if (type !== 'commit') continue
-    const { timeMs, call, outcome, isFirst } = decode<Commit>(bytes)
+    const { timeMs, call, outcome, isFirst, erased } = decode<Commit>(bytes)
+    if (erased !== undefined) {
+      erasedCalls = new Set(erased.calls)
+      oldest = { revision: revision + 1, timeMs: erased.afterMs }
+      break
+    }
     // A log may start above revision 1. Reaching its first commit still means that the whole log has been searched.
     oldest = { revision: isFirst ? 1 : revision, timeMs }
     if (call !== undefined && wanted.delete(call.id))
@@ -94,7 +105,8 @@ async function searchLog(
     request.found ??= new Map()
     for (const { id, issuedAt, receipt } of request.calls) {
       if (hasRecord({ id })) continue
-      const isCovered = oldest.timeMs < issuedAt || oldest.revision <= request.searchedUpTo + 1
+      const isCovered =
+        (oldest.timeMs < issuedAt && !erasedCalls.has(hash(id))) || oldest.revision <= request.searchedUpTo + 1
       const earlier = request.found.get(id) ?? earlierCalls.get(id)
       if (earlier !== undefined) request.found.set(id, earlier)
       else if (!isCovered && receipt) request.expired.add(id)

@@ -1,8 +1,12 @@
+import { invalidArgument } from '../../../common/base/arguments.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import { keys, type RowKey, type ShardKey } from '../../model/entity/rows.js'
+import { encode } from '../../model/entity/values.js'
 import { rethrowExpiredScan } from '../base/log.js'
 import {
+  type ErasureRequest,
+  failureOf,
   type HostReply,
   type HostRequest,
   isLongPoll,
@@ -14,6 +18,8 @@ import {
 import { retryTransient } from '../base/timing.js'
 import { Activation, type LoadPriority, type ParentShard, type ShardDriver } from './activation.js'
 import { CommitBatcher } from './commit-batcher.js'
+import { eraseHistory } from './erasure/history.js'
+import { exclusively } from './erasure/rows.js'
 import { FailureIndex } from './failures.js'
 import { Fence } from './fence.js'
 import { IndexBuilder } from './indexes/builder.js'
@@ -109,6 +115,8 @@ export class Shard implements ParentShard {
   /** Claims the shard after a delay. Requests are accepted meanwhile, and wait for the claim. */
   claim(delayMs: number): void {
     const claim = async () => {
+      // This only keeps a stray record out of a deleted app. `announceClaim` is the fence.
+      await this.host.ownership.expectAppExists()
       await this.fence.claim((claimedVersion) => this.#mayTakeOverFrom(claimedVersion))
       await this.host.ownership.announceClaim()
       if (this.indexes.isCatalogOutdated) await this.indexes.refreshCatalog()
@@ -120,7 +128,7 @@ export class Shard implements ParentShard {
       this.#startReads()
       this.scheduleFromTimerIndex()
       this.failures.load((id) => this.#recheckFailures(id))
-      if (this.definition.category !== 'workflow' && !this.isPaused) this.#stopLogCleaner = startLogCleaner(this)
+      if (!this.isPaused) this.#stopLogCleaner = startLogCleaner(this)
       this.driver?.start()
     }
     this.#cancelClaim = this.host.ports.clock.setTimer(delayMs, () => void claim().catch(this.end))
@@ -179,6 +187,18 @@ export class Shard implements ParentShard {
     } catch (error) {
       this.end(error)
     }
+  }
+
+  serveErasure(request: ErasureRequest, respond: Respond): void {
+    const erase = () => {
+      if (request.op === 'eraseHistory') return eraseHistory(this, request.id, request.revision)
+      if (this.driver?.deleteRun === undefined) throw invalidArgument('the type', request.type, 'a workflow')
+      return this.driver.deleteRun(request)
+    }
+    exclusively(this, request.id, erase)
+      .then((reply): HostReply => ({ type: 'outcomes', outcomes: [encode({ reply })] }), failureOf)
+      .then((reply) => this.afterConfirmedCommit(() => respond(reply)))
+      .catch(this.end)
   }
 
   newFeedName(): string {

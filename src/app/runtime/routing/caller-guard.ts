@@ -150,6 +150,8 @@ function verbsOf(request: HostRequest, category: EntityCategory): readonly AppVe
     case 'rebuild':
     case 'restore':
     case 'delete':
+    case 'deleteRun':
+    case 'eraseHistory':
     case 'resend':
     case 'discard':
     case 'discardMessages':

@@ -7,6 +7,7 @@ import { type HeartbeatRow, type HostRow, keys } from '../../model/entity/rows.j
 import type { AppPorts } from '../base/ports.js'
 import { coalesced } from '../base/timing.js'
 import { FailureDetector, HOST_EXPIRY_MS } from './failure-detector.js'
+import type { Incarnation } from './incarnation.js'
 import { PauseFollower } from './pause-follower.js'
 import { type Registry, readRegistry, registryChange } from './registry.js'
 
@@ -42,6 +43,8 @@ export class Directory {
   readonly pause: PauseFollower
   /** The name under which this process has published itself. */
   self: string | null = null
+  /** Null unless this process is a host. */
+  incarnation: Incarnation | null = null
   /** The hosts that are alive. */
   hosts: Registry['hosts'] = new Map()
   /** The hosts that run tasks or consumers. Each stays listed for its liveness timeout after it has left `hosts`. */
@@ -74,6 +77,11 @@ export class Directory {
     this.pause = new PauseFollower(ports, app)
     this.#detector = new FailureDetector(ports.db, app)
     this.#onChange = onChange
+  }
+
+  /** The conditions that keep a host from writing to an app that has been deleted. */
+  get whileAppExists(): BatchOperation[] {
+    return this.incarnation === null ? [] : [this.incarnation.check]
   }
 
   /** Returns the estimated cluster time in whole milliseconds. It lags slightly, and is never ahead. */
@@ -117,11 +125,12 @@ export class Directory {
         : [{ check: key, ifVersion: this.#registeredAt }]
     try {
       const put = { put: keys.heartbeat(this.app, name), value: heartbeat, codec: 'msgpack' } as const
-      const { version } = await this.#ports.db.batch([...registration, put])
+      const { version } = await this.#ports.db.batch([...this.whileAppExists, ...registration, put])
       this.#registeredAt ??= version
       this.#onPublished(name, versionMs(version as Version))
     } catch (error) {
       if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
+      await this.incarnation?.expectCurrent()
       this.#registeredAt = null
       await this.publish(name, row, heartbeat)
     }
@@ -133,7 +142,9 @@ export class Directory {
     const rows = [keys.hosts(this.app, name), keys.heartbeat(this.app, name)]
     this.#hasWithdrawn = true
     try {
-      await db.batch([...rows.map((key) => ({ delete: key })), registryChange(this.app)], { timeout })
+      await db.batch([...this.whileAppExists, ...rows.map((key) => ({ delete: key })), registryChange(this.app)], {
+        timeout,
+      })
     } catch (error) {
       if ((error as HoldfastError).code !== 'DISK_FULL') throw error
       // A full store accepts only deletes. While the marker is missing, every refresh scans the registry.

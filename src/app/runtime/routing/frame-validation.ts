@@ -108,6 +108,8 @@ const hasFieldsOfRequest = byOp(
     answer: { update: isId },
     published: { name: isId, after: orNull(isCount), startedAt: anyOf(exactly(undefined), isCount) },
     output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },
+    eraseHistory: { revision: isCount },
+    deleteRun: { revision: isCount, timeMs: isCount },
     resume: {},
     delete: { revision: isCount },
     rebuild: { from: orNull(isCount), dryRun: isFlag },

@@ -8,6 +8,7 @@ import type { AppHealth } from '../../deploy/health.js'
 import { type LogLine, readLogs } from '../../deploy/logs.js'
 import { listReleases } from '../../deploy/releases.js'
 import { isRunning, reservedMb } from '../../deploy/rows.js'
+import { hasDeployment } from '../../deploy/spec.js'
 import { type RunnerInfo, readAppStatus, readRunners } from '../../deploy/status.js'
 import type { AppStatus, ReleaseInfo } from '../../deploy/types.js'
 import { field, search } from '../form-controls.js'
@@ -66,7 +67,7 @@ export async function appsPage(request: ConsoleRequest): Promise<Page> {
 export async function appPage(request: ConsoleRequest): Promise<Page> {
   const { db } = request
   const app = request.text('app')
-  const isDeployed = (await db.get(deployKeys.spec(app))) !== undefined
+  const isDeployed = await hasDeployment({ db, app })
   if (!isDeployed && (await db.getEntry(keys.apps(app))) === undefined)
     throw new RejectedError('NOT_FOUND', `there is no app ${app}`)
   const [health, schedules, releases, logs] = await Promise.all([
@@ -127,7 +128,7 @@ export async function logsPage(request: ConsoleRequest): Promise<Page> {
 /** Returns null if the app is not deployed, or if the user may not see its deployment. */
 export async function readDeployment(request: ConsoleRequest, app: string): Promise<AppStatus | null> {
   const key = deployKeys.spec(app)
-  const isDeployed = (await request.mayRead(key)) && (await request.db.get(key)) !== undefined
+  const isDeployed = (await request.mayRead(key)) && (await hasDeployment({ db: request.db, app }))
   return isDeployed ? readAppStatus(request.db, app, Date.now()) : null
 }
 

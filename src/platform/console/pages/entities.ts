@@ -143,8 +143,8 @@ export function discardForm(path: string, params: Params, to: string): Html {
 }
 
 /**
- * Deletes an entity or discards its messages, as the `action` parameter says. Otherwise it loads the entity again, which
- * ends its suspension and retries its timers at once.
+ * Deletes an entity, erases its history or discards its messages, as the `action` parameter says. Otherwise it loads the
+ * entity again, which ends its suspension and retries its timers at once.
  */
 export async function repairEntity(request: ConsoleRequest): Promise<string> {
   const { type } = await request.storedType(...ENTITY_CATEGORIES)
@@ -152,6 +152,7 @@ export async function repairEntity(request: ConsoleRequest): Promise<string> {
   const verb = request.optional('action')
   return request.withApp(async (app) => {
     if (verb === 'delete') return (await app.deleteEntity(type, id)) ? 'Entity deleted.' : 'The entity does not exist.'
+    if (verb === 'eraseHistory') return app.eraseHistory(type, id).then(() => 'History erased.')
     if (verb === 'discard') {
       const discarded = await app.discardWaitingMessages(type, id, { to: request.text('to') })
       return `Messages discarded: ${count(discarded)}.`

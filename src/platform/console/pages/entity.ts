@@ -100,6 +100,7 @@ export async function entityPage(request: ConsoleRequest): Promise<Page> {
       history.olderFrom !== undefined && html`<p>${revisionLink(history.olderFrom, 'Older history')}</p>`,
     ]),
     exists && deleteSection(params),
+    eraseSection(params),
   ]
   return {
     title: entityName(key),
@@ -253,5 +254,14 @@ function deleteSection(params: EntityParams): Content {
   return section(
     'Delete',
     html`<div class="card">Deletes the state and the timers at once, and the history after the retention.${form}</div>`,
+  )
+}
+
+function eraseSection(params: EntityParams): Content {
+  const url = urlOf(PATHS.entity, { ...params, action: 'eraseHistory' })
+  const form = action(url, 'Erase history', { isIrreversible: true })
+  return section(
+    'Erase',
+    html`<div class="card">Erases past events, replies and states now. The current state stays.${form}</div>`,
   )
 }

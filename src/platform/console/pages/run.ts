@@ -84,6 +84,7 @@ const repairs: Readonly<Record<string, Repair>> = {
   },
   cancel: (run) => run.cancel().then(() => 'Cancellation requested.'),
   terminate: (run) => run.terminate().then(() => 'Run terminated.'),
+  delete: (run) => run.delete().then((existed) => (existed ? 'Run deleted.' : 'The run does not exist.')),
 }
 
 /** Shows one run: its graph and timeline, the actions that currently apply, its steps and its history. */
@@ -176,7 +177,7 @@ export async function runPage(request: ConsoleRequest): Promise<Page> {
     tools: [
       deployment && buttonLink(PATHS.logs, { app, run: entityName(key) }, 'Show logs'),
       page && restartMenu(graph, params, page),
-      isOpen ? stopMenus(graph, params) : startOverMenu(graph, params),
+      isOpen ? stopMenus(graph, params) : [startOverMenu(graph, params), deleteMenu(params)],
     ],
     isStatic: !isOpen,
     body,
@@ -230,6 +231,12 @@ function startOverMenu({ status, parent }: RunGraph, params: Params): Content {
 <form method="post" action="${urlOf(PATHS.run, { ...params, action: 'startOver' })}">
 <label><input type="checkbox" name="force"> Also repeat work that was not undone</label>
 <label><input type="checkbox" required> This can't be undone</label><button class="bad">Restart run</button></form></div></details>`
+}
+
+function deleteMenu(params: Params): Content {
+  const form = action(urlOf(PATHS.run, { ...params, action: 'delete' }), 'Delete run', { isIrreversible: true })
+  return html`<details class="menu" id="delete"><summary class="button">Delete…</summary>
+<div class="card">Deletes the run with its history, output and child runs.${form}</div></details>`
 }
 
 function stopMenus({ endingAs }: RunGraph, params: Params): Content {

@@ -90,6 +90,7 @@ export class SimHost implements SimulatedHost {
   readonly listEntities: App['listEntities'] = (of, options) => this.#app.listEntities(of, options)
   readonly rebuildEntity: App['rebuildEntity'] = (of, id, options) => this.#app.rebuildEntity(of, id, options)
   readonly deleteEntity: App['deleteEntity'] = (...args) => this.#app.deleteEntity(...args)
+  readonly eraseHistory: App['eraseHistory'] = (...args) => this.#app.eraseHistory(...args)
   readonly listDeadLetters: App['listDeadLetters'] = (of, options) => this.#app.listDeadLetters(of, options)
   readonly resendDeadLetter: App['resendDeadLetter'] = (id, options) => this.#app.resendDeadLetter(id, options)
   readonly discardDeadLetter: App['discardDeadLetter'] = (id) => this.#app.discardDeadLetter(id)

@@ -68,9 +68,9 @@ describe("a consumer that is offline for longer than its source's retention", ()
         expect(await handle.status()).toMatchObject({ lag: 12, retentionHoldMs: 2_000 })
         expect(hosts[0]!.logs.join()).toContain('consumer notes has exceeded its retentionHold')
         await restartWithExpiredCursor(cluster, host)
-        expect(items.slice(consumed)).toEqual([10])
-        expect(await handle.status()).toMatchObject({ lag: 11, missed: 11 })
-        expect(host.logs.join()).toContain('error: consumer notes missed 11 commits of list')
+        expect(items.slice(consumed)).toEqual([])
+        expect(await handle.status()).toMatchObject({ lag: 12, missed: 12 })
+        expect(host.logs.join()).toContain('error: consumer notes missed 12 commits of list')
         await handle.acknowledgeMissed()
         expect(await handle.status()).toMatchObject({ lag: 0, missed: 0 })
       }),
@@ -82,7 +82,7 @@ it('a new consumer reports the commits that expired before it existed', () =>
     const { notes, items } = recordingConsumer()
     await Promise.all([...upTo(10).map((n) => app.entity(Short, 'a').add(n)), cluster.clock.sleep(3_000)])
     await Promise.all([cluster.host({ name: 'test', modules: [notes], limits }), cluster.clock.sleep(1_000)])
-    expect([items, await app.consumer(notes).status()]).toMatchObject([[10], { lag: 9, missed: 9 }])
+    expect([items, await app.consumer(notes).status()]).toMatchObject([[], { lag: 10, missed: 10 }])
   }))
 
 it('a consumer whose scan outlasts its cursor catches up without scanning everything again', () =>

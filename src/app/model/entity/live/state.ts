@@ -104,7 +104,7 @@ export class LiveState {
     const migrated = this.#foreign && this.#migrate(machine, this.#foreign, durableState)
     if (migrated) return migrated
     const state = this.#initialState(machine, durableState)
-    return { state, originRow: this.#encodeOrigin(machine, machine.state, state) }
+    return { state, originRow: encodeOrigin(machine, machine.state, state) }
   }
 
   /** Gives a restored checkpoint the fields that the code has gained since it was written. */
@@ -113,7 +113,7 @@ export class LiveState {
     const state = cloneValue(value)
     const changed = addFieldsSince(this.#unchecked, machine, state)
     if (changed === null) return { state }
-    return { state, originRow: this.#encodeOrigin(machine, this.#unchecked.durableState, changed) }
+    return { state, originRow: encodeOrigin(machine, this.#unchecked.durableState, changed) }
   }
 
   /** Like `resume`, for a checkpoint of another version. Returns null if a migration has discarded it. */
@@ -124,17 +124,7 @@ export class LiveState {
     // This also finds a change for which a migration is missing.
     if (origin !== undefined) addFieldsSince(origin, machine, state)
     const source = origin?.durableState ?? machine.state
-    return { state, originRow: this.#encodeOrigin(machine, source, sampleOf(machine, source)) }
-  }
-
-  /** An origin that cannot be stored is deleted, and new fields of this live state are then not found. */
-  #encodeOrigin({ limits }: EntityMachine, durableState: unknown, initialState: unknown): RowWrite {
-    try {
-      const value = encodeStrictly({ durableState, initialState } satisfies LiveOrigin).slice()
-      return liveOriginRow(this.#key, value.length <= limits.rowBytesMax ? value : null)
-    } catch {
-      return liveOriginRow(this.#key, null)
-    }
+    return { state, originRow: encodeOrigin(machine, source, sampleOf(machine, source)) }
   }
 
   #initialState({ definition }: EntityMachine, durableState: unknown): object {
@@ -160,6 +150,31 @@ export class LiveState {
     const advice = `expected at most ${STATE_BYTES_MAX}: keep what rarely changes in the durable state`
     throw new HoldfastError('TOO_LARGE', `the live state would take ${bytes} bytes; ${advice}`)
   }
+}
+
+/** An origin that cannot be stored is deleted, and new fields of this live state are then not found. */
+function encodeOrigin({ key, limits }: EntityMachine, durableState: unknown, initialState: unknown): RowWrite {
+  try {
+    const value = encodeStrictly({ durableState, initialState } satisfies LiveOrigin).slice()
+    return liveOriginRow(key, value.length <= limits.rowBytesMax ? value : null)
+  } catch {
+    return liveOriginRow(key, null)
+  }
+}
+
+/**
+ * Returns the write that replaces an origin with one from the current durable state. If the checkpoint is from code with
+ * other fields, a new origin would not describe it, so the write deletes the origin.
+ */
+export function renewedOriginRow(machine: EntityMachine, { checkpoint, origin }: StoredLiveState): RowWrite {
+  try {
+    const isSameVersion = origin !== undefined && checkpoint?.schemaVersion === machine.definition.schemaVersion
+    if (isSameVersion && addFieldsSince(origin, machine, checkpoint.state) === null)
+      return encodeOrigin(machine, machine.state, sampleOf(machine, machine.state))
+  } catch {
+    // The fields have changed in a way that needs a migration.
+  }
+  return liveOriginRow(machine.key, null)
 }
 
 /** Adds the fields that the code has gained since an origin to `state`. For the result, see `addNewFields`. */

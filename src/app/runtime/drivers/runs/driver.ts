@@ -43,10 +43,12 @@ import { FUNCTION_NODE } from '../../../model/workflow/steps/node.js'
 import { isActionNode, isRunningTask, runsOnWorker } from '../../../model/workflow/steps/status.js'
 import { earlyCallFailure } from '../../base/early-calls.js'
 import {
+  type DeleteRunRequest,
   DONE,
   type Failure,
   type HostRequest,
   type Job,
+  type Obstacle,
   type Respond,
   type RunRequest,
   unavailable,
@@ -58,7 +60,9 @@ import type { Shard } from '../../owner/shard.js'
 import { encodeJobArguments } from '../../storage/values/run-values.js'
 import { DeadlockDetector } from '../limits/deadlock-detector.js'
 import { ShardValues } from '../values/shard-values.js'
+import { storedJobName } from './blocked-jobs.js'
 import type { Dispatcher } from './dispatcher.js'
+import { deleteRun, RUN_IN_USE } from './erase-run.js'
 import { FairQueue } from './fair-queue.js'
 import { JournalCleaner } from './journal-cleaner.js'
 import { RunOutputs } from './outputs.js'
@@ -207,6 +211,10 @@ export class RunsDriver implements ShardDriver, TaskSource {
     this.#afterConfirmation(() => respond(DONE))
   }
 
+  async deleteRun(request: DeleteRunRequest): Promise<Obstacle | null> {
+    return this.#journals.isPending(request.id) ? RUN_IN_USE : deleteRun(this.#shard, request)
+  }
+
   isOverloadedBy(request: HostRequest): boolean {
     const call = request.op === 'calls' ? request.calls[0] : undefined
     return (call?.name === 'start' || call?.name === 'startChild') && this.#dispatcher.isFull(() => fairnessKeyOf(call))
@@ -276,7 +284,8 @@ export class RunsDriver implements ShardDriver, TaskSource {
   }
 
   failIfBlocked(queued: QueuedTask, blocked: readonly BlockedJob[]): boolean {
-    const job = blocked.find(({ name }) => name === this.#nameOf(queued))
+    const storedName = storedJobName(this.#nameOf(queued))
+    const job = blocked.find(({ name }) => name === storedName)
     if (job === undefined) return false
     const { host, durationMs, error, maxAttempts } = job
     const report: JobReport = {

@@ -10,9 +10,9 @@ import {
   type StoredTurn,
 } from '../../../model/workflow/functions/journal.js'
 import { rowsOldestFirst } from '../../base/log.js'
+import { eraseLog, eraseSpan } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'
 import { trimOutput } from './output-store.js'
-import { eraseLog, eraseSpan } from './retention.js'
 
 /**
  * Commits stay at least this long, because a repeated call is recognized by finding it in the log. So does output, or a

@@ -4,10 +4,14 @@ import { RUN_FORMAT } from '../../../model/entity/run-format.js'
 import { readTail } from '../../base/log.js'
 import type { Shard } from '../../owner/shard.js'
 
-/** Whether a run has an earlier format. No host will continue it, so nothing may wait for its end (decision 0118). */
+/**
+ * Whether a run has an earlier format. No host will continue it, so nothing may wait for its end (decision 0118). Such a
+ * run can be deleted while it is open, so a missing run counts too.
+ */
 export async function isOutdatedRun(
   reader: Shard,
   { workflow, id }: { workflow: string; id: string },
+  { mayBeStarting = false } = {},
 ): Promise<boolean> {
   const { ports, router } = reader.host
   const { app, entityTypes } = router.directory
@@ -17,7 +21,7 @@ export async function isOutdatedRun(
     const { tail } = await reader.fetch(() =>
       readTail(ports.db, { shard: [app, workflow, shardNumber(id, shards)], id }),
     )
-    return tail !== null && tail.snapshot.schemaVersion < RUN_FORMAT
+    return tail === null ? !mayBeStarting : tail.snapshot.schemaVersion < RUN_FORMAT
   } catch (error) {
     // A run that cannot be read is reported by its own shard, and must not stop this one.
     if (error instanceof HoldfastError) return false

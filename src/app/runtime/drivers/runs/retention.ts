@@ -1,19 +1,15 @@
-import { type EntityKey, keys, type RowKey } from '../../../model/entity/rows.js'
+import { keys, type RowKey } from '../../../model/entity/rows.js'
 import { RUN_FORMAT } from '../../../model/entity/run-format.js'
 import { workflowOf } from '../../../model/workflow/definition.js'
-import { ANSWERS_ROUND, journalKeys } from '../../../model/workflow/functions/journal.js'
 import { ABSENT } from '../../../model/workflow/listing.js'
-import { indexOf } from '../../../model/workflow/node-index.js'
-import { isFinished, type RunEntityState } from '../../../model/workflow/run.js'
 import { readTail } from '../../base/log.js'
 import { coalesced, every } from '../../base/timing.js'
+import { exclusively } from '../../owner/erasure/rows.js'
 import type { Shard } from '../../owner/shard.js'
-import { trimOutput } from './output-store.js'
+import { maybeEraseExpired } from './erase-run.js'
 import { readKeys } from './read-keys.js'
 
 const PAGE_RUNS = 32
-/** This many deletes fit into one store batch, together with the run's index entries and the shard record. */
-const ERASED_ROWS_MAX = 900
 
 interface RetentionHooks {
   readonly isInUse: (id: string) => boolean
@@ -61,80 +57,14 @@ async function eraseAll(
     const page = await readKeys(shard, { start, end, limit: PAGE_RUNS })
     const eraseOne = async ([, , , ms, id]: RowKey) => {
       if (await hasOtherFormat(shard, id as string)) return
-      const isErased = !isInUse(id as string) && (await maybeErase(shard, id as string, beforeMs))
+      const erase = async () => !isInUse(id as string) && maybeEraseExpired(shard, id as string, beforeMs)
+      const isErased = await exclusively(shard, id as string, erase)
       if (isErased) shard.commits.afterCommit(onErased)
       else nextMs = Math.min(nextMs, ms as number)
     }
     await Promise.all(page.map(eraseOne))
     if (page.length < PAGE_RUNS) return nextMs
     start = [...page.at(-1)!, null]
-  }
-}
-
-/**
- * Deletes a run if it is expired and idle, and returns whether it did. All its rows go in one batch, so a run is either
- * readable or gone. A log that is too long for one batch is truncated to a new snapshot, and deleted in a later pass.
- */
-async function maybeErase(shard: Shard, id: string, beforeMs: number): Promise<boolean> {
-  const { machine: found, key, isIdle } = await shard.load(id)
-  if (!isIdle || !found?.listing || !isFinished(found.listing.status) || found.listing.updatedAt >= beforeMs)
-    return false
-  const { revision, pending } = found
-  const { run, predecessor } = found.state as RunEntityState
-  // Its parent, children or receivers still depend on these messages.
-  if (pending.messages.size > 0) return false
-  // A child that has outlived the run may use its large values, and will report to it.
-  if (run?.status === 'completed' && indexOf(run).total('independentChildren') > 0) return false
-  const lastOutputRow = run?.hasOutput ? await trimOutput(shard, { key, startedAt: run.startedAt }, revision + 1) : null
-  const rows =
-    found.snapshotBytes === 0
-      ? Array.from({ length: revision }, (_, at) => keys.commit(key, at + 1))
-      : await readKeys(shard, {
-          start: keys.commit(key, revision),
-          end: keys.commit(key, 0),
-          limit: ERASED_ROWS_MAX + 1,
-        })
-  // A log without a journal is harmless, since the run has ended. A journal without a log would never be found.
-  if (run !== undefined && (run.function !== undefined || predecessor !== undefined)) {
-    const journal = { run: key, startedAt: run.startedAt, round: ANSWERS_ROUND }
-    const span = {
-      start: journalKeys.round({ ...journal, startedAt: 0 }),
-      end: journalKeys.round({ ...journal, round: Number.MAX_VALUE }),
-    }
-    const journalRows = await readKeys(shard, { ...span, limit: ERASED_ROWS_MAX + 1 })
-    if (rows.length + journalRows.length <= ERASED_ROWS_MAX) rows.push(...journalRows)
-    else await eraseSpan(shard, span)
-  }
-  // The run may have committed again or been evicted during the read.
-  const activation = await shard.load(id)
-  const { machine } = activation
-  if (machine?.revision !== revision || !activation.isIdle || shard.phase !== 'owned') return false
-  if (rows.length > ERASED_ROWS_MAX) {
-    machine.requireSnapshot()
-    if (activation.step(() => {})) await eraseLog(shard, key, revision)
-    return false
-  }
-  if (lastOutputRow !== null) rows.push(lastOutputRow)
-  if (pending.wakeAt !== null) rows.push(keys.index(shard.key, 'timers', pending.wakeAt, id))
-  activation.erase(rows.map((row) => ({ key: row, value: null })))
-  return true
-}
-
-/**
- * Deletes a run's log up to the given revision, oldest first. The deletes must go through the shard's fence, because a
- * later run with the same id reuses the keys.
- */
-export function eraseLog(shard: Shard, key: EntityKey, revision: number): Promise<void> {
-  return eraseSpan(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0) })
-}
-
-/** Deletes the rows of a span in several batches, starting at its end. */
-export async function eraseSpan(shard: Shard, bounds: { start: RowKey; end: RowKey }): Promise<void> {
-  const span = { ...bounds, limit: ERASED_ROWS_MAX, reverse: true }
-  for (let rows = await readKeys(shard, span); rows.length > 0; rows = await readKeys(shard, span)) {
-    if (shard.phase !== 'owned') return
-    shard.commits.add(rows.map((row) => ({ key: row, value: null })))
-    await shard.commits.flushed()
   }
 }
 

@@ -26,8 +26,10 @@ export class SchedulerDriver implements ShardDriver {
     const { machine } = await this.#shard.load(SCHEDULER.id)
     if (machine === null) return
     const { schedules } = machine.state as SchedulerState
+    const starts = [...machine.pending.messages.values()].filter(({ name }) => name === 'startChild')
+    const starting = new Set(starts.map(({ to }) => to))
     for (const run of [...schedules.values()].flatMap(({ running }) => running)) {
-      if (!(await isOutdatedRun(this.#shard, run))) continue
+      if (!(await isOutdatedRun(this.#shard, run, { mayBeStarting: starting.has(run.id) }))) continue
       const activation = await this.#shard.load(SCHEDULER.id)
       activation.step((ctx: SchedulerContext) => endRun(ctx, `${run.workflow}/${run.id}`, 'failed', OUTDATED))
     }

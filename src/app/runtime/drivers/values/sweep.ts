@@ -1,10 +1,13 @@
+import type { Bucket, BucketInfo } from '../../../../client/buckets/types.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { messageOf } from '../../../model/entity/outcome.js'
+import type { ValueKey } from '../../../model/workflow/large-values.js'
 import type { AppPorts } from '../../base/ports.js'
+import type { Shard } from '../../owner/shard.js'
 import { HostLink } from '../../routing/link.js'
 import type { Router } from '../../routing/router.js'
-import { examineValues } from '../../storage/values/liveness.js'
-import type { ValueStorage } from '../../storage/values/storage.js'
+import { examineValues, isNeeded } from '../../storage/values/liveness.js'
+import { ValueStorage } from '../../storage/values/storage.js'
 
 /** After a pass, the sweep pauses for this long per value that it has kept, which bounds its share of the load. */
 const PAUSE_MS_PER_VALUE = 20
@@ -13,7 +16,7 @@ const PAUSE_MS_PER_VALUE = 20
  * Periodically deletes the large values that no run needs. A workflow is swept by the host to which its first shard is
  * assigned. A value that is not needed never becomes needed again, so two hosts that both sweep do no harm.
  *
- * Erasing a run cannot delete its values instead: it does not know of those that its children or a zombie have stored.
+ * `eraseValuesOf` is not enough, because a zombie may store a value after its run has been erased.
  */
 export class ValueSweeper {
   readonly #ports: AppPorts
@@ -63,10 +66,7 @@ export class ValueSweeper {
         this.#keptCount++
         continue
       }
-      // An input may just have been uploaded again, for another start.
-      await bucket.delete(key, { ifVersion: version }).catch((error: unknown) => {
-        if (!(error instanceof HoldfastError && error.code === 'CONDITION_FAILED')) throw error
-      })
+      await deleteUnchanged(bucket, { key, version })
     }
     await bucket.sweep()
   }
@@ -75,4 +75,32 @@ export class ValueSweeper {
     const host = this.#router.hostOf(workflow, 0)
     return host !== null && !(host instanceof HostLink)
   }
+}
+
+/**
+ * Deletes the values of a root run that has just been erased, without waiting for the sweeper. `lastVersion` is the store
+ * version of its last commit. A later value may be the input of a new run that is about to start.
+ */
+export async function eraseValuesOf(shard: Shard, id: string, lastVersion: number): Promise<void> {
+  const { ports, router } = shard.host
+  const [app, workflow] = shard.key
+  const deps = { db: ports.db, app, entityTypes: router.directory.entityTypes }
+  const bucket = new ValueStorage(ports.db, app).bucketOf(workflow)
+  await shard.commits.flushed()
+  let hasDeleted = false
+  await shard.fetch(async () => {
+    for await (const entry of bucket.scan({ prefix: [id], keysOnly: true })) {
+      if (entry.version > lastVersion || (await isNeeded(deps, [workflow, ...(entry.key as ValueKey)]))) continue
+      hasDeleted = true
+      await deleteUnchanged(bucket, entry)
+    }
+    if (hasDeleted) await bucket.sweep()
+  })
+}
+
+/** An input may just have been uploaded again, for another start. */
+async function deleteUnchanged(bucket: Bucket, { key, version }: Pick<BucketInfo, 'key' | 'version'>): Promise<void> {
+  await bucket.delete(key, { ifVersion: version }).catch((error: unknown) => {
+    if (!(error instanceof HoldfastError && error.code === 'CONDITION_FAILED')) throw error
+  })
 }

@@ -1,3 +1,4 @@
+import type { Holdfast } from '../../../../client/types.js'
 import { backoffMs } from '../../../../common/base/backoff.js'
 import type { HoldfastError } from '../../../../common/base/errors.js'
 import { Inputs, parseInput } from '../../../model/entity/live/inputs.js'
@@ -5,7 +6,7 @@ import { LiveState } from '../../../model/entity/live/state.js'
 import type { Checkpoint, LiveOrigin, StoredLiveState } from '../../../model/entity/live/types.js'
 import type { EntityMachine } from '../../../model/entity/machine.js'
 import { messageOf } from '../../../model/entity/outcome.js'
-import { entityName, keys } from '../../../model/entity/rows.js'
+import { type EntityKey, entityName, keys } from '../../../model/entity/rows.js'
 import { HANDLER_BACKOFF } from '../timer-retries.js'
 import type { LiveActivation } from './services.js'
 import type { Ticking } from './ticker.js'
@@ -141,14 +142,7 @@ export class LiveLoop implements Ticking {
   #load(): void {
     const { shard, key } = this.#activation
     this.#hasStartedLoad = true
-    const read = async (): Promise<StoredLiveState> => {
-      const { db } = shard.host.ports
-      const [checkpoint, origin] = await Promise.all([
-        db.get<Checkpoint>(keys.index(key.shard, 'live', key.id)),
-        db.get<LiveOrigin>(keys.index(key.shard, 'live', key.id, 'origin')),
-      ])
-      return { checkpoint, origin }
-    }
+    const read = () => readLiveState(shard.host.ports.db, key)
     const done = (stored: StoredLiveState) => {
       // There is a state already if the entity was deleted during the read.
       this.#state ??= this.#stateFrom(stored)
@@ -160,4 +154,12 @@ export class LiveLoop implements Ticking {
     const { key, shard } = this.#activation
     return new LiveState(key, shard.definition.schemaVersion, stored)
   }
+}
+
+export async function readLiveState(db: Holdfast, { shard, id }: EntityKey): Promise<StoredLiveState> {
+  const [checkpoint, origin] = await Promise.all([
+    db.get<Checkpoint>(keys.index(shard, 'live', id)),
+    db.get<LiveOrigin>(keys.index(shard, 'live', id, 'origin')),
+  ])
+  return { checkpoint, origin }
 }

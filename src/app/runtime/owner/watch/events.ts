@@ -71,6 +71,12 @@ export class EventWatchers {
     )
   }
 
+  /** Drops the committed events from memory, once the waiting polls have them. */
+  clear(): void {
+    this.publish()
+    this.#dropWhile(() => true)
+  }
+
   /** Replies to expired polls, and returns whether anybody still watches. For `retained`, see `FeedTable.sweep`. */
   sweep(nowMs: number, retained: { bytes: number }): boolean {
     if (this.#polls.length > 0) this.#usedMs = nowMs
@@ -119,7 +125,7 @@ export class EventWatchers {
       if (type !== 'commit') continue
       const commit = decode<Commit>(bytes)
       const isNext = upTo === 0 ? startsLog(revision, commit) : revision === upTo + 1
-      if (!isNext || limits.exceeds('messageBytesTarget', size)) break
+      if (!isNext || commit.erased || limits.exceeds('messageBytesTarget', size)) break
       if (commit.events !== undefined) updates.push({ revision, bytes: encodeEvents(commit) })
       upTo = revision
       size += bytes.length

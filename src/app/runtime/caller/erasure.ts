@@ -1,0 +1,47 @@
+/** The caller's side of `App.eraseHistory` and what `Run.delete` shares with it (decision 0142). */
+import { nominalBackoffMs } from '../../../common/base/backoff.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { shardNumber } from '../../model/entity/rows.js'
+import { readTail } from '../base/log.js'
+import type { EntityAddress, ErasureRequest, Obstacle } from '../base/messages.js'
+import { type AppContext, requestRepair, requireEntityType } from './built-in.js'
+
+const POLL_BACKOFF = { initialMs: 20, maxMs: 500 }
+
+/** Implements `App.eraseHistory`. */
+export async function eraseHistory(context: AppContext, { type, id }: EntityAddress): Promise<void> {
+  const { app, shards } = await requireEntityType(context, 'entity', type)
+  const { tail } = await readTail(context.db, { shard: [app, type, shardNumber(id, shards)], id })
+  const request = { op: 'eraseHistory', type, id, revision: tail?.revision ?? 0 } as const
+  await untilUnobstructed(context, `the history of ${type}/${id} was not erased`, () =>
+    requestErasure(context, request),
+  )
+  await passTombstones(context)
+}
+
+export async function requestErasure(context: AppContext, request: ErasureRequest): Promise<Obstacle | null> {
+  const doubt = `${request.type}/${request.id} may be partly erased, so repeat the call`
+  return (await requestRepair(context, request, doubt)) as Obstacle | null
+}
+
+/** Repeats an attempt while it meets an obstacle, for the app's timeout. Most obstacles are gone within a moment. */
+export async function untilUnobstructed(
+  { clock, timeoutMs }: AppContext,
+  failure: string,
+  tryOnce: (attempt: number) => Promise<Obstacle | null>,
+): Promise<void> {
+  let waitedMs = 0
+  for (let attempt = 0; ; attempt++) {
+    const obstacle = await tryOnce(attempt)
+    if (obstacle === null) return
+    if (waitedMs >= timeoutMs) throw new HoldfastError('FAILED_PRECONDITION', `${failure}, because ${obstacle}`)
+    const delayMs = nominalBackoffMs(attempt, POLL_BACKOFF)
+    await new Promise<void>((resolve) => clock.setTimer(delayMs, resolve))
+    waitedMs += delayMs
+  }
+}
+
+/** This app's estimate of the time lags, so its next call to an erased id could otherwise look like a late retry. */
+export async function passTombstones({ directory }: AppContext): Promise<void> {
+  await directory.syncTime().catch(() => {})
+}

@@ -1,0 +1,43 @@
+import { type Commit, type EntityKey, type ErasedCalls, hash, keys, startsLog } from '../../../model/entity/rows.js'
+import { decode, encode } from '../../../model/entity/values.js'
+import { rowsNewestFirst } from '../../base/log.js'
+import { type CleanedShard, write } from './rows.js'
+
+interface Redaction {
+  readonly revision: number
+  /** How many calls up to that revision are remembered. Older ones may have run, for all that the entity knows. */
+  readonly callsMax: number
+}
+
+/**
+ * Overwrites a commit with one that has no content. It must have a snapshot, and all consumers must have read it. The
+ * revision stays, so watchers notice nothing.
+ */
+export async function redactCommit(shard: CleanedShard, entity: EntityKey, redaction: Redaction): Promise<void> {
+  const key = keys.commit(entity, redaction.revision)
+  const commit = await shard.fetch(() => shard.host.ports.db.get<Commit>(key))
+  if (commit === undefined || (commit.erased && commit.erased.calls.length <= redaction.callsMax)) return
+  const erased = await shard.fetch(() => summarizeCalls(shard, entity, redaction))
+  write(shard, [{ key, value: encode({ timeMs: commit.timeMs, erased } satisfies Commit) }])
+  await shard.commits.flushed()
+}
+
+async function summarizeCalls(
+  { host }: CleanedShard,
+  entity: EntityKey,
+  { revision: upTo, callsMax }: Redaction,
+): Promise<ErasedCalls> {
+  const calls: number[] = []
+  let afterMs = Number.MAX_SAFE_INTEGER
+  for await (const { rowType, revision, bytes } of rowsNewestFirst(host.ports.db, entity, upTo)) {
+    if (rowType !== 'commit') continue
+    const commit = decode<Commit>(bytes)
+    const added = commit.erased?.calls ?? (commit.call === undefined ? [] : [hash(commit.call.id)])
+    afterMs = commit.timeMs
+    if (calls.length + added.length > callsMax) break
+    calls.push(...added)
+    if (commit.erased !== undefined) return { calls, afterMs: commit.erased.afterMs }
+    if (startsLog(revision, commit)) return { calls, afterMs: -1 }
+  }
+  return { calls, afterMs }
+}

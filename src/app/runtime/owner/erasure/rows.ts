@@ -1,0 +1,114 @@
+/** Finds and deletes the rows of an owned shard, for retention and for erasure. All writes go through the shard's fence. */
+import type { Version } from '../../../../common/base/ids.js'
+import { versionMs } from '../../../../common/base/version.js'
+import { type EntityKey, keys, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+import type { Activation, ParentShard } from '../activation.js'
+import { erasedRecordRows } from '../idempotency.js'
+
+const PAGE_ROWS = 500
+
+/** What retention and erasure use of a `Shard`, which documents the members. */
+export interface CleanedShard extends ParentShard {
+  fetch<T>(read: () => Promise<T>): Promise<T>
+  load(id: string): Promise<Activation>
+}
+
+export interface StoredRow {
+  readonly key: RowKey
+  readonly version: number
+}
+
+interface Span {
+  readonly start: RowKey
+  readonly end: RowKey
+  readonly reverse?: boolean
+}
+
+/** The last action of `exclusively` for each entity that has one. */
+const lastActions = new WeakMap<CleanedShard, Map<string, Promise<unknown>>>()
+
+/** Makes the actions on one log take turns, because one could otherwise write a row that another has deleted. */
+export async function exclusively<T>(shard: CleanedShard, id: string, action: () => Promise<T>): Promise<T> {
+  const actions = lastActions.get(shard) ?? new Map<string, Promise<unknown>>()
+  lastActions.set(shard, actions)
+  const run = () => shard.commits.flushed().then(action)
+  const result = actions.get(id)?.then(run, run) ?? run()
+  actions.set(id, result)
+  try {
+    return await result
+  } finally {
+    if (actions.get(id) === result) actions.delete(id)
+  }
+}
+
+/** The keys that extend a prefix with a string or a number. A nested tuple sorts after both. */
+export function spanUnder(prefix: RowKey): Span {
+  return { start: prefix, end: [...prefix, []] }
+}
+
+/** Reads the keys of a span with one scan per page, so that a long pass does not hold back garbage collection. */
+export async function* pages(shard: CleanedShard, span: Span): AsyncGenerator<StoredRow[]> {
+  const { db } = shard.host.ports
+  for (let rest = span; ; ) {
+    const options = { ...rest, limit: PAGE_ROWS, keysOnly: true } as const
+    const page = await shard.fetch(async () => {
+      const rows: StoredRow[] = []
+      for await (const { key, version } of db.scan(options)) rows.push({ key: key as RowKey, version })
+      return rows
+    })
+    yield page
+    if (page.length < PAGE_ROWS) return
+    const { key } = page.at(-1)!
+    rest = span.reverse ? { ...span, end: key } : { ...span, start: [...key, null] }
+  }
+}
+
+export function write(shard: CleanedShard, rows: readonly RowWrite[]): void {
+  if (shard.phase === 'owned' && rows.length > 0) shard.commits.add(rows)
+}
+
+/** Returns a delete that retention and an erasure may both add to one batch. */
+export function sharedDelete(key: RowKey): RowWrite {
+  return { key, value: null, dedupKey: key.slice(1).flat().join(' ') }
+}
+
+/** Deletes the rows of a span in several batches, starting at its end. For a log, that is oldest first. */
+export async function eraseSpan(shard: CleanedShard, span: Span): Promise<void> {
+  for await (const page of pages(shard, { ...span, reverse: true })) {
+    const deletes = page.map(({ key }) => ({ key, value: null }))
+    write(shard, deletes)
+    await shard.commits.flushed()
+  }
+}
+
+/** Deletes a log up to and including the given revision, oldest first, so that it never has a gap. */
+export function eraseLog(shard: CleanedShard, key: EntityKey, revision: number): Promise<void> {
+  return eraseSpan(shard, { start: keys.commit(key, revision), end: keys.commit(key, 0) })
+}
+
+/** Erases the outcomes in the idempotency records that were written up to a store version. Returns their number. */
+export async function eraseRecords(shard: CleanedShard, entity: EntityKey, upToVersion: number): Promise<number> {
+  const { idempotencyRecordMs } = shard.host.ports.limits
+  let count = 0
+  for await (const page of pages(shard, spanUnder(keys.index(shard.key, 'idempotency', entity.id)))) {
+    for (const { key, version } of page.filter((row) => row.version <= upToVersion)) {
+      const indexMs = versionMs(version as Version) + idempotencyRecordMs
+      write(shard, [sharedDelete(key), ...erasedRecordRows(entity, key.at(-1) as string, indexMs)])
+      count++
+    }
+    await shard.commits.flushed()
+  }
+  return count
+}
+
+/** Returns the keys of the retention index that name an id. The index is ordered by time, so this reads the whole period. */
+export async function findRetentionEntries(
+  shard: CleanedShard,
+  id: string,
+  { fromMs = 0, toMs = Number.MAX_VALUE } = {},
+): Promise<RowKey[]> {
+  const span = { start: keys.index(shard.key, 'retention', fromMs), end: keys.index(shard.key, 'retention', toMs + 1) }
+  const found: RowKey[] = []
+  for await (const page of pages(shard, span)) found.push(...page.map(({ key }) => key).filter((key) => key[3] === id))
+  return found
+}

@@ -1,0 +1,35 @@
+/**
+ * A tombstone stands in for a log that was erased before its retention, so that a late retry cannot create the entity or
+ * run again (decision 0142). It has only a hash of the id, and expires when the log would have.
+ *
+ * Raising the shard's `erasedAt` at once would do the same, but would also fail the calls in flight to all other new ids.
+ */
+import { createHash } from 'node:crypto'
+import type { Holdfast } from '../../../../client/types.js'
+import { type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../../model/entity/rows.js'
+
+/** Returns the key under which the traces of an erased log are stored. */
+export function withHashedId({ shard, id }: EntityKey): EntityKey {
+  return { shard, id: createHash('sha256').update(id).digest('base64url') }
+}
+
+export function tombstoneKey(hashed: EntityKey, lastCommitMs: number): RowKey {
+  return keys.index(hashed.shard, 'tombstones', hashed.id, lastCommitMs)
+}
+
+/** Returns a tombstone, and the entry that tells the log cleaner when to delete it. */
+export function tombstoneRows(entity: EntityKey, lastCommitMs: number): RowWrite[] {
+  const hashed = withHashedId(entity)
+  return [
+    { key: tombstoneKey(hashed, lastCommitMs), value: NO_VALUE },
+    { key: keys.index(hashed.shard, 'retention', lastCommitMs, hashed.id, null), value: NO_VALUE },
+  ]
+}
+
+/** Returns the time of the last commit that the entity's tombstones stand for, or 0 if it has none. */
+export async function readTombstoneMs(db: Holdfast, entity: EntityKey): Promise<number> {
+  const prefix = keys.index(entity.shard, 'tombstones', withHashedId(entity).id)
+  for await (const { key } of db.scan({ prefix, reverse: true, limit: 1, keysOnly: true }))
+    return (key as RowKey).at(-1) as number
+  return 0
+}

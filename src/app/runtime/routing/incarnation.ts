@@ -1,0 +1,60 @@
+/**
+ * The incarnation row tells an app from a deleted one of the same name (decision 0143). The first host creates it, and
+ * nothing but a deletion changes it. A host registers and claims shards only while the row has the version that it found
+ * when it started.
+ */
+import type { BatchOperation, Holdfast } from '../../../client/types.js'
+import { HoldfastError } from '../../../common/base/errors.js'
+import { keys } from '../../model/entity/rows.js'
+
+export interface IncarnationRow {
+  /** Set from the start of a deletion, which removes the row last. */
+  readonly isDeleting?: true
+}
+
+export class AppDeletedError extends HoldfastError {
+  constructor(app: string) {
+    super('FAILED_PRECONDITION', `the app ${app} has been deleted; a new host would create it anew, without its data`)
+  }
+}
+
+/** A host's tie to the app that existed when it started. */
+export class Incarnation {
+  /** Makes a batch fail once the app is being deleted. */
+  readonly check: BatchOperation
+  readonly #db: Holdfast
+  readonly #app: string
+  readonly #version: number
+
+  constructor(db: Holdfast, app: string, version: number) {
+    this.check = { check: keys.incarnation(app), ifVersion: version }
+    this.#db = db
+    this.#app = app
+    this.#version = version
+  }
+
+  /** @throws AppDeletedError */
+  async expectCurrent(): Promise<void> {
+    const entry = await this.#db.getEntry(keys.incarnation(this.#app))
+    if (entry?.version !== this.#version) throw new AppDeletedError(this.#app)
+  }
+}
+
+/** Returns the app's incarnation, and creates it if the app is new. */
+export async function joinIncarnation(db: Holdfast, app: string): Promise<Incarnation> {
+  const key = keys.incarnation(app)
+  const entry = await db.getEntry<IncarnationRow>(key)
+  if (entry?.value.isDeleting) throw beingDeletedError(app)
+  try {
+    const { version } = entry ?? (await db.put(key, {}, { ifAbsent: true, codec: 'msgpack' }))
+    return new Incarnation(db, app, version)
+  } catch (error) {
+    if ((error as HoldfastError).code !== 'CONDITION_FAILED') throw error
+    return joinIncarnation(db, app)
+  }
+}
+
+export function beingDeletedError(app: string): HoldfastError {
+  const advice = `if that was interrupted, finish it with \`holdfast app delete ${app} --yes\``
+  return new HoldfastError('FAILED_PRECONDITION', `the app ${app} is being deleted; ${advice}`)
+}
