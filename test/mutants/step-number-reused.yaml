@@ -1,8 +1,8 @@
 breaks: the steps of a run never share a number
-standsFor: two charges with one idempotency key
+standsFor: a step that gets the result of a step of an earlier round
 killedBy:
-  test: test/app/runtime/workflows/journal
-  title: waits for open steps, gives the next round other idempotency keys, and drops the compensations
+  test: test/app/runtime/workflows/late-rounds
+  title: a late result from an earlier round does not complete a step of the next one
 edits:
   - file: src/app/model/workflow/functions/reducers.ts
     text: |-
