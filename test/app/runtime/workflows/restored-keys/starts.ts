@@ -96,6 +96,10 @@ function forArrivals(action: (app: SimHost, what: string) => Promise<unknown>): 
   }
 }
 
+function invokeAndDelete(name: string, input?: unknown, runId = id): Phase {
+  return inTurn(invoke(name, input, { id: runId }), (app) => app.getRun(name, runId).delete(), wait(100))
+}
+
 function post(caller: string): Phase {
   const run = <T>(_: unknown, action: () => T) => action()
   return async (app) => {
@@ -282,6 +286,14 @@ export const REPEATED_STARTS: RestoreCase[] = [
     charged: ['a', 'b'],
   },
   {
+    title: 'a run in a shard from which another has been deleted since',
+    modules: [],
+    lost: invoke('pay', 'a'),
+    after: inTurn(invokeAndDelete('pay', 'b', 'order-2'), invoke('pay', 'a')),
+    charged: ['a', 'b'],
+    ignored: ['a'],
+  },
+  {
     title: 'a run in a shard whose other runs have expired since',
     modules: [brief],
     lost: invoke('brief', 'a'),
@@ -314,6 +326,14 @@ export const DIFFERENT_STARTS: RestoreCase[] = [
     after: invoke('brief', 'a'),
     charged: ['a', 'a', 'a'],
   })),
+  {
+    title: 'one id and input after the run was deleted with its child',
+    modules: [workflow('flow', { shards }, (ctx) => Promise.all([ctx.run(charge, 'a'), ctx.child(pay, 'b')]))],
+    before: inTurn(invokeAndDelete('flow'), invokeAndDelete('flow')),
+    lost: wait(0),
+    after: invoke('flow'),
+    charged: ['a', 'a', 'a', 'b', 'b', 'b'],
+  },
   {
     title: 'two workflows',
     modules: [workflow('flow', { shards }, (ctx, what: string) => ctx.step('charge', charging(what)))],
