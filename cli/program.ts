@@ -47,6 +47,7 @@ const COMMANDS: Readonly<Record<string, Record<string, CommandLoader>>> = {
     app: async () => (await import('./commands/app.js')).appCommand,
     host: async () => (await import('./commands/host.js')).hostCommand,
     entity: async () => (await import('./commands/entity.js')).entityCommand,
+    index: async () => (await import('./commands/indexes.js')).indexCommand,
     workflow: async () => (await import('./commands/workflow.js')).workflowCommand,
     invoke: async () => (await import('./commands/invoke.js')).invokeCommand,
     schedule: async () => (await import('./commands/schedule.js')).scheduleCommand,

@@ -23,6 +23,7 @@ function commandFor({ kind, type, category }: Problem): string | null {
     return `entity list ${type} --failing`
   if (kind === 'outbox') return `outbox list ${type}`
   if (kind === 'deadLetter') return `dead-letter list ${type}`
+  if (kind === 'index') return `index list ${type}`
   if (kind === 'stuckRun') return `workflow list ${type} --status stuck`
   if (kind === 'schedule') return 'schedule list'
   return category === 'consumer' && kind !== 'unchecked' ? 'consumer list' : null

@@ -7,6 +7,7 @@ export { Conversation, turn }
 
 export default defineApp({
   authenticate,
+  queryParameters: ['user'],
   expose: [
     expose(Conversation, { commands: ['say'], views: ['chat'], authorize: ({ caller, id }) => caller === id }),
     expose(turn, {

@@ -1,11 +1,11 @@
 // The game as a deployed app: its entities, what pages may call, and the page itself.
-import { defineApp, expose } from 'holdfast/app'
-import { Leaderboard, Player } from './leaderboard.js'
+import { defineApp, expose, exposeList } from 'holdfast/app'
+import { Player } from './leaderboard.js'
 import { Lobby } from './lobby.js'
 import { authenticate, loginRoutes } from './login.js'
 import { Match } from './match.js'
 
-export { Leaderboard, Lobby, Match, Player }
+export { Lobby, Match, Player }
 
 export default defineApp({
   assets: new URL('public', import.meta.url),
@@ -18,6 +18,6 @@ export default defineApp({
     expose(Lobby, { commands: ['play', 'cancel'], views: ['hall'], authorize: ({ id }) => id === 'main' }),
     expose(Match, { views: ['board'], live: { views: ['sight'], input: true } }),
     expose(Player, { views: ['totals'] }),
-    expose(Leaderboard, { views: ['top'] }),
+    exposeList(Player, 'byPoints', { name: 'top', prefix: [], reverse: true, limit: 10 }),
   ],
 })

@@ -1,6 +1,6 @@
-import { testEntity } from 'holdfast-server/testing'
+import { simulate, testEntity } from 'holdfast-server/testing'
 import { describe, expect, it } from 'vitest'
-import { Leaderboard } from './leaderboard.js'
+import { Player } from './leaderboard.js'
 import { Lobby } from './lobby.js'
 import { COUNTDOWN_MS, MATCH_MS, Match } from './match.js'
 import { distance, FIELD } from './world.js'
@@ -79,9 +79,13 @@ describe('a match', () => {
 })
 
 it('the leaderboard lists each player once, best first', () => {
-  const board = testEntity(Leaderboard, 'main')
-  board.call.report({ name: 'ann', points: 5, wins: 0, matches: 1 })
-  board.call.report({ name: 'bob', points: 7, wins: 1, matches: 1 })
-  board.call.report({ name: 'ann', points: 9, wins: 1, matches: 2 })
-  expect(board.query('top').map(({ name, points }) => `${name} ${points}`)).toEqual(['ann 9', 'bob 7'])
+  const cluster = simulate({ seed: 1, nodes: 1 })
+  return cluster.run(async () => {
+    const app = await cluster.host({ name: 'arena', modules: [Player] })
+    await app.entity(Player, 'ann').record(5, false)
+    await app.entity(Player, 'bob').record(7, true)
+    await app.entity(Player, 'ann').record(4, true)
+    const { rows } = await app.index(Player, 'byPoints').scanPage({ reverse: true })
+    expect(rows.map(({ name, points }) => `${name} ${points}`)).toEqual(['ann 9', 'bob 7'])
+  })
 })

@@ -1,7 +1,5 @@
 import { entity } from 'holdfast/app'
 
-const PLACES = 10
-
 export interface Standing {
   name: string
   points: number
@@ -21,34 +19,16 @@ export const Player = entity(
         state.matches++
       },
     },
+    // The leaderboard is the end of this index.
+    indexes: { byPoints: { on: ['points'], include: ['name'] } },
     shards: 16,
   },
   {
     commands: {
       record(ctx, points: number, hasWon: boolean) {
         ctx.emit('played', { points, hasWon })
-        ctx.send(Leaderboard, 'main').report(ctx.state)
       },
     },
     views: { totals: (state) => state },
-  },
-)
-
-/** The best players. Totals only grow, so it can forget everybody else. Its id is 'main'. */
-export const Leaderboard = entity(
-  'leaderboard',
-  {
-    initialState: () => ({ top: [] as Standing[] }),
-    events: {
-      reported(state, standing: Standing) {
-        const others = state.top.filter(({ name }) => name !== standing.name)
-        state.top = [...others, standing].sort((a, b) => b.points - a.points).slice(0, PLACES)
-      },
-    },
-    shards: 1,
-  },
-  {
-    commands: { report: (ctx, standing: Standing) => ctx.emit('reported', standing) },
-    views: { top: (state) => state.top },
   },
 )

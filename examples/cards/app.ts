@@ -2,7 +2,6 @@
 import { defineApp } from 'holdfast/app'
 import { httpApi } from './http.js'
 
-export { Lobby } from './lobby.js'
 export { Table } from './table.js'
 export { Wallet } from './wallet.js'
 

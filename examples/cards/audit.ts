@@ -21,7 +21,7 @@ export async function audit(db: Holdfast) {
         const { seats, pot } = state as TableState
         chips.tables += seats.reduce((sum, seat) => sum + seat.chips, pot)
       }
-      for (const { id, name, args } of messages) if (name !== 'report') sent.set(id, args.at(-1) as number)
+      for (const { id, args } of messages) sent.set(id, args.at(-1) as number)
       for (const id of calls.keys()) if (!rejected.has(id)) accepted.add(id)
     },
   })

@@ -1,7 +1,6 @@
 // A host: its share of the tables and wallets lives in the memory of this process. Start as many as you like.
 import { connect } from 'holdfast'
 import { createApp } from 'holdfast/app'
-import { Lobby } from './lobby.js'
 import { Table } from './table.js'
 import { Wallet } from './wallet.js'
 
@@ -10,5 +9,5 @@ process.on('disconnect', () => process.exit())
 
 const [listen, advertise] = process.argv.slice(2)
 const db = await connect({ timeout: '1m' })
-await createApp(db, { name: 'cards', entities: [Table, Wallet, Lobby], listen, advertise })
+await createApp(db, { name: 'cards', entities: [Table, Wallet], listen, advertise })
 process.send?.('ready')

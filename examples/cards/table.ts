@@ -1,6 +1,5 @@
 import { type Context, entity, RejectedError } from 'holdfast/app'
 import { kindOf, shuffled, strengthOf } from './cards.js'
-import { Lobby } from './lobby.js'
 import { Wallet } from './wallet.js'
 
 export const SEATS = 6
@@ -11,6 +10,8 @@ export const BREAK_MS = 3_000
 export interface TableState {
   /** A player without a hand has folded, or waits for the next round. */
   seats: { player: string; chips: number; hand: string[] | null }[]
+  /** The number of seats that are taken. It is null for an empty table, which leaves that out of the index. */
+  players: number | null
   round: number
   pot: number
   /** The last bet. The next bet must be between this and twice as much. */
@@ -26,9 +27,11 @@ const seatOf = (s: TableState, player: string) => s.seats.find((seat) => seat.pl
 const events = {
   sat(s: TableState, e: { player: string; chips: number }) {
     s.seats.push({ ...e, hand: null })
+    s.players = s.seats.length
   },
   left(s: TableState, e: { player: string }) {
     s.seats = s.seats.filter(({ player }) => player !== e.player)
+    s.players = s.seats.length || null
   },
   dealt(s: TableState, e: { hands: string[][]; ante: number }) {
     s.seats = s.seats.map(({ player, chips }, at) => ({ player, chips: chips - e.ante, hand: e.hands[at]! }))
@@ -55,8 +58,17 @@ const events = {
 export const Table = entity(
   'table',
   {
-    initialState: (): TableState => ({ seats: [], round: 0, pot: 0, stake: 0, turn: null, result: null }),
+    initialState: (): TableState => ({
+      seats: [],
+      players: null,
+      round: 0,
+      pot: 0,
+      stake: 0,
+      turn: null,
+      result: null,
+    }),
     events,
+    indexes: { occupied: { on: ['players'] } },
     // Enough for a few hosts. With fewer shards, more moves share a write and failover is faster.
     shards: 32,
   },
@@ -67,7 +79,6 @@ export const Table = entity(
         if (ctx.caller !== `wallet/${player}`) throw new RejectedError('WALLETS_ONLY')
         if (seats.length === SEATS || seats.some((seat) => seat.player === player)) throw new RejectedError('NO_SEAT')
         ctx.emit('sat', { player, chips })
-        ctx.send(Lobby, 'main').report(ctx.id, ctx.state.seats.length)
         if (ctx.state.seats.length === 2) ctx.setTimer('deal', BREAK_MS)
       },
       bet(ctx, amount: number) {
@@ -168,5 +179,4 @@ function endRound(ctx: TableContext, player: string, shown: string | null): void
 function cashOut(ctx: TableContext, { player, chips }: { player: string; chips: number }): void {
   ctx.emit('left', { player })
   ctx.send(Wallet, player).credit(chips)
-  ctx.send(Lobby, 'main').report(ctx.id, ctx.state.seats.length)
 }

@@ -19,6 +19,7 @@ export {
   type RunOperation,
 } from './http/expose.js'
 export type { AttachOptions, HttpHandler } from './http/handler.js'
+export { type ExposeListOptions, exposeList, type ListContext } from './http/lists/expose-list.js'
 export { fromNodeHandler } from './http/node-handler.js'
 export type {
   Authentication,

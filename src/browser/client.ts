@@ -61,6 +61,13 @@ export function createClient<Config = UntypedConfig>(ports: ClientPorts, options
       expectOnlyOptions('entity(type, id)', extra)
       return entityHandle(context, { type, id })
     },
+    lists(type: string, ...extra: unknown[]) {
+      expectOnlyOptions('lists(type)', extra)
+      return {
+        ...watchMethods(context, { op: 'watchList', type }),
+        query: (name: string, ...body: unknown[]) => ask(context, { op: 'queryList', type, name, body }, { timeoutMs }),
+      }
+    },
     getRun(type: string, id: string, ...extra: unknown[]) {
       expectOnlyOptions('getRun(workflow, id)', extra)
       return runHandle(context, { type, id })

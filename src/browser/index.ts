@@ -12,6 +12,7 @@ export type {
   ClientStatus,
   RemoteEntity,
   RemoteEntityMethods,
+  RemoteLists,
   RemoteLive,
   RemoteOutputEvent,
   RemoteOutputOptions,

@@ -14,7 +14,8 @@ const NO_VIEW: ViewStore = { owner: LOADING, key: '', subscribe: () => () => {},
  * Watches a view while the component is mounted, and renders it again when the view changes. Components that watch the
  * same view share one watch, and neither argument needs to be memoized. On the server, the view has no value.
  *
- * @param entity - The result of `client.entity`, its `live` for a live view, a run for a published value, or null to watch nothing.
+ * @param entity - The result of `client.entity` or `client.lists`, an entity's `live` for a live view, a run for a
+ * published value, or null to watch nothing.
  * @param view - The name of the view, or an array of its name and its arguments.
  */
 export function useView<Views, Name extends keyof Views & string>(

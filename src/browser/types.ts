@@ -51,6 +51,14 @@ export interface UntypedConfig {
           liveInput: { value: unknown }
         }
       | {
+          listsOf: string
+          /** Any list. */
+          lists: Record<
+            string,
+            (state: never, ...args: unknown[]) => { rows: Record<string, unknown>[]; cursor: string | null }
+          >
+        }
+      | {
           workflow: string
           input: unknown
           result: unknown
@@ -159,6 +167,15 @@ export interface RemoteEntityMethods<Views, Live = unknown> extends Watchable<Vi
  */
 export type RemoteEntity<Commands, Views, Live = unknown> = RemoteEntityMethods<Views, Live> & {
   readonly [Name in keyof Commands]: (...args: Immutable<Arguments<Commands[Name]>>) => Promise<Result<Commands[Name]>>
+}
+
+/**
+ * The lists of an entity type, which are read like views, also with `useView`. A value is one page, as `{ rows, cursor }`.
+ * For the next page, pass `{ cursor }` after the list's own arguments. The cursor of the last page is null.
+ */
+export interface RemoteLists<Lists> extends Watchable<Lists> {
+  /** Reads one page. It reflects every command that completed before the query. */
+  query<Name extends keyof Lists & string>(list: Name, ...args: Arguments<Lists[Name]>): Promise<Result<Lists[Name]>>
 }
 
 /** The options of {@link RemoteRunMethods.output}. */
@@ -270,6 +287,10 @@ export interface Client<Config = UntypedConfig> {
     PartOf<ApiOf<Config>, 'entity', Type, 'views'>,
     RemoteLive<PartOf<ApiOf<Config>, 'entity', Type, 'liveViews'>, PartOf<ApiOf<Config>, 'entity', Type, 'liveInput'>>
   >
+  /** Returns a handle to what `exposeList` serves of an entity type, without any I/O. */
+  lists<Type extends NamesIn<ApiOf<Config>, 'listsOf'>>(
+    type: Type,
+  ): RemoteLists<PartOf<ApiOf<Config>, 'listsOf', Type, 'lists'>>
   /** Starts one run of a workflow or function. The run belongs to the caller. */
   start<Name extends NamesIn<Extract<ApiOf<Config>, { operations: { start: true } }>, 'workflow'>>(
     workflow: Name,

@@ -3,13 +3,12 @@ import { Ledger } from '../../bench/lib/game/ledger.js'
 import { Referee } from '../../bench/lib/game/referee.js'
 import { audit } from '../../examples/cards/audit.js'
 import { type Bot, play } from '../../examples/cards/bot.js'
-import { Lobby } from '../../examples/cards/lobby.js'
 import { BREAK_MS, Table } from '../../examples/cards/table.js'
 import { Wallet } from '../../examples/cards/wallet.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { SeededRandom, simulate } from '../../src/testing/index.js'
 
-const modules = [Table, Wallet, Lobby]
+const modules = [Table, Wallet]
 
 /** Builds a ledger from a scan. Commit rows are immutable, so the scan is equivalent to a change feed. */
 async function ledgerOf(db: Holdfast): Promise<Ledger> {

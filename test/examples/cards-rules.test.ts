@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { shuffled, strengthOf } from '../../examples/cards/cards.js'
-import { Lobby } from '../../examples/cards/lobby.js'
 import { ANTE, BREAK_MS, SEATS, Table, TURN_MS } from '../../examples/cards/table.js'
 import { FIRST_CHIPS, Wallet } from '../../examples/cards/wallet.js'
 import { testEntity } from '../../src/testing/index.js'
+import { scenario } from '../app/runtime/entities/fixtures.js'
 
 function dealtTo(...players: string[]) {
   const table = testEntity(Table)
@@ -73,10 +73,12 @@ describe('the rules of the card game', () => {
     expect(() => dealtTo().as('ann').sit('ann', 1)).toThrow('WALLETS_ONLY')
   })
 
-  it('lists the tables that have players', () => {
-    const lobby = testEntity(Lobby)
-    for (const players of [1, 2]) lobby.as('table/a').report('a', players)
-    for (const players of [1, 0]) lobby.as('table/b').report('b', players)
-    expect(lobby.query('tables')).toEqual([{ table: 'a', players: 2 }])
-  })
+  it('lists the tables that have players', () =>
+    scenario({ modules: [Table, Wallet] }, async ({ app, cluster }) => {
+      for (const [player, table] of Object.entries({ ann: 'a', bob: 'a', cy: 'b' }))
+        await app.entity(Wallet, player).as(player).buyIn(table, 100)
+      await cluster.clock.sleep(1_000)
+      await app.entity(Table, 'b').as('cy').leave()
+      expect((await app.index(Table, 'occupied').scanPage()).rows).toEqual([{ id: 'a', players: 2 }])
+    }))
 })

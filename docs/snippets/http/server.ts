@@ -12,6 +12,7 @@ const api = app.httpHandler({
   ],
   // Everybody is who they claim to be. A real server looks up a session cookie here.
   authenticate: (request) => new URL(request.url).searchParams.get('user'),
+  queryParameters: ['user'],
 })
 
 const server = express()

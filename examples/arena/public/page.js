@@ -48,8 +48,8 @@ function drawTotals({ name, points, wins, matches }) {
   $('totals').textContent = `Points ${points} · Wins ${wins} · Matches ${matches}`
 }
 
-function drawTop(top) {
-  $('top').replaceChildren(...top.map(({ name, points }) => row(name, points)))
+function drawTop({ rows }) {
+  $('top').replaceChildren(...rows.map(({ name, points }) => row(name, points)))
 }
 
 function drawBoard(board) {
@@ -142,5 +142,5 @@ client.onStatus((status) => {
 })
 // Watching the lobby is what makes a player present in it.
 lobby.watch('hall', drawHall, { onError })
-client.entity('leaderboard', 'main').watch('top', drawTop, { onError })
+client.lists('player').watch('top', drawTop, { onError })
 requestAnimationFrame(drawFrame)

@@ -17,7 +17,7 @@ function watchAll() {
   client?.close()
   client = connect(`/?${new URLSearchParams({ player })}`, { timeout: '1m' })
   client.onStatus((status) => write('link', status === 'connected' ? 'Live' : 'Connecting…'))
-  client.entity('lobby', 'main').watch('tables', drawLobby)
+  client.lists('table').watch('occupied', drawLobby)
   client.entity('table', tableId()).watch('seat', drawTable)
   if (player !== '') client.entity('wallet', player).watch('chips', drawWallet)
 }
@@ -34,9 +34,9 @@ function drawWallet(chips) {
   write('wallet', `${player} · wallet ${chips}`)
 }
 
-function drawLobby(tables) {
-  const sorted = tables.toSorted((a, b) => a.table.localeCompare(b.table))
-  const links = sorted.map(({ table, players }) => {
+function drawLobby({ rows }) {
+  const sorted = rows.toSorted((a, b) => a.id.localeCompare(b.id))
+  const links = sorted.map(({ id: table, players }) => {
     const link = element('a', '', `${table} ${players}/${SEATS}`)
     return Object.assign(link, { href: `#${encodeURIComponent(table)}`, ariaCurrent: table === tableId() })
   })

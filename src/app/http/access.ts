@@ -25,7 +25,7 @@ export interface RequestSource {
   readonly transport: Pick<Transport, 'request' | 'native'>
   readonly ticket: Ticket
   readonly login: Login
-  /** The JSON text of a view's arguments, as the client has sent it. Empty for other requests. */
+  /** The JSON text of a view's or list's arguments, with any cursor, as the client has sent it. Empty for other requests. */
   readonly viewArguments: string
   readBody?(): Promise<Buffer>
 }
@@ -50,6 +50,8 @@ type Ownership = 'own' | 'foreign' | 'none' | 'missing'
 export interface Action extends Omit<HttpAccess, 'caller' | 'address' | 'isOwner'> {
   /** The action reads a view that is computed for each caller. */
   readonly isPerCaller?: boolean
+  /** Identifies the page of a list that the action reads. */
+  readonly listPage?: string
 }
 
 /**
@@ -100,6 +102,10 @@ export class Access {
     if (body.length > 0) ticket.trackMemory(ticket.admitInput(body.toString('latin1')))
     await this.expectValid()
     return body
+  }
+
+  admitListPage(rows: number): void {
+    this.#exchange.ticket.admitListPage(rows)
   }
 
   /** Only identifies the caller, for the app's own routes, which need no permission. */
@@ -193,12 +199,14 @@ export class Access {
     return guard?.audited(this.#principal!, { type, id: action.id, name, permission }, call) ?? call()
   }
 
-  #feedOf({ id, name, isPerCaller }: Action): Feed | null {
+  #feedOf({ id, name, isPerCaller, listPage }: Action): Feed | null {
     const { viewArguments } = this.#exchange
+    const bytes = FEED_BYTES_PER_CHARACTER * viewArguments.length
+    if (listPage !== undefined) return { entity: `${this.#policy.type} ${name}`, view: listPage, bytes }
     if (!isPerCaller && ['', '[]'].includes(viewArguments)) return null
     const key = JSON.stringify([name, isPerCaller ? this.caller : null, viewArguments])
     const view = createHash('sha256').update(key).digest('base64')
-    return { entity: `${this.#policy.type}/${id}`, view, bytes: FEED_BYTES_PER_CHARACTER * viewArguments.length }
+    return { entity: `${this.#policy.type}/${id}`, view, bytes }
   }
 
   async #ownershipOf({ id, operation }: Action): Promise<Ownership> {
@@ -214,7 +222,10 @@ export class Access {
     return owner === this.caller ? 'own' : 'foreign'
   }
 
-  async #isAuthorized({ isPerCaller: _internal, ...action }: Action, ownership: Ownership): Promise<boolean> {
+  async #isAuthorized(
+    { isPerCaller: _isPerCaller, listPage: _listPage, ...action }: Action,
+    ownership: Ownership,
+  ): Promise<boolean> {
     const { authorize } = this.#policy
     const isOwner = ownership === 'own'
     const isForeign = ownership === 'foreign'

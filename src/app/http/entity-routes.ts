@@ -31,7 +31,7 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
       operationId: `${type}.query.${name}`,
       summary: `Query or watch the view ${name}`,
       parameters: ['mode'],
-      viewArguments: handlerOf(definition, 'views', name).schemas,
+      viewArguments: handlerOf(definition, 'views', name).schemas ?? [],
       statuses: [200],
       stream: 'view',
     },

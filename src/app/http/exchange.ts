@@ -63,7 +63,9 @@ export class Exchange {
 
   get viewArguments(): string {
     const { url } = this.request
-    return url.includes('?') ? (new URL(url).searchParams.get('args') ?? '') : ''
+    if (!url.includes('?')) return ''
+    const { searchParams } = new URL(url)
+    return (searchParams.get('args') ?? '') + (searchParams.get('cursor') ?? '')
   }
 
   /** Aborted when the client disconnects or the service closes. */

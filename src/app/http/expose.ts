@@ -64,12 +64,12 @@ export interface HttpAccess {
    * both a query and a watch. A start with a signal is authorized twice, as a `signal` and as a `start`.
    */
   readonly operation: 'command' | 'view' | 'input' | 'signal' | 'update' | 'published' | RunOperation
-  /** The name of the command, view, signal, update or published value. */
+  /** The name of the command, view, list, signal, update or published value. */
   readonly name?: string | undefined
   /** The question that a signal answers. */
   readonly question?: string | undefined
   /**
-   * The validated input: the array of arguments of a command or view, a run's input, the data of a signal or update, or
+   * The validated input: the array of arguments of a command, view or list, a run's input, the data of a signal or update, or
    * the labels by which runs are listed.
    */
   readonly input?: unknown

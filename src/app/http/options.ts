@@ -42,7 +42,7 @@ export interface CorsOptions {
 /** The options of `app.httpHandler`. */
 export interface HttpHandlerOptions {
   /**
-   * What to serve, as results of `expose()`.
+   * What to serve, as results of `expose()` and `exposeList()`.
    * @defaultValue nothing
    */
   readonly expose?: readonly Exposure[] | undefined
@@ -62,6 +62,12 @@ export interface HttpHandlerOptions {
   readonly authenticate?:
     | ((request: Request, native: never, client: ClientInfo) => Authentication | Promise<Authentication>)
     | undefined
+  /**
+   * The query parameters that `authenticate` or your middleware reads, such as `['token']`. Any other one that a route
+   * does not take gets 400.
+   * @defaultValue none
+   */
+  readonly queryParameters?: readonly string[] | undefined
   /**
    * The origins at which browsers reach this server through a reverse proxy, such as `'https://shop.example.com'`.
    * @defaultValue only the origin that the Host header names
@@ -147,6 +153,7 @@ export const HANDLER_OPTION_TYPES = {
   expose: 'an array or undefined',
   basePath: 'a string or undefined',
   authenticate: 'a function or undefined',
+  queryParameters: 'an array of strings or undefined',
   publicOrigins: 'an array of strings or undefined',
   trustedProxies: 'an array of strings or undefined',
   clientLimits: 'an object or undefined',

@@ -1,4 +1,5 @@
 import type { AppVerb } from '../../common/access/permissions.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import type { Schema } from '../../common/base/schema.js'
 import type { App } from '../model/app-types.js'
 import type { Access } from './access.js'
@@ -34,6 +35,7 @@ export interface RouteDescription {
   readonly parameters?: readonly (
     | 'Idempotency-Key'
     | 'mode'
+    | 'cursor'
     | 'wait'
     | 'status'
     | 'label'
@@ -54,4 +56,20 @@ export interface RouteDescription {
   readonly output?: Schema | undefined
   /** The response is a stream of server-sent events: of a value if the client asks for that, or of a run's output. */
   readonly stream?: 'view' | 'output'
+}
+
+/** A parameter that is ignored would look like a filter or cursor that has worked. `own` are those of the app's hooks. */
+export function expectKnownParameters(
+  { description }: Route,
+  query: URLSearchParams,
+  own: readonly string[] = [],
+): void {
+  const { parameters = [], viewArguments } = description
+  const inQuery = parameters.filter((name) => name !== 'Idempotency-Key' && name !== 'Last-Event-ID')
+  const known: string[] = viewArguments === undefined ? inQuery : ['args', ...inQuery]
+  for (const name of query.keys()) {
+    if (known.includes(name) || own.includes(name)) continue
+    const advice = "if the server's own code reads it, list it in the option queryParameters"
+    throw invalidArgument('a query parameter', name, `${known.join(', ') || 'none'}; ${advice}`)
+  }
 }

@@ -24,11 +24,13 @@ import type { Exposure } from './expose.js'
 import type { GatewayGuard } from './guard.js'
 import type { HookDeps } from './hooks.js'
 import { gatewayLimits } from './limits.js'
+import { isListExposure } from './lists/definition.js'
+import { listRoute } from './lists/route.js'
 import { describeRoutes } from './openapi.js'
 import type { HttpHandlerOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
 import { decodeId, wantsStream } from './request.js'
-import type { Route } from './route.js'
+import { expectKnownParameters, type Route } from './route.js'
 import { runRoutes } from './run-routes.js'
 import type { SocketEvents, SocketHandshake, SocketPort } from './socket/port.js'
 import { SocketServer } from './socket/server.js'
@@ -203,6 +205,7 @@ export class HttpService {
         id: decodeId(id, target),
         query: new URL(request.url).searchParams,
       }
+      expectKnownParameters(route, context.query, this.#options.queryParameters)
       const serve = () => route.serve(context).catch((error) => this.#sendError(exchange, error))
       await this.#traced(exchange, basePath + route.path, serve)
     }
@@ -304,6 +307,7 @@ export function checkHttpOptions(options: HttpHandlerOptions): void {
 
 function routesOf(exposure: Exposure, at: number): Route[] {
   if (exposure?.definition === undefined) throw invalidArgument(`expose[${at}]`, exposure, 'the result of expose()')
+  if (isListExposure(exposure)) return [{ ...listRoute(exposure.list), authorize: exposure.authorize }]
   const definition = definitionOf(exposure.definition)
   const routes =
     definition.category === 'workflow'

@@ -27,6 +27,7 @@ import { deadLettersPage, repairDeadLetter } from './pages/dead-letters.js'
 import { entitiesPage, entityTypesPage, repairEntity } from './pages/entities.js'
 import { entityPage } from './pages/entity.js'
 import { callCommand, callPage, startPage, startRun } from './pages/forms.js'
+import { indexPage, rebuildIndex } from './pages/indexes.js'
 import { overviewPage } from './pages/overview.js'
 import { placementPage, rangePage } from './pages/placement.js'
 import { graphFile, repairRun, runPage } from './pages/run.js'
@@ -68,6 +69,7 @@ export const routes = new Map<string, Route>([
   ['/entities', { section: 'entities', get: entityTypesPage, isLive: true }],
   [PATHS.entities, { section: 'entities', get: entitiesPage, post: repairEntity, isLive: true }],
   [PATHS.entity, { section: 'entities', get: entityPage, post: repairEntity, isLive: true }],
+  [PATHS.index, { section: 'entities', get: indexPage, post: rebuildIndex, isLive: true }],
   [PATHS.call, { section: 'entities', get: callPage, post: callCommand }],
   [PATHS.deadLetters, { section: 'entities', get: deadLettersPage, post: repairDeadLetter, isLive: true }],
   ['/consumers', { section: 'consumers', get: consumersPage, post: repairConsumer, isLive: true }],

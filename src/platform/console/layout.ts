@@ -39,6 +39,7 @@ export const PATHS = {
   run: '/workflows/:app/:type/run',
   graph: '/workflows/:app/:type/graph',
   entities: '/entities/:app/:type',
+  index: '/entities/:app/:type/index',
   entity: '/entities/:app/:type/entity',
   deadLetters: '/dead-letters/:app/:type',
 } as const
@@ -49,7 +50,7 @@ const VALUE_LENGTH_MAX = 20_000
 
 const TONES = {
   good: ['up', 'completed', 'triggered', 'childCompleted', 'awake', 'ready', 'active', 'leader'],
-  busy: ['running', 'waiting', 'joining', 'starting'],
+  busy: ['running', 'waiting', 'joining', 'starting', 'building'],
   warn: [
     'retrying',
     'warn',

@@ -8,6 +8,7 @@ import { deployHook } from './places/deploy-hook.js'
 import { command, commandReply, message, onRejected, reducer, timer, view } from './places/entity-handlers.js'
 import { initialState, migration } from './places/entity-loading.js'
 import { authenticate, authorize, fetchRoute, route } from './places/http.js'
+import { listPrefix, runLabels } from './places/lists.js'
 import { inputSchema, liveInitialState, liveView, tick } from './places/live.js'
 import { onConnect, onDisconnect } from './places/presence.js'
 import { schema, schemaOverHttp } from './places/schema.js'
@@ -54,6 +55,8 @@ export const TABLE: readonly Place[] = [
   consumerHandler,
   authenticate,
   authorize,
+  listPrefix,
+  runLabels,
   route,
   fetchRoute,
   transactionCallback,

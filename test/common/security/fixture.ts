@@ -17,19 +17,21 @@ import { WAIT } from '../../support/wait.js'
 export const PASSWORD = 'a secret that is long enough'
 export const DEADLINE_MS = 120_000
 
-export const Box = entity(
-  'box',
-  { initialState: () => ({ n: 0 }), events: { added: (state) => void state.n++ } },
-  {
-    commands: {
-      add(ctx) {
-        ctx.emit('added')
-        return [ctx.state.n, ctx.caller]
+export const boxWith = (indexes: Record<string, { on: ['n'] }>) =>
+  entity(
+    'box',
+    { initialState: () => ({ n: 0 }), indexes, events: { added: (state) => void state.n++ } },
+    {
+      commands: {
+        add(ctx) {
+          ctx.emit('added')
+          return [ctx.state.n, ctx.caller]
+        },
       },
+      views: { n: (state) => state.n },
     },
-    views: { n: (state) => state.n },
-  },
-)
+  )
+export const Box = boxWith({})
 export const fails = task('fails', () => {
   throw new NonRetryableError('as it should')
 })

@@ -16,7 +16,7 @@ import { routes } from '../../../src/platform/console/console.js'
 import { MONITORING_PERMISSIONS } from '../../../src/server/monitoring/http.js'
 import { freeAddress } from '../../server/support.js'
 import { WAIT } from '../../support/wait.js'
-import { Box, fails, TlsFixture, waiting } from './fixture.js'
+import { Box, boxWith, fails, TlsFixture, waiting } from './fixture.js'
 import { DISCONNECTED, frameFor, methods, STREAM, send, sendToHost } from './wire.js'
 
 const DOCUMENT = new URL('../../../../docs/reference/permissions.md', import.meta.url)
@@ -96,7 +96,7 @@ beforeAll(async () => {
   await fixture.start(1, USERS)
   hostAddress = await freeAddress()
   const yearly = schedule('yearly', { cron: '@yearly', input: false }, waiting)
-  const modules = [Box, fails, waiting, yearly, consumer('sums', { source: Box }, () => {})]
+  const modules = [boxWith({ byN: { on: ['n'] } }), fails, waiting, yearly, consumer('sums', { source: Box }, () => {})]
   host = await fixture.open(await fixture.as('host-app'), { modules, listen: hostAddress, http: '127.0.0.1:0' })
   await host.entity(Box, 'x').add()
   await (await host.start(waiting, false, { id: 'x' })).signal('go', 1)
@@ -178,6 +178,7 @@ function hostRows(): Row[] {
     watch: [
       ['watch a view', 'view', { ...watch, isLive: false }],
       ['watch a live view', 'view', { ...watch, isLive: true }],
+      ['watch a list', 'view', { ...watch, isLive: false, isList: true }],
     ],
     index: [
       ['read an index', 'view', index('page')],
@@ -301,13 +302,15 @@ function consoleRows(): Row[] {
     const action = path.startsWith('/dead-letters') ? 'id=box/x%231.0&action=discard' : 'id=x&action=terminate'
     const query =
       section in kinds
-        ? `?app=app&type=${kinds[section]}&format=svg&command=add&${action}`
+        ? `?app=app&type=${kinds[section]}&format=svg&command=add&name=byN&${action}`
         : '?app=app&name=yearly&action=pause'
     const row = (method: string, verb: string): Row => ({
       call: `console: ${method} ${path}`,
       verb,
       attempt: async (certName) => {
         if (path.startsWith('/dead-letters')) await storeDeadLetter()
+        // The page reads rows only once an earlier rebuild has finished.
+        if (path.endsWith('/index')) await host.index('box', 'byN').ready()
         return visit(
           certName,
           method,

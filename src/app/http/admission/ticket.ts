@@ -11,6 +11,8 @@ const EVICTABLE_AFTER_MS = 1_000
 const OVERDRAFT = { factor: 1.5, bytesMin: 64 * 1024 }
 /** Acknowledgements and live inputs are much cheaper than calls. */
 const MESSAGES_PER_CALL = 40
+/** A page of a list is read from the store, whose time no quota of a host covers. */
+const LIST_PRICE = { calls: 4, rowsPerCall: 20 }
 
 type TicketAccount = Account<Ticket>
 
@@ -108,6 +110,11 @@ export class Ticket {
     const { calls, bytes } = measureInput(text)
     if (calls > 0) this.#pay(calls)
     return bytes
+  }
+
+  /** Admits the read of a page that can have this many rows. */
+  admitListPage(rows: number): void {
+    this.#pay(LIST_PRICE.calls + rows / LIST_PRICE.rowsPerCall)
   }
 
   /** Checks that there is memory for more work. */

@@ -1,4 +1,5 @@
 /** The requests that a socket accepts. Each passes the same checks as its HTTP route. */
+
 import type { RequestFields } from '../../../browser/protocol.js'
 import type { HoldfastError } from '../../../common/base/errors.js'
 import { definitionOf, type EntityDefinition, handlerOf } from '../../model/entity/definition.js'
@@ -6,8 +7,10 @@ import { liveViewOf } from '../../model/entity/live/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { workflowOf } from '../../model/workflow/definition.js'
 import type { Exposure } from '../expose.js'
+import { isListExposure } from '../lists/definition.js'
 import { callerHandle, prepareCommand, prepareView } from '../operations.js'
 import { argumentsOf, type Endpoint, keyOf, type OwnEndpoint, targetOf } from './endpoint.js'
+import { listEndpoints } from './list-endpoints.js'
 import { serveInput } from './live.js'
 import type { SocketRequest } from './request.js'
 import { runEndpoints } from './run-endpoints.js'
@@ -20,11 +23,14 @@ export function endpointKey({ op, type, name }: Pick<RequestFields, 'op' | 'type
 
 export function endpointsOf(exposure: Exposure): Endpoint[] {
   const definition = definitionOf(exposure.definition)
-  const endpoints =
-    definition.category === 'workflow'
-      ? runEndpoints(workflowOf(definition), exposure)
-      : [...entityEndpoints(definition, exposure), ...liveEndpoints(definition, exposure)]
+  const endpoints = ownEndpointsOf(definition, exposure)
   return endpoints.map((endpoint) => ({ ...endpoint, type: definition.type, authorize: exposure.authorize }))
+}
+
+function ownEndpointsOf(definition: EntityDefinition, exposure: Exposure): OwnEndpoint[] {
+  if (isListExposure(exposure)) return listEndpoints(exposure.list)
+  if (definition.category === 'workflow') return runEndpoints(workflowOf(definition), exposure)
+  return [...entityEndpoints(definition, exposure), ...liveEndpoints(definition, exposure)]
 }
 
 function entityEndpoints(definition: EntityDefinition, { commands = [], views = [] }: Exposure): OwnEndpoint[] {

@@ -36,6 +36,8 @@ function explain(request: RequestFields, endpoints: ReadonlyMap<string, Endpoint
   if (![...endpoints.values()].some((endpoint) => endpoint.type === type))
     return `${owner} is not exposed; check the name, or add it to the option expose`
   if (op === 'input') return `the input of ${owner} is not exposed; pass live: { input: true } to expose()`
+  if (op === 'queryList' || op === 'watchList')
+    return `the list ${formatArgument(name)} of ${owner} is not exposed; add exposeList() to the option expose`
   const named = NAMED.get(op)
   if (named === undefined)
     return `the operation ${formatArgument(op)} of ${owner} is not exposed; list it under operations in expose()`

@@ -1,16 +1,13 @@
 import type { ViewChange } from '../../runtime/caller/view-change.js'
-import type { ViewWatchOptions } from '../../runtime/caller/view-poller.js'
+import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
 import type { SocketRequest } from './request.js'
 
 /** A backlog may be this many times as long as the whole value. Beyond that, sending the value again is cheaper. */
 const BACKLOG_RATIO_MAX = 2
 
-/** Sends the changes of a durable or live view until the request ends. The server holds no value, and applies no edit. */
-export async function sendChanges(
-  request: SocketRequest,
-  target: Pick<ViewWatchOptions, 'type' | 'id' | 'view' | 'isLive'>,
-): Promise<void> {
+/** Sends the changes of a view or list until the request ends. The server holds no value, and applies no edit. */
+export async function sendChanges(request: SocketRequest, target: WatchTarget): Promise<void> {
   const { app, access, message, session, signal } = request
   // Only the first attempt can find a value on the page, because the error that ends an attempt clears it.
   const hasValue = message.hasValue === true && request.updates === 0

@@ -13,7 +13,7 @@ export function toWireError(shared: ServiceState, thrown: unknown, op?: string):
 }
 
 function isRetryable(code: keyof typeof errorCatalogue, op: string | undefined): boolean {
-  const isWatch = op === 'watch' || op === 'live' || op === 'watchRun'
+  const isWatch = op === 'watch' || op === 'live' || op === 'watchRun' || op === 'watchList'
   // A suspension lasts until an operator acts, which only a watch has the time for.
   if (code === 'SUSPENDED') return isWatch
   // During a deploy, a page may be newer than its server.

@@ -171,6 +171,8 @@ export type ViewCursor = readonly [
 export interface WatchRequest extends EntityAddress, Omit<ViewInvocation, 'caller'> {
   readonly op: 'watch'
   readonly isLive: boolean
+  /** The view is a page of the index `view`. `args` has the index's signature and the query, and `id` only picks a host. */
+  readonly isList?: true
   readonly cursors: readonly ViewCursor[]
 }
 

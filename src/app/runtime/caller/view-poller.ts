@@ -22,9 +22,11 @@ const UNKNOWN_FEED = 'unknown'
 const REFUSED_RETRY_MS = 1_000
 const DONE = { done: true, value: undefined } as const
 
-export interface ViewWatchOptions extends EntityAddress {
+export interface WatchTarget extends EntityAddress, Pick<WatchRequest, 'isLive' | 'isList'> {
   readonly view: readonly [name: string, ...args: unknown[]]
-  readonly isLive: boolean
+}
+
+export interface ViewWatchOptions extends WatchTarget {
   readonly caller: string | null
   /** Set for a visitor of an HTTP service. See `ViewCursor`. */
   readonly visitor?: Visitor | undefined
@@ -66,11 +68,11 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
   #reader: { resolve(result: IteratorResult<ViewChange>): void; reject(error: unknown): void } | null = null
 
   constructor(deps: ViewPollerDeps, options: ViewWatchOptions, onReady: (watch: ViewWatch) => void) {
-    const { type, id, isLive, caller, signal } = options
+    const { type, id, isLive, isList, caller, signal } = options
     const [view, ...values] = options.view
     const args = encodeChecked('the arguments', values, deps.limits).slice()
-    this.target = { op: 'watch', type, id, view, args, isLive }
-    this.key = JSON.stringify([type, id, isLive, viewKeyOf(this.target)])
+    this.target = { op: 'watch', type, id, view, args, isLive, ...(isList && { isList }) }
+    this.key = JSON.stringify([type, id, isLive, isList, viewKeyOf(this.target)])
     this.cursor = [caller, options.hasValue ? UNKNOWN_FEED : null, options.from ?? 0, options.visitor ?? null]
     // A live view has no value until somebody is present.
     this.timeoutMs = isLive ? null : (options.timeoutMs ?? deps.timeoutMs)
@@ -123,7 +125,7 @@ class ViewWatch implements AsyncIterableIterator<ViewChange> {
 }
 
 /**
- * Watches durable and live views for one process. The watchers of a view that are ready for their next value share long
+ * Watches views and lists for one process. The watchers of a view that are ready for their next value share long
  * polls. One that is not ready is left out, so nothing is queued for it.
  */
 export class ViewPoller {

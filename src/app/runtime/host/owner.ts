@@ -28,6 +28,7 @@ import type { LocalHost, Router } from '../routing/router.js'
 import type { Worker } from '../worker/worker.js'
 import { IndexRegistrar } from './index-registrar.js'
 import { IndexService } from './index-service.js'
+import { ListService } from './lists/list-service.js'
 
 /** Backoff after a lost claim. It slows down hosts that disagree about a shard and keep taking it from each other. */
 const CLAIM_BACKOFF = { initialMs: 100, maxMs: 3_000 }
@@ -76,6 +77,7 @@ export class ShardOwner implements LocalHost, ShardHost {
   readonly indexService: IndexService = new IndexService(this, this.indexRegistrar)
   requestsServed = 0
   readonly #slots = new Map<string, readonly ShardSlot[]>()
+  readonly #lists: ListService
   readonly #outgoing: OutgoingHandovers
   readonly #onReleased: () => void
   readonly #timerCancels: (() => void)[]
@@ -109,6 +111,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     this.blockingHandlers = new BlockingHandlers(ports, router.directory.app)
     void this.blockingHandlers.refresh()
     this.buildPacer = new BuildPacer(ports.clock, () => this.requestsServed)
+    this.#lists = new ListService(this)
     this.slice = new TimeSlice(ports.clock)
     this.memory = new MemoryManager(ports, this.shards)
     for (const [type, definition] of definitions) {
@@ -131,6 +134,7 @@ export class ShardOwner implements LocalHost, ShardHost {
       router.directory.pause.subscribe(() => this.#onPauseChanged()),
       every(ports.clock, ports.limits.recentCallsMs, () => {
         this.memory.sweep()
+        this.#lists.sweep()
         this.indexRegistrar.tick()
         void this.blockingHandlers.refresh()
         this.cpuQuotas.sweep()
@@ -146,6 +150,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     if (needsLease && this.ports.assignment?.hasLease() === false)
       return respond(unavailable('the host cannot reach the store to confirm that it has not been replaced'))
     if (request.op === 'index') return this.indexService.serve(request, respond)
+    if (request.op === 'watch' && request.isList) return this.#lists.serve(request, respond)
     this.requestsServed++
     this.#ensureClaimed(this.#slots.get(request.type)![shard]!).serve(request, respond)
   }
@@ -202,6 +207,7 @@ export class ShardOwner implements LocalHost, ShardHost {
     await this.#outgoing.releaseAll([...this.shards].filter((shard) => this.#hasSuccessor(shard)))
     this.#isClosed = true
     this.ownership.isClosed = true
+    this.#lists.close()
     for (const stop of this.#timerCancels) stop()
     for (const shard of this.shards) shard.release()
     if (this.shards.size === 0) return

@@ -93,6 +93,7 @@ const hasFieldsOfRequest = byOp(
       view: isText,
       args: isArguments,
       isLive: isFlag,
+      isList: anyOf(exactly(undefined), exactly(true)),
       cursors: (value: unknown) => isCursorList(value) && (value as unknown[]).length <= VIEW_CURSORS_MAX,
     },
     leases: {

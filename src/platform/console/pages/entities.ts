@@ -11,6 +11,7 @@ import { type Html, html } from '../html.js'
 import { buttonLink, count, dim, link, PATHS, type Page, type Params, table, time, urlOf } from '../layout.js'
 import { entityLink, problemBadges, problemList, problemsOfType } from '../problems.js'
 import { type ConsoleRequest, ENTITY_CATEGORIES, firstPage } from '../request.js'
+import { indexesSection } from './indexes.js'
 
 /** The lists of entities that have a problem, by the value of the parameter `only`. */
 const PROBLEM_LISTS = {
@@ -68,9 +69,10 @@ export async function entitiesPage(request: ConsoleRequest): Promise<Page> {
   if (request.optional('only') !== undefined) return problemEntitiesPage(request)
   const stored = await request.storedType('entity')
   const { app, type } = stored
-  const [{ rows, last }, problems] = await Promise.all([
+  const [{ rows, last }, problems, indexes] = await Promise.all([
     firstPage(entityIds(request.db, stored, 'all', request.optional('after'))),
     request.problemsOf([stored]),
+    indexesSection(request, stored),
   ])
   const ids = rows.map((id) => [link(PATHS.entity, { app, type, id }, id)])
   return {
@@ -79,6 +81,7 @@ export async function entitiesPage(request: ConsoleRequest): Promise<Page> {
     tools: buttonLink(PATHS.call, { app, type }, 'Call a command', 'primary'),
     body: [
       problemList(problemsOfType(problems, stored)),
+      indexes && [indexes, html`<h2>Entities</h2>`],
       search(PATHS.entity, { app, type }, field('ID', 'id', ''), 'Open'),
       table(['ID'], ids),
       last && html`<p>${link(PATHS.entities, { app, type, after: last }, 'More entities')}</p>`,

@@ -6,8 +6,10 @@ import { HttpGateway } from '../../../../src/app/http/gateway.js'
 import { type GatewayLimits, gatewayLimits } from '../../../../src/app/http/limits.js'
 import {
   type ClientQuota,
+  type ExposeListOptions,
   entity,
   expose,
+  exposeList,
   fromNodeHandler,
   type HttpOptions,
   RejectedError,
@@ -19,7 +21,13 @@ import { realClock } from '../../../../src/client/real-ports.js'
 import { silentLogger } from '../../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
 import { openApp } from '../fixtures.js'
-import { type Answer, TRANSPORTS, type TransportName, Visitor } from './visitor.js'
+import {
+  type Answer,
+  TRANSPORTS as ENTITY_TRANSPORTS,
+  type TransportName as EntityTransportName,
+  LIST_TRANSPORTS,
+  Visitor,
+} from './visitor.js'
 
 let slowVisits = 0
 
@@ -35,7 +43,12 @@ function visit(row: unknown): number {
 
 const Sheet = entity(
   'sheet',
-  { shards: 1, initialState: () => ({ edits: 0 }), events: { edited: (state) => void state.edits++ } },
+  {
+    shards: 1,
+    initialState: () => ({ edits: 0, title: '' }),
+    indexes: { row: { on: ['title'] } },
+    events: { edited: (state) => void state.edits++ },
+  },
   {
     schemas: { write: [z.unknown()], row: [z.unknown()] },
     commands: { write: (_ctx, row: unknown) => void visit(row), edit: (ctx) => ctx.emit('edited') },
@@ -48,11 +61,15 @@ const Sheet = entity(
 )
 const report = workflow('report', { shards: 1 }, async () => 'a secret')
 
+const TRANSPORTS = { ...ENTITY_TRANSPORTS, ...LIST_TRANSPORTS }
+type TransportName = keyof typeof TRANSPORTS
+
+const TO_ENTITIES = Object.keys(ENTITY_TRANSPORTS) as EntityTransportName[]
 const ALL = Object.keys(TRANSPORTS) as TransportName[]
 const COMMANDS: TransportName[] = ['a POST', "a socket's call"]
 const VIEWS = ALL.filter((name) => !COMMANDS.includes(name))
-const WATCHES: TransportName[] = ['an event stream', "a socket's watch"]
-const CONNECTIONS: TransportName[] = ALL.filter((name) => name !== 'a GET' && name !== 'a POST')
+const WATCHES = ALL.filter((name) => /stream|watch/.test(name))
+const CONNECTIONS: TransportName[] = ALL.filter((name) => !/GET|POST/.test(name))
 const PARTS = { commands: ['write'], views: ['row', 'mine', 'large'] } as const
 const [OFFICE, HOME] = ['192.0.2.1', '192.0.2.2']
 const OK = { code: 'OK' }
@@ -68,6 +85,19 @@ afterAll(async () => {
   await app.close()
   await cluster.stop()
 })
+
+function exposeSheet(authorize?: ExposeListOptions['authorize']) {
+  return [
+    expose(Sheet, { ...PARTS, authorize }),
+    exposeList(Sheet, 'row', {
+      schemas: [z.unknown()],
+      prefix: (_, row) => [String(row).slice(0, 9)],
+      limit: 20,
+      authorize,
+    }),
+    exposeList(Sheet, 'row', { name: 'mine', prefix: ({ caller }) => [caller], authorize }),
+  ]
+}
 
 async function startGateway(options: HttpOptions = {}, limits: Partial<GatewayLimits> = {}) {
   const time = { nowMs: 0 }
@@ -88,7 +118,7 @@ async function startGateway(options: HttpOptions = {}, limits: Partial<GatewayLi
       userCode: { runEntity: run, runHandler: run },
     },
     {
-      expose: [expose(Sheet, PARTS)],
+      expose: exposeSheet(),
       authenticate: ({ headers }) => headers.get('from'),
       trustedProxies: ['127.0.0.1'],
       ...options,
@@ -182,7 +212,7 @@ describe('the limit cpuMsPerSecond', () => {
     return { address: `198.51.100.${offices}`, eve: `eve ${offices}`, ann: `ann ${offices}` }
   }
 
-  it.each(ALL)(
+  it.each(TO_ENTITIES)(
     "runs only the first of a caller's burst of %s, and serves the rest of its office",
     async (transport) => {
       const { visitor } = await startGateway({ clientLimits: { perCaller, perAddress: { cpuMsPerSecond: 20 } } })
@@ -199,7 +229,7 @@ describe('the limit cpuMsPerSecond', () => {
     ['anonymous visitors', () => null],
     ['callers', (n: number) => `guest ${offices} ${n}`],
   ])('of an address counts all its %s', (_, nameOf) => {
-    it.each(ALL)('for %s', async (transport) => {
+    it.each(TO_ENTITIES)('for %s', async (transport) => {
       const { visitor } = await startGateway({ clientLimits: { perAddress: { cpuMsPerSecond: 1 } } })
       const { address } = newOffice()
       const refusal = await firstRefusal((n) => attempt(transport, visitor(nameOf(n), address), `slow ${address} ${n}`))
@@ -208,14 +238,17 @@ describe('the limit cpuMsPerSecond', () => {
     })
   })
 
-  it.each(WATCHES)("counts what the changes of others cost in a caller's watch through %s", async (transport) => {
-    const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 10 } } })
-    const { address, eve } = newOffice()
-    await TRANSPORTS[transport](visitor(eve, address), { type: 'sheet', id: eve, name: 'row', args: '["slow"]' })
-    for (let edits = 0; edits < 20; edits++) await app.entity(Sheet, eve).edit()
-    expect(slowVisits).toBeGreaterThan(1)
-    expect(slowVisits).toBeLessThan(10)
-  })
+  it.each(TO_ENTITIES.filter((name) => WATCHES.includes(name)))(
+    "counts what the changes of others cost in a caller's watch through %s",
+    async (transport) => {
+      const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 10 } } })
+      const { address, eve } = newOffice()
+      await TRANSPORTS[transport](visitor(eve, address), { type: 'sheet', id: eve, name: 'row', args: '["slow"]' })
+      for (let edits = 0; edits < 20; edits++) await app.entity(Sheet, eve).edit()
+      expect(slowVisits).toBeGreaterThan(1)
+      expect(slowVisits).toBeLessThan(10)
+    },
+  )
 
   it('keeps up the watchers who share the feed of a throttled caller', async () => {
     const { visitor } = await startGateway({ clientLimits: { perCaller } })
@@ -272,6 +305,14 @@ it.each(WATCHES)('a view per caller in %s is a feed for each guest of an address
   expect((await firstRefusal(watch)).message).toContain('perAddress.feedsPerEntity')
 })
 
+it.each(Object.keys(LIST_TRANSPORTS) as TransportName[])('%s costs six calls for 20 rows', async (transport) => {
+  const { visitor } = await startGateway({ clientLimits: { perCaller: { callsPerSecond: 2 } } })
+  const read = async () => (await attempt(transport, visitor('eve'))).code
+  // A burst has 20 calls.
+  expect([await read(), await read()]).toEqual(['OK', 'OK'])
+  expect([await read(), await read()]).toContain('OVERLOADED')
+})
+
 it.each(CONNECTIONS)('a full server makes room for %s at the cost of the address with the most', async (transport) => {
   const { visitor, time } = await startGateway({}, { streamsMax: 4 })
   await firstRefusal(() => attempt(transport, visitor(null)))
@@ -324,7 +365,7 @@ const GUARDS: Guard[] = [
   {
     what: 'a denial by authorize',
     code: 'PERMISSION_DENIED',
-    options: { expose: [expose(Sheet, { ...PARTS, authorize: () => false })] },
+    options: { expose: exposeSheet(() => false) },
   },
   { what: "another site's page", code: 'PERMISSION_DENIED', headers: { origin: 'https://evil.example' } },
   { what: 'a rebound Host', code: 'PERMISSION_DENIED', headers: { host: 'evil.example' } },
@@ -334,7 +375,7 @@ const GUARDS: Guard[] = [
     options: { cors: { origins: [FRIEND] } },
     headers: { origin: FRIEND, 'content-type': 'text/plain' },
     // A browser does not let the page read the response to a GET that had cookies.
-    transports: ALL.filter((name) => name !== 'a GET' && name !== 'an event stream'),
+    transports: ALL.filter((name) => !/GET|stream/.test(name)),
   },
   { what: 'an integer of 5,000 digits', code: 'INVALID_ARGUMENT', argument: { $bigint: '9'.repeat(5_000) } },
   { what: 'long arguments of a view', code: 'TOO_LARGE', argument: 'x'.repeat(9_000), transports: VIEWS },
@@ -362,7 +403,7 @@ describe.each([
         seen.push(client.address, headers.get('x-forwarded-for'))
         return null
       },
-      expose: [expose(Sheet, { ...PARTS, authorize: (access) => access.address === address })],
+      expose: exposeSheet((access) => access.address === address),
     })
     expect(await attempt(transport, visitor(null, forged))).toMatchObject(OK)
     expect(new Set(seen)).toEqual(new Set([address]))

@@ -31,6 +31,7 @@ interface Identity {
 const CLOSED = { code: 'CLOSED' }
 const pathOf = ({ type, id, name }: Target) => `/${type}/${encodeURIComponent(id)}/${name}`
 const viewPathOf = (target: Target) => `${pathOf(target)}?args=${encodeURIComponent(target.args ?? '[]')}`
+const listPathOf = ({ type, name, args = '[]' }: Target) => `/-/lists/${type}/${name}?args=${encodeURIComponent(args)}`
 
 export const TRANSPORTS = {
   'a GET': (visitor, target) => visitor.ask('GET', viewPathOf(target)),
@@ -42,6 +43,13 @@ export const TRANSPORTS = {
 } satisfies Record<string, (visitor: Visitor, target: Target) => Promise<Answer>>
 
 export type TransportName = keyof typeof TRANSPORTS
+
+export const LIST_TRANSPORTS = {
+  'a GET of a list': (visitor, target) => visitor.ask('GET', listPathOf(target)),
+  'an event stream of a list': (visitor, target) => visitor.stream(listPathOf(target)),
+  "a socket's query of a list": (visitor, target) => visitor.openSocket().ask('queryList', target),
+  "a socket's watch of a list": (visitor, target) => visitor.openSocket().ask('watchList', target),
+} satisfies Record<string, (visitor: Visitor, target: Target) => Promise<Answer>>
 
 export class Visitor {
   readonly #url: string

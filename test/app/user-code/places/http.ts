@@ -7,7 +7,7 @@ import { defineProfile, readProfile } from './profile.js'
 
 const TIMED_OUT = /^503.*hook did not return within 10000 ms/s
 
-const HOOK_CELLS = {
+export const HOOK_CELLS = {
   'throws a non-error': outcome('the request fails', SEES.nonError, 'nothing'),
   'never returns': outcome('the request fails after 10 s', TIMED_OUT, 'nothing'),
   blocks: outcome('the host is killed, and names the hook', SEES.killed, 'nothing'),
@@ -18,7 +18,7 @@ const HOOK_CELLS = {
   'is changed by a deploy': outcome('only new requests use the new code', SEES.ok, 'own data'),
 }
 
-async function bodyOf(response: Response): Promise<unknown> {
+export async function bodyOf(response: Response): Promise<unknown> {
   const body = (await response.json()) as { message: string }
   if (response.ok) return body
   throw Object.assign(new Error(body.message), { code: response.status })

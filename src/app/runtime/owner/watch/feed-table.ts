@@ -5,6 +5,8 @@ import type { ShardServices } from '../services.js'
 import { type Payer, payersOf } from './feed-budget.js'
 import { ViewFeed } from './view-feed.js'
 
+export type FeedServices = Pick<ShardServices, 'host' | 'newFeedName'>
+
 interface Entry {
   readonly feed: ViewFeed
   /** Whether a visitor without a name has chosen the feed's arguments. */
@@ -19,12 +21,12 @@ interface Entry {
 
 /** The feeds of an entity's durable or live views. It lets watchers share them, and bounds their number and memory. */
 export class FeedTable {
-  readonly #shard: ShardServices
+  readonly #shard: FeedServices
   readonly #views: ReadonlyMap<string, ViewDefinition>
   readonly #entries = new Map<string, Entry>()
   #anonymous = 0
 
-  constructor(shard: ShardServices, views: ReadonlyMap<string, ViewDefinition>) {
+  constructor(shard: FeedServices, views: ReadonlyMap<string, ViewDefinition>) {
     this.#shard = shard
     this.#views = views
   }

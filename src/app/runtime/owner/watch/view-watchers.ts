@@ -1,6 +1,6 @@
 import type { ErrorCode } from '../../../../common/base/errors.js'
 import type { Outcome } from '../../../model/entity/outcome.js'
-import { entityName } from '../../../model/entity/rows.js'
+import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import { encode } from '../../../model/entity/values.js'
 import type { ViewDefinition } from '../../../model/entity/view.js'
 import {
@@ -14,8 +14,8 @@ import {
 } from '../../base/messages.js'
 import { viewKeyOf } from '../../base/view-key.js'
 import { cpuAccountsOf } from '../cpu-quotas.js'
-import type { ActiveEntity } from '../services.js'
-import { FeedTable } from './feed-table.js'
+import type { ShardServices } from '../services.js'
+import { type FeedServices, FeedTable } from './feed-table.js'
 import type { ViewFeed } from './view-feed.js'
 
 /** What differs between durable and live views, for one poll. */
@@ -24,6 +24,12 @@ export interface PollRules {
   prepare(feed: ViewFeed, cursor: ViewCursor): boolean
   /** Returns the changes for a watcher that has no value of this feed. None makes it wait. */
   firstSteps(feed: ViewFeed, cursor: ViewCursor): ViewStep[]
+}
+
+/** An entity, or a page of a list, which is watched like one. */
+interface WatchedEntity {
+  readonly key: EntityKey
+  readonly shard: FeedServices & Pick<ShardServices, 'confirmOwnership'>
 }
 
 interface Poll {
@@ -37,16 +43,21 @@ interface Poll {
 /** Answers long polls from the feeds of one entity. A poll stands for many watchers, and gets one reply (decision 0127). */
 export class ViewWatchers {
   readonly feeds: FeedTable
-  readonly #entity: ActiveEntity
+  readonly #entity: WatchedEntity
   #polls: Poll[] = []
 
-  constructor(entity: ActiveEntity, views: ReadonlyMap<string, ViewDefinition>) {
+  constructor(entity: WatchedEntity, views: ReadonlyMap<string, ViewDefinition>) {
     this.#entity = entity
     this.feeds = new FeedTable(entity.shard, views)
   }
 
   get isWatched(): boolean {
     return this.#polls.length > 0 || this.feeds.size > 0
+  }
+
+  /** Yields the watchers that are ready for their next value. */
+  *waitingCursors(): Generator<ViewCursor> {
+    for (const { request } of this.#polls) yield* request.cursors
   }
 
   poll(request: WatchRequest, rules: PollRules, respond: Respond): void {

@@ -33,6 +33,11 @@ export interface StoredIndex extends StoredEntityType {
   readonly index: RegisteredIndex
 }
 
+/** What a read needs to know of an index. Its `IndexStatus` will do. */
+interface IndexLocation extends StoredEntityType {
+  readonly index: Pick<RegisteredIndex, 'id' | 'name' | 'on'>
+}
+
 export type AnyIndexRow = { readonly id: string } & Readonly<Record<string, unknown>>
 
 export class IndexNotReadyError extends HoldfastError {
@@ -69,7 +74,7 @@ export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredE
 }
 
 /** Returns the spans on which the result of a query depends. */
-export function indexSpans({ app, type, index }: StoredIndex, query: AnyQuery) {
+export function indexSpans({ app, type, index }: IndexLocation, query: AnyQuery) {
   const { start, end } = querySpan(query, (values) =>
     entrySpan([app, type], index.id, keyValues(index.on, values, { isPrefix: true })),
   )
@@ -82,7 +87,7 @@ export function indexSpans({ app, type, index }: StoredIndex, query: AnyQuery) {
 /** @throws IndexNotReadyError if the index was incomplete at this version. */
 export async function readIndexPage(
   db: Holdfast,
-  stored: StoredIndex,
+  stored: IndexLocation,
   query: AnyQuery,
   at: Version,
 ): Promise<RowPage<AnyIndexRow>> {
@@ -91,14 +96,14 @@ export async function readIndexPage(
 }
 
 /** @throws IndexNotReadyError if the index was incomplete at this version. */
-export async function countIndex(db: Holdfast, stored: StoredIndex, query: AnyQuery, at: Version): Promise<number> {
+export async function countIndex(db: Holdfast, stored: IndexLocation, query: AnyQuery, at: Version): Promise<number> {
   checkQuery(query)
   const { entries } = indexSpans(stored, query)
   await expectReady(db, stored, at)
   return countAtVersion(db, entries, at)
 }
 
-async function readRows(db: Holdfast, stored: StoredIndex, query: AnyQuery, at: Version) {
+async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at: Version) {
   const limit = pageLimitOf(query)
   const { cursor, reverse = false } = query
   // One more row shows whether another page follows.
@@ -118,7 +123,7 @@ async function readRows(db: Holdfast, stored: StoredIndex, query: AnyQuery, at: 
   return { rows, cursor: null }
 }
 
-async function expectReady(db: Holdfast, stored: StoredIndex, at: Version): Promise<void> {
+async function expectReady(db: Holdfast, stored: IndexLocation, at: Version): Promise<void> {
   const { type, index, shards } = stored
   const readyShards = await countAtVersion(db, indexSpans(stored, {}).readiness, at)
   if (readyShards === shards) return

@@ -24,6 +24,16 @@ export function describeBuild({ shards, readyShards, entities, blockedBy: [block
   return `${progress}. It is blocked by the entity ${blocker.id}: ${blocker.error}. ${advice}`
 }
 
+/** Returns what a table of indexes shows beside the state. It is empty for a current index that is ready. */
+export function describeIndexState(status: IndexStatus): string {
+  const notes = [
+    status.state !== 'ready' && describeBuild({ ...status, blockedBy: [] }),
+    status.isRefreshing && 'entries are being refreshed after a deploy',
+    !status.isCurrent && 'kept for a rollback',
+  ]
+  return notes.filter(Boolean).join('; ')
+}
+
 export function describeNotReady(type: string, status: IndexStatus): string {
   const remedy = status.isCurrent ? "Retry later, or await the index's ready()" : 'Deploy a release that declares it'
   const advice = status.state === 'blocked' ? '' : `. ${remedy}`

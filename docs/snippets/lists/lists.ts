@@ -1,0 +1,25 @@
+import { type App, defineApp, exposeList } from 'holdfast/app'
+import { z } from 'zod'
+import { Auction, payment, tenantOf } from './auction.js'
+
+const Word = z.string().max(200).toLowerCase()
+const lists = [
+  exposeList(Auction, 'ending', { prefix: ({ caller }) => [tenantOf(caller), 'open'], limit: 20 }),
+  exposeList(Auction, 'byBidder', { name: 'mine', prefix: ({ caller }) => [caller] }),
+  exposeList(Auction, 'search', { schemas: [Word], prefix: ({ caller }, word) => [tenantOf(caller), word] }),
+]
+
+export const failedPayments = (app: App, tenant: string) =>
+  app.listRuns({ workflow: payment, status: 'failed', labels: { tenant } })
+
+export async function eraseUser(app: App, user: string) {
+  for await (const { id } of app.index(Auction, 'byBidder').scan({ prefix: [user] })) {
+    await app.entity(Auction, id).forget(user)
+    await app.eraseHistory(Auction, id)
+  }
+  const payments = app.listRuns({ workflow: payment, labels: { user } })
+  await payments.terminate()
+  await payments.delete()
+}
+
+export default defineApp({ expose: lists })

@@ -1,0 +1,131 @@
+import type { RowPage } from '../../../client/tables/types.js'
+import {
+  expectNoExtraArguments,
+  expectOptions,
+  invalidArgument,
+  ONE_OPTIONS_OBJECT,
+} from '../../../common/base/arguments.js'
+import { PAGE_ROWS, pageLimitOf } from '../../../common/base/index-keys.js'
+import { expectSchema, type Schema } from '../../../common/base/schema.js'
+import { definitionOf, expectName } from '../../model/entity/definition.js'
+import type { Indexed, IndexRow, IndexValues } from '../../model/entity/indexes/types.js'
+import type { Entity } from '../../model/entity/types.js'
+import type { ExposeOptions, Exposure } from '../expose.js'
+import { expectPrefix, type ListExposure } from './definition.js'
+
+/**
+ * What a list of schemas makes of a list of arguments.
+ * @inline
+ */
+type ParsedArguments<Schemas> = Schemas extends readonly [Schema<infer First>, ...infer Rest]
+  ? [First, ...ParsedArguments<Rest>]
+  : []
+
+/** The first argument of a list's `prefix`. */
+export interface ListContext {
+  /** The name that `authenticate` returned. If you read it for an anonymous client, the request gets 401. */
+  readonly caller: string
+}
+
+/** The options of {@link exposeList}. */
+export interface ExposeListOptions<
+  Values extends readonly unknown[] = readonly unknown[],
+  Schemas extends readonly Schema[] = readonly Schema[],
+  Name extends string = string,
+> extends ExposeOptions {
+  /**
+   * The values of the index's leading fields. A client sees no row outside them, and `[]` shows it the whole index. A
+   * function must be synchronous, and depend only on its parameters. The request fails if it returns no value, or a null
+   * or undefined one.
+   */
+  readonly prefix: Partial<Values> | ((context: ListContext, ...args: ParsedArguments<Schemas>) => Partial<Values>)
+  /**
+   * One schema for each argument that clients pass. `authorize` gets the parsed values as `input`.
+   * @defaultValue no arguments
+   */
+  readonly schemas?: Schemas
+  /**
+   * The name by which clients ask for the list.
+   * @defaultValue the name of the index
+   */
+  readonly name?: Name | undefined
+  /**
+   * The number of rows of a page, at most 500.
+   * @defaultValue 100
+   */
+  readonly limit?: number | undefined
+  /**
+   * Lists the rows in descending order.
+   * @defaultValue false
+   */
+  readonly reverse?: boolean | undefined
+}
+
+/**
+ * Serves a part of an index as a list, which clients query, page through and watch like a view. Its rows have the
+ * entity's id and all fields of the index. The `authorize` of the entity's own `expose` does not apply to it.
+ *
+ * @throws HoldfastError `INVALID_ARGUMENT` if there is no such index, or an option is invalid.
+ * @example
+ * ```ts
+ * const Note = entity(
+ *   'note',
+ *   { initialState: () => ({ author: '' }), events: {}, indexes: { byAuthor: { on: ['author'] } } },
+ *   { commands: {} },
+ * )
+ * exposeList(Note, 'byAuthor', { name: 'mine', prefix: ({ caller }) => [caller] })
+ * ```
+ */
+export function exposeList<
+  S,
+  X,
+  Type extends string,
+  Index extends keyof X & string,
+  const Schemas extends readonly Schema[] = [],
+  Name extends string = Index,
+>(
+  entity: Entity<S> & Indexed<X> & { readonly type: Type },
+  index: Index,
+  options: ExposeListOptions<IndexValues<S, X[Index]>, Schemas, Name>,
+): Exposure<{
+  listsOf: Type
+  /** A page reads a list like a view whose last parameter selects the page. */
+  lists: Record<
+    Name,
+    (
+      state: never,
+      ...args: [...ParsedArguments<Schemas>, page?: { readonly cursor?: string | null | undefined }]
+    ) => RowPage<IndexRow<S, X[Index]>>
+  >
+}>
+export function exposeList(
+  entity: Entity,
+  indexName: string,
+  options: ExposeListOptions,
+  ...extra: unknown[]
+): Exposure {
+  expectNoExtraArguments('exposeList', extra, ONE_OPTIONS_OBJECT)
+  const definition = definitionOf(entity, 'the first argument of exposeList')
+  const index = definition.indexes.find(({ name }) => name === indexName)
+  if (index === undefined) {
+    const names = definition.indexes.map(({ name }) => name).join(', ') || 'none'
+    throw invalidArgument('the index', indexName, `one that ${definition.type} declares: ${names}`)
+  }
+  expectOptions(options, {
+    prefix: typeof options?.prefix === 'function' ? 'a function' : 'an array',
+    schemas: 'an array or undefined',
+    name: 'a string or undefined',
+    limit: 'a positive integer or undefined',
+    reverse: 'true or false or undefined',
+    authorize: 'a function or undefined',
+  })
+  const { prefix, schemas = [], name = indexName, limit = PAGE_ROWS, reverse = false, authorize } = options
+  expectName('the name of the list', name)
+  for (const [at, schema] of schemas.entries()) expectSchema(`schemas[${at}]`, schema ?? null)
+  if (typeof prefix !== 'function') expectPrefix(index, prefix)
+  else if (prefix.length - 1 > schemas.length)
+    throw invalidArgument('the number of schemas', schemas.length, 'one for each parameter of prefix after the first')
+  const list = { definition, index, name, prefix, schemas, limit: pageLimitOf({ limit }), reverse }
+  const exposure: ListExposure = { definition, authorize, list }
+  return exposure
+}

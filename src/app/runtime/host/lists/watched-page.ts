@@ -1,0 +1,150 @@
+import { HoldfastError } from '../../../../common/base/errors.js'
+import type { AnyQuery } from '../../../../common/base/index-keys.js'
+import { messageOf, type Outcome } from '../../../model/entity/outcome.js'
+import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
+import { decodeArguments } from '../../../model/entity/values.js'
+import { rethrowExpiredScan } from '../../base/log.js'
+import type { Respond, WatchRequest } from '../../base/messages.js'
+import { coalesced } from '../../base/timing.js'
+import type { FeedServices } from '../../owner/watch/feed-table.js'
+import { type PollRules, ViewWatchers } from '../../owner/watch/view-watchers.js'
+import {
+  currentIndexVersion,
+  IndexNotReadyError,
+  indexSpans,
+  readIndexPage,
+  resolveIndex,
+  type StoredIndex,
+} from '../../storage/indexes/read.js'
+
+/** The index of a small or new app is built within these pauses, so its pages see no error. */
+const NOT_READY_DELAYS_MS = [50, 200, 750, 2_000]
+/** After this long without the store, watchers learn that their page may be outdated. */
+const WATCH_TIMEOUT_MS = 10_000
+
+/** The error of the index itself can name an entity of another tenant. This one also makes a page try again. */
+export function listNotReadyError(type: string): HoldfastError {
+  return new HoldfastError('UNAVAILABLE', `the list's index is being built; see holdfast index list ${type}`)
+}
+
+/**
+ * One page of an index, which all its viewers share. A position counts the reads. The store is watched only until the
+ * first change after a read, so a busy index costs no more than the reads that `ListService` allows.
+ */
+export class WatchedPage {
+  readonly watchers: ViewWatchers
+  /** The index of the last read, or null if that has failed. */
+  index: StoredIndex | null = null
+  readonly #host: FeedServices['host']
+  readonly #request: Pick<WatchRequest, 'type' | 'view' | 'args'>
+  readonly #onStale: () => void
+  #outcome: Outcome = {}
+  #readsStarted = 0
+  #readsFinished = 0
+  #storeWatch: AbortController | null = null
+  #isClosed = false
+
+  constructor(services: FeedServices, { type, view, args }: WatchRequest, onStale: () => void) {
+    this.#host = services.host
+    this.#request = { type, view, args: new Uint8Array(args) }
+    this.#onStale = onStale
+    // A page comes from the store, so any host may serve it without owning a shard.
+    const shard = { ...services, confirmOwnership: (action: () => void) => action() }
+    const key = { shard: [this.#host.router.directory.app, type, 0], id: view } as const
+    this.watchers = new ViewWatchers({ key, shard }, new Map())
+  }
+
+  poll(request: WatchRequest, respond: Respond): void {
+    // A watcher's first value shows all earlier commands, so it comes from a read that starts after the poll.
+    const firstRead = this.#readsStarted + 1
+    const rules: PollRules = {
+      prepare: (feed, [, name]) => {
+        if (name !== feed.name && this.#readsFinished < firstRead) {
+          if (this.#readsStarted < firstRead) void this.refresh()
+          return false
+        }
+        if (feed.recordedPosition < this.#readsFinished) {
+          feed.record(this.#readsFinished, () => this.#outcome)
+          feed.maybePublish(this.#readsFinished, new EditWriter())
+        }
+        return true
+      },
+      firstSteps: (feed) => [{ position: feed.position, outcome: feed.encoded() }],
+    }
+    this.watchers.poll(request, rules, respond)
+  }
+
+  /** Reads the page, and sends the difference or the error to its watchers. */
+  readonly refresh = coalesced(async () => {
+    this.#readsStarted++
+    try {
+      this.#outcome = { reply: await this.#readOnceReady() }
+    } catch (error) {
+      this.index = null
+      this.#stopWatching()
+      this.#outcome = { failed: error instanceof HoldfastError ? error.code : 'INTERNAL', message: messageOf(error) }
+    }
+    this.#readsFinished++
+    if (!this.#isClosed) this.watchers.respondToPolls()
+  })
+
+  invalidate(): void {
+    this.#stopWatching()
+    if (!this.#isClosed) this.#onStale()
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#stopWatching()
+  }
+
+  async #readOnceReady(): Promise<unknown> {
+    for (let attempt = 0; ; attempt++) {
+      try {
+        return await this.#read().catch(rethrowExpiredScan)
+      } catch (error) {
+        if (!(error instanceof IndexNotReadyError)) throw error
+        const delayMs = NOT_READY_DELAYS_MS[attempt]
+        if (delayMs === undefined) throw listNotReadyError(this.#request.type)
+        await new Promise<void>((resolve) => this.#host.ports.clock.setTimer(delayMs, resolve))
+      }
+    }
+  }
+
+  async #read(): Promise<unknown> {
+    const { ports, router } = this.#host
+    const { type, view: name, args } = this.#request
+    const [signature, query] = decodeArguments(args) as [string, AnyQuery]
+    const stored = await resolveIndex(router.directory, type, { name, signature })
+    if (this.#isClosed) throw new HoldfastError('UNAVAILABLE', 'the list is no longer watched')
+    if (stored.index.id !== this.index?.index.id) this.#stopWatching()
+    // The watch starts first. Otherwise a change between the read and its start would never be shown.
+    if (this.#storeWatch === null) await this.#startWatching(stored, query)
+    this.index = stored
+    return readIndexPage(ports.db, stored, query, await currentIndexVersion(ports.db, stored))
+  }
+
+  async #startWatching(stored: StoredIndex, query: AnyQuery): Promise<void> {
+    this.#storeWatch = new AbortController()
+    const { signal } = this.#storeWatch
+    const options = { ...indexSpans(stored, query).entries, keysOnly: true, timeout: WATCH_TIMEOUT_MS, signal }
+    const batches = this.#host.ports.db.watch(options)[Symbol.asyncIterator]()
+    try {
+      await batches.next()
+    } catch (error) {
+      if (!signal.aborted) throw error
+    }
+    // After an error of the watch, the next read shows whether the store is available.
+    const onEnd = () => signal.aborted || this.invalidate()
+    void firstChangeIn(batches).then(onEnd, onEnd)
+  }
+
+  #stopWatching(): void {
+    this.#storeWatch?.abort()
+    this.#storeWatch = null
+  }
+}
+
+async function firstChangeIn(batches: AsyncIterator<{ readonly changes: readonly unknown[] }>): Promise<void> {
+  for await (const { changes } of { [Symbol.asyncIterator]: () => batches }) if (changes.length > 0) return
+}

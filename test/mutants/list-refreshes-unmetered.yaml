@@ -1,0 +1,11 @@
+breaks: a client gets only its share of the reads of changed lists
+standsFor: one caller whose lists occupy a host
+killedBy:
+  test: test/app/http/socket/lists
+  title: stays prompt while another caller watches many pages that change
+edits:
+  - file: src/app/runtime/host/lists/refresh-queue.ts
+    text: |-
+      payers.every(
+    replacement: |-
+      payers.some(
