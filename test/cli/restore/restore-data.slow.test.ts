@@ -123,6 +123,14 @@ it('continues after an interruption, and then has nothing left to do', async () 
   expect(await readTenant(shop, 'cut')).toEqual(intact('cut'))
 })
 
+it('restores entities while their app is paused', async () => {
+  await loseTenant('held')
+  expect(await shop.holdfast('app pause shop')).toMatchObject({ exit: 0 })
+  expect(await restore(selectorsOf('held'))).toMatchObject({ exit: 0 })
+  await shop.holdfast('app resume shop --yes')
+  expect(await readTenant(shop, 'held')).toEqual(intact('held'))
+})
+
 it('leaves out an excluded user', async () => {
   await loseTenant('gone')
   await restore(selectorsOf('gone'), '--exclude cart/gone:ann --exclude users/["gone",0]')

@@ -14,7 +14,7 @@ export interface EntityImage extends Pick<Snapshot, 'schemaVersion' | 'state' | 
 }
 
 export interface RestoreRules {
-  /** Whether to replace an entity that exists. */
+  /** Whether to replace an entity that exists, or to bring back one that was erased. */
   readonly overwrite: boolean
   /** What to do with timers whose time has passed. They may have fired already, which only an operator can know. */
   readonly dueTimers: 'refuse' | 'fire' | 'drop'
@@ -46,7 +46,10 @@ export function tailOfImage({ source, schemaVersion, backfilled, state }: Entity
 }
 
 /** The entity that a restore would replace. Its `state` is undefined if it cannot be loaded. */
-export type RestoreTarget = Pick<EntityMachine, 'exists' | 'state' | 'pending' | 'lastRestore'>
+export interface RestoreTarget extends Pick<EntityMachine, 'exists' | 'state' | 'pending' | 'lastRestore'> {
+  /** The commits up to this time were erased on request. It is 0 if none were, or once their tombstone has expired. */
+  readonly tombstoneMs: number
+}
 
 /** Decides what restoring an image does to an entity. Both states must have been migrated. */
 export function decideRestore(
@@ -64,6 +67,8 @@ export function decideRestore(
     const advice = `to undo that too, use \`holdfast entity restore\` with --revision ${lastRestore.revision}`
     return { status: 'conflict', reason: `it was already restored to this state, and has changed since; ${advice}` }
   }
+  if (image.source.timeMs <= target.tombstoneMs && !overwrite)
+    return { status: 'conflict', reason: 'it has been erased; exclude it, or pass --overwrite if that was the mistake' }
   if (exists && !overwrite)
     return { status: 'conflict', reason: 'it exists with a different state; --overwrite replaces that' }
   const [due] = image.timers.find(([, dueMs]) => dueMs <= nowMs) ?? []

@@ -77,7 +77,7 @@ import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
 import { quarantineError } from './quarantine.js'
 import { rebuildState } from './rebuild.js'
-import { restoreImage } from './restore.js'
+import { type CurrentLog, readCurrentLog, restoreImage } from './restore.js'
 import { type CallBatch, findEarlierCalls, mayPrecedeLog, needsSearch, tooOldOutcome } from './search.js'
 import type { ActiveEntity, HostServices, ShardServices } from './services.js'
 import { HANDLER_BACKOFF, TimerRetries } from './timer-retries.js'
@@ -777,15 +777,15 @@ export class Activation implements ActiveEntity {
       shard.afterConfirmedCommit(() => respond(reply))
     }
     const failed = (error: unknown) => finish(failureOf(error))
-    const done = ({ tail }: StoredEntity) => {
+    const done = (log: CurrentLog) => {
       const deps = { shard, load: this.#machineAt.bind(this), record: this.#record.bind(this) }
       try {
-        finish({ type: 'outcomes', outcomes: [encode({ reply: restoreImage(deps, tail, request) })] })
+        finish({ type: 'outcomes', outcomes: [encode({ reply: restoreImage(deps, log, request) })] })
       } catch (error) {
         failed(error)
       }
     }
-    shard.commits.afterCommit(() => shard.read(() => readEntity(shard.host.ports.db, this.key), { done, failed }))
+    shard.commits.afterCommit(() => shard.read(() => readCurrentLog(shard.host.ports.db, this.key), { done, failed }))
   }
 
   #respondWithLoadFailure(respond: Respond): void {

@@ -1,10 +1,14 @@
+import type { Holdfast } from '../../../client/types.js'
 import { isCount, listOf, objectOf, tupleOf } from '../../../common/base/checks.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { isId } from '../../model/entity/definition.js'
 import { type EntityMachine, type LogTail, type Step, withoutState } from '../../model/entity/machine.js'
 import { decideRestore, type EntityImage, type RestoreOutcome, tailOfImage } from '../../model/entity/restore.js'
+import type { EntityKey } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'
+import { readEntity } from '../base/log.js'
 import type { RestoreRequest } from '../base/messages.js'
+import { readTombstoneMs } from './erasure/tombstones.js'
 import type { ShardServices } from './services.js'
 
 /** What a restore uses of the entity's activation. */
@@ -13,6 +17,17 @@ export interface RestoreDeps {
   /** Loads the state at the end of a tail, or the initial state. */
   load(tail: LogTail | null): EntityMachine
   record(machine: EntityMachine, step: Step): void
+}
+
+/** The log that a restore appends to. */
+export interface CurrentLog {
+  readonly tail: LogTail | null
+  readonly tombstoneMs: number
+}
+
+export async function readCurrentLog(db: Holdfast, entity: EntityKey): Promise<CurrentLog> {
+  const [{ tail }, tombstoneMs] = await Promise.all([readEntity(db, entity), readTombstoneMs(db, entity)])
+  return { tail, tombstoneMs }
 }
 
 const isImage = objectOf({
@@ -28,7 +43,11 @@ const isImage = objectOf({
  *
  * @throws HoldfastError `SUSPENDED` if the image cannot be migrated, `TOO_LARGE` or `INVALID_ARGUMENT`.
  */
-export function restoreImage(deps: RestoreDeps, tail: LogTail | null, request: RestoreRequest): RestoreOutcome {
+export function restoreImage(
+  deps: RestoreDeps,
+  { tail, tombstoneMs }: CurrentLog,
+  request: RestoreRequest,
+): RestoreOutcome {
   const { shard } = deps
   const stored = decode<EntityImage>(request.image)
   if (!isImage(stored)) throw new HoldfastError('INVALID_ARGUMENT', 'the state to restore is malformed')
@@ -42,7 +61,8 @@ export function restoreImage(deps: RestoreDeps, tail: LogTail | null, request: R
 
   const nowMs = shard.nowMs()
   const { exists, pending, lastRestore } = machine
-  const outcome = decideRestore({ exists, pending, lastRestore, state: stateOf(deps, tail) }, image, request, nowMs)
+  const target = { exists, pending, lastRestore, tombstoneMs, state: stateOf(deps, tail) }
+  const outcome = decideRestore(target, image, request, nowMs)
   if (outcome.status === 'conflict' || outcome.status === 'unchanged') return outcome
 
   const timers = image.timers.filter(([, dueMs]) => dueMs > nowMs || request.dueTimers === 'fire')

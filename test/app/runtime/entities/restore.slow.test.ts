@@ -124,6 +124,36 @@ describe('a restored entity', () => {
   )
 })
 
+it('an erased entity comes back only with overwrite', () =>
+  withList(async (fixture) => {
+    const restore = await deleteAndSave(fixture)
+    await fixture.app.eraseHistory(List, 'a')
+    expect(await restore()).toMatchObject({ reason: expect.stringContaining('has been erased') })
+    expect(await restore({ overwrite: true })).toEqual({ status: 'restored' })
+  }))
+
+it.each(['changed', 'deleted'])('the indexes follow the restore of a %s entity', (damage) => {
+  const Ticket = entity(
+    'ticket',
+    {
+      shards: 1,
+      initialState: () => ({ status: 'new' }),
+      events: { moved: (s, status: string) => void Object.assign(s, { status }) },
+      indexes: { byStatus: { on: ['status'] } },
+    },
+    { commands: { move: (ctx, status: string) => ctx.emit('moved', status) } },
+  )
+  return scenario({ modules: [Ticket] }, async (fixture) => {
+    const { app } = fixture
+    for (const status of ['open', 'closed']) await app.entity(Ticket, 'a').move(status)
+    await app.index(Ticket, 'byStatus').ready()
+    if (damage === 'deleted') await app.deleteEntity(Ticket, 'a')
+    const restore = await save(fixture, 1, 'ticket')
+    await restore({ overwrite: true })
+    expect((await app.index(Ticket, 'byStatus').scanPage()).rows).toEqual([{ id: 'a', status: 'open' }])
+  })
+})
+
 describe('timers', () => {
   it.each([
     { dueInMs: 5_000, dueTimers: 'refuse', status: 'restored', items: 3 },
