@@ -53,8 +53,8 @@ export class Scaler {
   /** The version of the last plan that this scaler has written or accounted for. */
   #planVersion = -1
   #isPaused = false
-  /** The version of the home row for which `#isPaused` was read. */
-  #homeVersion = -1
+  /** The versions of the home and spec for which `#isPaused` was read. Only the spec shows that an app was deleted. */
+  #pauseVersion = ''
   /** Until this cluster time, only a change of the app's rows can change the plan. */
   #quietUntilMs = 0
 
@@ -99,9 +99,10 @@ export class Scaler {
       this.#dueTracker.invalidate()
       this.#planVersion = versions.plan
     }
-    if (versions.home !== this.#homeVersion) {
+    const pauseVersion = `${versions.home} ${versions.spec}`
+    if (pauseVersion !== this.#pauseVersion) {
       this.#isPaused = (await readHome(db, app)).pause !== null
-      this.#homeVersion = versions.home
+      this.#pauseVersion = pauseVersion
     }
     const manifests = await this.#state.manifests(spec)
     if (!membership.isScalerOf(app)) return

@@ -26,7 +26,7 @@ export async function requestErasure(context: AppContext, request: ErasureReques
 
 /** Repeats an attempt while it meets an obstacle, for the app's timeout. Most obstacles are gone within a moment. */
 export async function untilUnobstructed(
-  { clock, timeoutMs }: AppContext,
+  { clock, timeoutMs, directory }: AppContext,
   failure: string,
   tryOnce: (attempt: number) => Promise<Obstacle | null>,
 ): Promise<void> {
@@ -34,7 +34,11 @@ export async function untilUnobstructed(
   for (let attempt = 0; ; attempt++) {
     const obstacle = await tryOnce(attempt)
     if (obstacle === null) return
-    if (waitedMs >= timeoutMs) throw new HoldfastError('FAILED_PRECONDITION', `${failure}, because ${obstacle}`)
+    if (waitedMs >= timeoutMs) {
+      await directory.pause.refresh().catch(() => {})
+      const note = directory.pause.isPaused ? '. The app is paused, so its messages and consumers are waiting' : ''
+      throw new HoldfastError('FAILED_PRECONDITION', `${failure}, because ${obstacle}${note}`)
+    }
     const delayMs = nominalBackoffMs(attempt, POLL_BACKOFF)
     await new Promise<void>((resolve) => clock.setTimer(delayMs, resolve))
     waitedMs += delayMs

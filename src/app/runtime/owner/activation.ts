@@ -73,6 +73,7 @@ import type { ShardIndexes } from './indexes/shard-indexes.js'
 import { LiveLoop } from './live/loop.js'
 import type { Ticker } from './live/ticker.js'
 import { EntityOutbox } from './outbox.js'
+import { isDeliveredWhilePaused } from './paused-delivery.js'
 import { EntityPresence } from './presence/entity-presence.js'
 import type { PresenceSweeper } from './presence/sweeper.js'
 import { quarantineError } from './quarantine.js'
@@ -345,7 +346,7 @@ export class Activation implements ActiveEntity {
 
   /** Runs the presence handlers and timers that are due, sends pending messages, and sets the alarm for the next work. */
   processPendingWork(): void {
-    if (this.shard.isPaused) return this.#deliverStopOrders()
+    if (this.shard.isPaused) return this.#deliverWhilePaused()
     if (this.presence === null) this.#maybeClearPresence()
     else this.presence.runDueHandlers()
     const machine = this.#machine
@@ -551,18 +552,13 @@ export class Activation implements ActiveEntity {
     return this.#quarantine && quarantineError(this.key, this.#quarantine.quarantined!, invocation)
   }
 
-  /**
-   * An operator who stops a run of a paused app also stops its children. If those orders waited for the resume, the
-   * children's tasks could start before they arrive.
-   */
-  #deliverStopOrders(): void {
+  #deliverWhilePaused(): void {
     const { shard, machine } = this
     if (machine === null || shard.phase !== 'owned' || shard.definition.category !== 'workflow') return
     const { entityTypes } = shard.host.router.directory
-    const isStopOrder = ({ type, name }: PendingMessage) =>
-      entityTypes.get(type)?.category === 'workflow' && (name === 'terminate' || name === 'cancel')
+    const mayDeliver = (messages: readonly PendingMessage[]) => isDeliveredWhilePaused(machine, messages, entityTypes)
     this.#outbox ??= new EntityOutbox(this)
-    const retryMs = this.#outbox.deliver(machine.pending, shard.nowMs(), isStopOrder)
+    const retryMs = this.#outbox.deliver(machine.pending, shard.nowMs(), mayDeliver)
     if (Number.isFinite(retryMs)) shard.setAlarm(this.key.id, retryMs)
   }
 

@@ -44,10 +44,10 @@ export class EntityOutbox {
   }
 
   /**
-   * Sends committed messages to every receiver that is ready, or only to those for which an `isUrgent` message waits.
+   * Sends committed messages to every receiver that is ready, unless `mayDeliver` refuses its queue.
    * Returns the time of the next retry, or Infinity.
    */
-  deliver({ queues }: PendingWork, nowMs: number, isUrgent?: (message: PendingMessage) => boolean): number {
+  deliver({ queues }: PendingWork, nowMs: number, mayDeliver?: (queue: readonly PendingMessage[]) => boolean): number {
     const { router } = this.#sender.shard.host
     let nextMs = Number.POSITIVE_INFINITY
     for (const [type, { receivers }] of queues.byType) {
@@ -55,7 +55,7 @@ export class EntityOutbox {
       let remaining = isProbed ? UNHOSTED_PROBES_MAX : receivers.size
       for (const [to, queue] of receivers) {
         if (remaining === 0) break
-        if (isUrgent !== undefined && ![...queue.messages].some(isUrgent)) continue
+        if (mayDeliver?.([...queue.messages]) === false) continue
         remaining--
         const receiver = { type, to }
         const nextSendAtMs = this.#receivers.get(receiverName(receiver))?.nextSendAtMs ?? 0

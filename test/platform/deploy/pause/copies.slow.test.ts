@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { keys } from '../../../../src/app/model/entity/rows.js'
 import { deployKeys } from '../../../../src/common/base/app-keys.js'
+import { deleteDeployedApp } from '../../../../src/platform/deploy/delete-app.js'
 import { updateEnv } from '../../../../src/platform/deploy/operations.js'
 import { pauseApp, previewResume, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import { SeededRandom } from '../../../../src/testing/simulator/world/random.js'
@@ -124,6 +125,15 @@ describe('a deployed copy', () => {
       expect(await site.deploy(site.program)).toMatchObject({ release: 2, warnings: [expect.stringMatching(/paused/)] })
       expect(new Set(site.loadedWith)).toEqual(new Set(['withheld-while-paused']))
       expect(site.provider.work).toEqual([])
+    }))
+
+  it('leaves no pause behind when it is deleted', () =>
+    withCopy(async (site) => {
+      await deleteDeployedApp(site.context())
+      await updateEnv(site.context(), { KEY: { secret: 'test' } })
+      expect(await site.deploy(site.program)).toMatchObject({ warnings: [] })
+      await site.sleep(DUE_MS + 1_000)
+      expect(site.provider.work).toEqual(['schedule'])
     }))
 
   it('takes a new secret, and never sees the old one', () =>

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { type App, workflow } from '../../../../src/app/index.js'
+import { readTail } from '../../../../src/app/runtime/base/log.js'
+import { entityRestorerOf } from '../../../../src/app/runtime/host/app.js'
 import { pauseApp, resumeApp } from '../../../../src/platform/deploy/pause.js'
 import { APP } from '../../../sim/serverless/platform.js'
 import { sweep } from '../../../support/sweep.js'
@@ -20,8 +22,20 @@ function withPausedShop(body: (app: App, site: Site) => Promise<void>): Promise<
   })
 }
 
+async function deleteParent(app: App): Promise<void> {
+  await app.getRun('parent', 'a').terminate()
+  await app.getRun('parent', 'a').delete()
+}
+
+async function deleteAndRestoreCart(app: App, { db }: Site): Promise<unknown> {
+  const { tail } = await readTail(db, { shard: [APP, 'cart', 0], id: 'a' })
+  await app.deleteEntity('cart', 'a')
+  return entityRestorerOf(app)({ type: 'cart', id: 'a' }, tail!, { overwrite: false, dueTimers: 'fire', dryRun: false })
+}
+
 const REPAIRS: [repair: string, prevented: string, apply: (app: App) => Promise<unknown>][] = [
   ['terminating a parent', 'child', (app) => app.getRun('parent', 'a').terminate()],
+  ['deleting a parent', 'child', deleteParent],
   ['cancelling a parent', 'child', (app) => app.getRun('parent', 'a').cancel()],
   ['terminating all runs', 'run', (app) => app.listRuns({ workflow: 'run', status: 'running' }).terminate()],
   ['cancelling a run', 'run', (app) => app.getRun('run', 'a').cancel()],
@@ -32,11 +46,19 @@ const REPAIRS: [repair: string, prevented: string, apply: (app: App) => Promise<
   ['discarding messages', 'message', (app) => app.discardWaitingMessages('cart', 'b', { to: 'ledger' })],
 ]
 
-const REQUESTS: [request: string, send: (app: App) => Promise<unknown>, answer: unknown][] = [
+const REQUESTS: [request: string, send: (app: App, site: Site) => Promise<unknown>, answer: unknown][] = [
   ['entity get', (app) => app.entity('cart', 'a').stateAt(), expect.objectContaining({ state: { items: 1 } })],
   ['entity query', (app) => app.entity('cart', 'a').query('items'), 1],
   ['entity call', (app) => app.entity('cart', 'a').add!(), undefined],
   ['entity rebuild', (app) => app.rebuildEntity('cart', 'a'), expect.objectContaining({ state: { items: 1 } })],
+  ['entity restore', deleteAndRestoreCart, expect.objectContaining({ status: 'restored' })],
+  ['entity erase-history', (app) => app.eraseHistory('room', 'a'), undefined],
+  [
+    'an erasure behind a consumer',
+    (app) => app.eraseHistory('cart', 'a').catch(String),
+    expect.stringMatching(/mailer.*is paused/),
+  ],
+  ['an index scan', async (app) => (await app.index('cart', 'bySize').scanPage()).rows.map(({ id }) => id), ['b', 'a']],
   ['entity resume', (app) => app.resumeEntity('cart', 'a'), undefined],
   ['workflow describe', (app) => app.getRun('run', 'a').graph(), expect.objectContaining({ status: 'running' })],
   ['workflow start', async (app) => (await app.start('order', undefined, { id: 'b' })).id, 'b'],
@@ -60,7 +82,7 @@ describe('in a paused app', () => {
 
   sweep(it).each(REQUESTS)('%s is answered, and starts no work', (_, send, answer) =>
     withPausedShop(async (app, site) => {
-      expect(await send(app)).toEqual(answer)
+      expect(await send(app, site)).toEqual(answer)
       await site.sleep(3_000)
       expect(site.provider.work).toEqual([])
     }),

@@ -27,7 +27,12 @@ export function shop(provider: Provider, key: string): object[] {
   )
   const Cart = entity(
     'cart',
-    { shards: 1, initialState: () => ({ items: 0 }), events: { added: (state) => void state.items++ } },
+    {
+      shards: 1,
+      initialState: () => ({ items: 0 }),
+      events: { added: (state) => void state.items++ },
+      indexes: { bySize: { on: ['items'] } },
+    },
     {
       commands: {
         add(ctx) {
