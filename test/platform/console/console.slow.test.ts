@@ -245,10 +245,25 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
   it('deletes an entity', async () => {
     await shop.entity(Counter, 'obsolete').add(2)
     await follow('entities', 'counter', 'obsolete')
-    await page.getByLabel("This can't be undone").check()
+    await page.getByLabel("This can't be undone").first().check()
     await click('button', 'Delete entity')
     expect(await text()).toMatch(/This entity was deleted.*operator\s+entity deleted/s)
     expect(await shop.entity(Counter, 'obsolete').query('count')).toBe(0)
+  })
+
+  it('erases the history of that entity', async () => {
+    await confirm('Erase history', page.locator('main'))
+    expect(await text()).toContain('History erased.')
+    expect(await shop.entity(Counter, 'obsolete').stateAt()).toMatchObject({ revision: 0 })
+  })
+
+  it('deletes a run', async () => {
+    await verify('obsolete', 'gone')
+    await page.goto(new URL('/workflows/shop/verify-seller/run?id=obsolete', running.url).href)
+    await page.getByText('Delete…').click()
+    await confirm('Delete run', page.locator('#delete'))
+    expect(await text()).toContain('Run deleted.')
+    expect(await errorOf(shop.getRun(sellers.verifySeller, 'obsolete').graph())).toMatch(/^NOT_FOUND/)
   })
 
   it('skips a dead letter', async () => {
@@ -399,7 +414,12 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
       await screenshot('entity')
       expect(await text()).toMatch(/timer digest keeps failing: TypeError: the digest has no author.*expiry timer/s)
       expect(await text()).not.toContain(':expiry')
-      expect(await page.locator('#content button').allInnerTexts()).toEqual(['Retry now', 'Show', 'Delete entity'])
+      expect(await page.locator('#content button').allInnerTexts()).toEqual([
+        'Retry now',
+        'Show',
+        'Delete entity',
+        'Erase history',
+      ])
     })
 
     it('shows the repair of a timer, and a later error, without a reload', async () => {

@@ -144,7 +144,7 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
 
   it('starts a cancelled run over', async () => {
     await page.getByText('Restart…').click()
-    await page.getByLabel("This can't be undone").check()
+    await page.getByLabel("This can't be undone").first().check()
     await screenshot('start-over')
     await click('button', 'Restart run')
     await live().toContain('Waiting for the signal approve that answers lamp.')
@@ -178,7 +178,7 @@ describe.skipIf(executablePath === undefined)('the page of a function (needs chr
     const failures = async () => (await app.getRun('order', 'old').graph()).nodes[0]!.failures
     await page.getByText('Restart…').click()
     await page.getByLabel('Step to restart from').fill('charge')
-    await page.locator('#restart').getByLabel("This can't be undone").check()
+    await page.locator('#restart').getByLabel("This can't be undone").first().check()
     await screenshot('restart')
     await expect.poll(failures, LONG_WAIT).toBeGreaterThan(Math.max(1, await failures()))
     await click('button', 'Restart run')

@@ -226,7 +226,7 @@ async function parentLink(
 
 function startOverMenu({ status, parent }: RunGraph, params: Params): Content {
   if (status === 'completed' || parent !== undefined) return null
-  return html`<details class="menu" id="start-over"><summary class="button">Restart…</summary>
+  return html`<details class="menu" name="ended" id="start-over"><summary class="button">Restart…</summary>
 <div class="card">Starts a new run with the same ID and input. It replaces this run, with its history and output.
 <form method="post" action="${urlOf(PATHS.run, { ...params, action: 'startOver' })}">
 <label><input type="checkbox" name="force"> Also repeat work that was not undone</label>
@@ -235,7 +235,7 @@ function startOverMenu({ status, parent }: RunGraph, params: Params): Content {
 
 function deleteMenu(params: Params): Content {
   const form = action(urlOf(PATHS.run, { ...params, action: 'delete' }), 'Delete run', { isIrreversible: true })
-  return html`<details class="menu" id="delete"><summary class="button">Delete…</summary>
+  return html`<details class="menu" name="ended" id="delete"><summary class="button">Delete…</summary>
 <div class="card">Deletes the run with its history, output and child runs.${form}</div></details>`
 }
 

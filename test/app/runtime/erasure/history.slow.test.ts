@@ -89,6 +89,13 @@ describe('erasing a history', () => {
       expect(await errorOf(app.eraseHistory(List, 'a'))).toMatch(/^FAILED_PRECONDITION.*dead-letter list list/)
     }))
 
+  it('names a dead letter that has outlived the log of its sender', () =>
+    scenario({ modules: [listEntity({ retention: '2s' })], limits: LIMITS }, async ({ app, cluster }) => {
+      await app.entity(List, 'a').tell('b', 'reject', [1])
+      await Promise.all([app.deleteEntity(List, 'a'), cluster.clock.sleep('10s')])
+      expect(await errorOf(app.eraseHistory(List, 'a'))).toMatch(/it has dead letters/)
+    }))
+
   sweep(it).each([20, 0, 5, 10, 40, 80, 160])('completes under load if the host crashes after %d ms', (delayMs) => {
     const seen = new Set<number>()
     const reader = consumer('reader', { source: Book }, (commits) => {

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { check, fn, limit, workflow } from '../../../../src/app/index.js'
 import { type Commit, keys, type RowKey, type ShardRecord } from '../../../../src/app/model/entity/rows.js'
 import type { RunHandle } from '../../../../src/app/runtime/caller/run.js'
+import { simulate } from '../../../../src/testing/index.js'
 import { sweep } from '../../../support/sweep.js'
 import { errorOf, type Fixture, scenario, take, upTo } from '../entities/fixtures.js'
 import { MARKER, rowsWith } from './search.js'
@@ -41,6 +42,24 @@ describe('deleting a run', () => {
       await app.getRun(parent, 'p').delete()
       expect(await app.getRun(nap, 'chosen').graph()).toMatchObject({ input: 2 })
     }))
+
+  it('finds the children of rounds whose commits have been trimmed', () => {
+    const loop = workflow('loop', { shards: 1 }, async (ctx, round: number) => {
+      await ctx.child(echo, round === 0 ? MARKER : 'x'.repeat(20_000))
+      await ctx.sleep('nap', round === 2 ? '11m' : 1)
+      if (round < 4) ctx.continueAsNew(round + 1)
+    })
+    const cluster = simulate({ seed: 1, nodes: 1 })
+    const run = async () => {
+      const app = await cluster.host({ name: 'test', modules: [loop, echo] })
+      await app.invoke(loop, 0, { id: 'l', timeout: Number.POSITIVE_INFINITY })
+      await cluster.clock.sleep('1s')
+      expect(await rowsWith(cluster.db, 'loop/0/l/')).not.toContain('test/loop/0/l/-2')
+      await app.getRun(loop, 'l').delete()
+      expect(await rowsWith(cluster.db)).toEqual([])
+    }
+    return cluster.run(run, { timeout: '1h' })
+  })
 
   it('refuses a late retry of its start, but no other delayed start', () =>
     scenario(runs, async ({ app }) => {

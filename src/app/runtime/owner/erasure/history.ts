@@ -26,9 +26,9 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   const { category, type } = shard.definition
   if (category !== 'entity') throw invalidArgument('the type', type, 'an entity type')
   const activation = await shard.load(id)
-  const { key, exists, revision: latest, pending } = activation.requireMachine()
-  if (latest === 0) return purge(shard, key, latest)
-  const upTo = exists ? Math.min(requested, latest) : latest
+  const { key, exists, revision: latest, nextRevision, pending } = activation.requireMachine()
+  // Dead letters outlive a log that retention has purged. Its revisions were below those of the next log.
+  const upTo = exists ? Math.min(requested, latest) : nextRevision - 1
   const message = [...pending.messages.values()].find(({ revision }) => revision <= upTo)
   if (message !== undefined) {
     const advice = `see: holdfast outbox list ${entityName(key)} --app ${shard.key[0]}`
@@ -37,6 +37,7 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   await shard.commits.flushed()
   if (await hasRowsUpTo(shard, keys.index(shard.key, 'deadLetters', id), upTo))
     return `it has dead letters; resend or discard them, see: holdfast dead-letter list ${type} --app ${shard.key[0]}`
+  if (latest === 0) return (await findConsumerObstacle(shard, id, { upTo, version: 0 })) ?? purge(shard, key, latest)
 
   const revision = (await shard.fetch(() => findSnapshot(shard, key, upTo))) ?? (await writeSnapshot(shard, id))
   const last = await shard.fetch(() => shard.host.ports.db.getEntry<Commit>(keys.commit(key, revision)))
