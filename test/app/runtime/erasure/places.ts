@@ -279,7 +279,7 @@ export const PLACES: Record<string, Place> = {
     if (isLast) return
     await ctx.step('read', () => MARKER)
     await ctx.sleep('nap', 1)
-    ctx.continueAsNew(true)
+    return ctx.continueAsNew(true)
   }),
   'the result of a transaction': inRun(/journal/, (ctx) => ctx.transaction('read', () => MARKER)),
   'the progress of a task': inRun(/job/, (ctx) =>

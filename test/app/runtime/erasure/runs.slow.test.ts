@@ -47,7 +47,7 @@ describe('deleting a run', () => {
     const loop = workflow('loop', { shards: 1 }, async (ctx, round: number) => {
       await ctx.child(echo, round === 0 ? MARKER : 'x'.repeat(20_000))
       await ctx.sleep('nap', round === 2 ? '11m' : 1)
-      if (round < 4) ctx.continueAsNew(round + 1)
+      if (round < 4) return ctx.continueAsNew(round + 1)
     })
     const cluster = simulate({ seed: 1, nodes: 1 })
     const run = async () => {
