@@ -475,7 +475,7 @@ describe.skipIf(executablePath === undefined)('the console in a browser (needs c
     })
 
     it('has the same problems, and its host, in holdfast app list', async () => {
-      expect((await holdfast('app list')).out).toMatch(/^chat +active +- +1 +[1-9] .*chat\/room: 4 dead letters/ms)
+      expect((await holdfast('app list')).out).toMatch(/^chat +active +- +1 +[1-9]\s.*chat\/room: 4 dead letters/ms)
     })
   })
 
