@@ -62,12 +62,13 @@ describe('deleting a run', () => {
   })
 
   it('refuses a late retry of its start, but no other delayed start', () =>
-    scenario(runs, async ({ app }) => {
+    scenario(runs, async ({ app, hosts }) => {
       const key = { text: 'k', issuedAt: app.nowMs() }
       const start = (id: string) => (app.getRun('echo', id) as RunHandle).withCallKey(key).start('x', {})
       const run = await start('r')
       await run.result()
       await run.delete()
+      await hosts[0]!.restart()
       expect(await errorOf(start('r'))).toMatch(/^OUTCOME_UNKNOWN/)
       expect(await errorOf(start('other'))).toBe('no error')
     }))
