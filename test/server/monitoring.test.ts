@@ -256,7 +256,7 @@ describe('the metrics of a node', () => {
     const metrics = new NodeMetrics()
     new NodeMonitor({ metrics, isMember: () => false })
     const text = readFileSync(join(root, 'docs/reference/metrics.md'), 'utf8')
-    const documented = [...text.matchAll(/^\| `(holdfast_(?!host_|runner_)\w+)`/gm)].map(([, name]) => name)
+    const documented = [...text.matchAll(/^\| `(holdfast_(?!host_|runner_|backup_)\w+)`/gm)].map(([, name]) => name)
     expect(documented.toSorted()).toEqual([...metrics.names].sort())
   })
 })
