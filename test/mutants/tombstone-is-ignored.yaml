@@ -1,8 +1,8 @@
-breaks: a late retry does not start a deleted run again
+breaks: a late retry does not create an erased entity again
 standsFor: a deletion that leaves no trace
 killedBy:
-  test: test/app/runtime/erasure/runs
-  title: refuses a late retry of its start, but no other delayed start
+  test: test/app/runtime/erasure/history
+  title: does not run the retry of a call with a timed key on a deleted entity
 edits:
   - file: src/app/runtime/owner/activation.ts
     text: 'this.#tombstoneMs ??= ms'

@@ -96,7 +96,9 @@ export class Ledger {
     const name = entityName(key)
     const log: Log = this.logs.get(name) ?? { key, commits: [], snapshots: new Map() }
     this.logs.set(name, log)
-    if (later.some(({ value }) => value !== null)) this.#cluster.report(`row ${revision} of ${name} was written twice`)
+    // Retention empties the last commit of an idle log, which counts as trimming it.
+    const isRewritten = later.some(({ value }) => value !== null && decode<Commit>(value).erased === undefined)
+    if (isRewritten) this.#cluster.report(`row ${revision} of ${name} was written twice`)
     if (isSnapshot !== undefined) return void log.snapshots.set(revision, decode(first!.value!))
     const trimmedMs = later[0] === undefined ? Number.POSITIVE_INFINITY : versionMs(later[0].version)
     log.commits.push({ revision, writtenMs: versionMs(first!.version), trimmedMs, ...decode<Commit>(first!.value!) })

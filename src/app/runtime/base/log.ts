@@ -1,4 +1,4 @@
-/** Reads an entity's log. Log rows are immutable, so these functions do not require owning the shard. */
+/** Reads an entity's log. Its rows change only by being erased, so these functions do not require owning the shard. */
 
 import type { Holdfast } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
