@@ -51,6 +51,7 @@ const UNBRANDED_CLASSES = {
     'FencedError',
     'HostLink',
     'HttpError',
+    'IndexNotReadyError',
     'LogTrimmedError',
     'ReceiverFullError',
     'RunFormatError',
