@@ -44,10 +44,14 @@ export type WorkLimitName =
 
 /**
  * `outboxBytesMax` keeps its default, because no workload has a runaway cycle, and so no message may fail for it.
- * `idempotencyRecordMs` does too, because a call that is retried after that time runs again.
+ * `idempotencyRecordMs` does too, because a call that is retried after that time runs again. Only the catalog
+ * has indexes, and its own plan limits their builds.
  */
 export const smallLimits: Readonly<
-  Record<Exclude<AppLimitName, 'idempotencyRecordMs' | WorkLimitName | 'outboxBytesMax'>, readonly number[]>
+  Record<
+    Exclude<AppLimitName, 'idempotencyRecordMs' | WorkLimitName | 'outboxBytesMax' | 'indexBuildPageEntities'>,
+    readonly number[]
+  >
 > = {
   executionBytesMax: [16 * 1024, 1024 * 1024],
   rowBytesMax: [1_500],
@@ -56,7 +60,6 @@ export const smallLimits: Readonly<
   outboxBytesTarget: [100, 600],
   commitBytesMax: [300, 1_000],
   commitRowsMax: [1, 4],
-  indexBuildPageEntities: [1, 3],
   shardCallsMax: [2, 8],
   hostBytesMax: [2_000],
   callerCallsMax: [12],

@@ -8,6 +8,7 @@ import { SimHosts } from '../../../src/testing/simulator/hosts/hosts.js'
 import { totals } from '../runner/report.js'
 import { auditLogs, auditMessages, pendingWorkIn } from './audit.js'
 import { Callers } from './callers.js'
+import { interruptCommits } from './catalog/faults.js'
 import { CatalogWorkload, catalogPlan } from './catalog/workload.js'
 import { Fleet, type SimulatedWorkload } from './fleet.js'
 import { Ledger } from './ledger.js'
@@ -70,7 +71,12 @@ export async function simulateEntities(job: EntityJob): Promise<EntityOutcome> {
 }
 
 export function simulateCatalog(job: EntityJob): Promise<EntityOutcome> {
-  return simulateApp(job, catalogPlan(randomEntityPlan(job.seed)), (world) => new CatalogWorkload(world))
+  let removeHook = () => {}
+  const outcome = simulateApp(job, catalogPlan(randomEntityPlan(job.seed), job.seed), (world) => {
+    removeHook = interruptCommits(world)
+    return new CatalogWorkload(world)
+  })
+  return outcome.finally(() => removeHook())
 }
 
 function simulateAccounts(job: EntityJob): Promise<EntityOutcome> {

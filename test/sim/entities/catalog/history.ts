@@ -13,7 +13,7 @@ export interface ItemCommit {
   /** The store's version of the commit. */
   readonly version: number
   /** The reply of a command that succeeded. */
-  readonly token: string | null
+  readonly token: number | null
   readonly events: readonly StoredEvent[]
   /** Null while the item does not exist. A commit that changes nothing has the same object as the one before it. */
   readonly state: Item | null
@@ -29,13 +29,33 @@ export function readHistory(cluster: SimCluster): ItemCommit[] {
   const states = new Map<string, Item | null>()
   const commits = [...loggedCommits(cluster)].sort((a, b) => a.version - b.version || a.revision - b.revision)
   return commits.map(({ id, shard, revision, version, call, outcome = {}, events = [] }) => {
-    const token = 'reply' in outcome ? (outcome.reply as string) : null
+    const token = 'reply' in outcome ? (outcome.reply as number) : null
     let state = states.get(id) ?? null
     if (token !== null) state = call?.name === 'remove' ? null : (state ?? newItem())
     for (const [, edit] of events) state = { ...state!, ...(edit as Partial<Item>) }
     states.set(id, state)
     return { id, shard, revision, version, token, events, state }
   })
+}
+
+/** All items at one version of the store. */
+export interface Snapshot {
+  readonly version: number
+  readonly items: ReadonlyMap<string, Item>
+}
+
+export function snapshotsOf(history: readonly ItemCommit[]): Snapshot[] {
+  const snapshots: Snapshot[] = [{ version: 0, items: new Map() }]
+  for (const { id, version, state } of history) {
+    const before = snapshots.at(-1)!
+    const items = new Map(before.items)
+    if (state === null) items.delete(id)
+    else items.set(id, state)
+    // The commits of one batch become visible together.
+    if (version === before.version) snapshots.pop()
+    snapshots.push({ version, items })
+  }
+  return snapshots
 }
 
 function* loggedCommits({ records }: SimCluster): Generator<LoggedCommit> {
