@@ -22,6 +22,7 @@ export const ciMixes: readonly Mix[] = [
     nodes: 5,
   },
   { workload: 'register,long-read,bank', nemesis: 'rolling-restart,disk', nodes: 3 },
+  { workload: 'register,entity-index', nemesis: 'kill-leader,pause-minority,transfer', nodes: 3 },
 ]
 
 export const ciThresholds: CoverageThresholds = {

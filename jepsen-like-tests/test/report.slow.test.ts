@@ -118,7 +118,7 @@ describe('names on the command line', () => {
     const used = findNemeses(of('nemesis')).map(({ name }) => name)
     expect(all.filter((name) => !used.includes(name) && !skipsAllowed.has(name))).toEqual([])
     expect(new Set(findWorkloads(of('workload'))).size).toBe(
-      findWorkloads('register,set,append,counter,scan,long-read,batch,bank,list-append,merge').length,
+      findWorkloads('register,set,append,counter,scan,long-read,batch,bank,list-append,merge,entity-index').length,
     )
     expect(ciMixes.length).toBeGreaterThanOrEqual(6)
     for (const { workload } of ciMixes) expect(workload).toMatch(/^register,/)

@@ -25,12 +25,13 @@ async function violations(name: string, bug: Bug, seed = 5): Promise<string[]> {
 }
 
 describe('a workload finds no violation in a correct store', () => {
-  it.each(workloads.filter((each) => !each.commitsAcrossRanges && !each.mergesRanges).map(({ name }) => name))(
-    '%s',
-    async (name) => {
-      expect(await violations(name, 'none')).toEqual([])
-    },
-  )
+  it.each(
+    workloads
+      .filter((each) => !each.commitsAcrossRanges && !each.mergesRanges && !each.startsHosts)
+      .map(({ name }) => name),
+  )('%s', async (name) => {
+    expect(await violations(name, 'none')).toEqual([])
+  })
 })
 
 describe('a workload detects the bug in a faulty store', () => {

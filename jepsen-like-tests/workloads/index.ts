@@ -2,6 +2,7 @@ import { append } from './append.js'
 import { bank } from './bank.js'
 import { batch } from './batch.js'
 import { counter } from './counter.js'
+import { entityIndex } from './entity-index/workload.js'
 import { listAppend } from './list-append.js'
 import { longRead } from './long-read.js'
 import { merge } from './merge.js'
@@ -22,4 +23,5 @@ export const workloads: readonly Workload[] = [
   bank,
   listAppend,
   merge,
+  entityIndex,
 ]

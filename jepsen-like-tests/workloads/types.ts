@@ -41,6 +41,8 @@ export interface Workload {
   readonly commitsAcrossRanges?: boolean
   /** If true, the nodes keep history for only a few seconds. */
   readonly mergesRanges?: boolean
+  /** If true, the workload starts host processes, which need a real cluster. */
+  readonly startsHosts?: boolean
   /** Keys at which ranges are split before the workload starts. */
   readonly splitAt: readonly string[]
   /** Returns a key at which a range may be split while the workload runs. */
