@@ -2,12 +2,13 @@
 // generates the load, and is also the host except in the "remote entity" workloads.
 
 import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
-import { runCommand, type Scope } from '../../jepsen-like-tests/runner/command.js'
+import { runCommand, type Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import { type App, createApp } from '../../src/app/index.js'
 import { readAppRegistry } from '../../src/app/runtime/routing/directory.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { queryStatelessly, Table, tryBetStatelessly } from '../lib/apps/betting.js'
 import { startHost } from '../lib/host-process.js'
+import { FEW_ENTITIES, reportIndexes } from '../lib/indexes/report.js'
 import { forEachConcurrently, keyAt, type Load, type Measurement, measureLoad, VALUE } from '../lib/load.js'
 import { MemorySampler } from '../lib/process-stats.js'
 import { median, printTable, sendResults } from '../lib/report.js'
@@ -23,15 +24,23 @@ await runCommand(
   {
     name: 'bench -- entities',
     about:
-      'Compares entity commands and queries with plain puts and stateless code, and measures the memory of a host.',
+      'Compares entity commands and queries with plain puts and stateless code, and measures the memory of a host and the costs of an index.',
     settings: {
       rounds: { value: 3, min: 0, max: 20, about: 'number of rounds; 0 skips the throughput measurements' },
       seconds: { value: 2, min: 1, max: 3, about: 'duration of each measurement' },
       entities: { value: 100_000, min: 0, max: 100_000, about: '1 KiB entities to load into one host; 0 skips this' },
+      indexed: {
+        value: 100_000,
+        min: 0,
+        max: 100_000,
+        about: `entities in an index, from ${FEW_ENTITIES}; 0 skips this`,
+      },
     },
-    secondsMax: ({ rounds }) => 600 + rounds * 200,
+    secondsMax: ({ rounds }) => 900 + rounds * 200,
   },
-  async ({ rounds, seconds, entities }, scope) => {
+  async ({ rounds, seconds, entities, indexed }, scope) => {
+    if (indexed > 0 && indexed < FEW_ENTITIES)
+      throw new UsageError(`--indexed: expected 0 or at least ${FEW_ENTITIES}, got ${indexed}`)
     const cluster = await ProcessCluster.start()
     scope.defer('the cluster', () => cluster.stop())
     const db = await cluster.connect()
@@ -41,8 +50,9 @@ await runCommand(
       printResults(results)
       await sendResults(results)
     }
+    const violations = indexed > 0 ? await reportIndexes({ cluster, db, scope }, { entities: indexed, seconds }) : null
     if (entities > 0) await measureMemory(db, scope, entities)
-    return null
+    return violations
   },
 )
 

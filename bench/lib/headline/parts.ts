@@ -39,7 +39,7 @@ export function invocationOf(part: PartName, rounds: number, stores: readonly st
   return {
     store: { program: 'main', options: `--systems ${['holdfast', ...stores].join()} --rounds ${rounds} --seconds 2` },
     transactions: { program: 'store/transactions', options: `--baseline none --rounds ${shortRounds}` },
-    entities: { program: 'app/entities', options: `--entities 0 --rounds ${rounds}` },
+    entities: { program: 'app/entities', options: `--entities 0 --indexed 0 --rounds ${rounds}` },
     functions: { program: 'app/workflows', options: `--only functions --steps 0 --rounds ${shortRounds} --seconds 1` },
     rooms: { program: 'app/realtime', options: '--sockets 0' },
     failover: { program: 'cluster/failover', options: `--faults kill,pause,kill-all --rounds ${shortRounds}` },
