@@ -62,6 +62,20 @@ describe('reading an index', () => {
       expect(await dashboard(desk, 'acme', 'ann', new Date(3))).toMatchObject({ rows, overdue: 1, watched: 1 })
     }))
 
+  it.each([
+    [false, [2, 3]],
+    [true, [1, 0]],
+  ])('continues from a cursor after a rebuild, with reverse: %s', (reverse, expected) =>
+    withSite(Auction, async ({ app }) => {
+      await openAuctions(app, 4)
+      const index = app.index(Auction, 'byPrice')
+      const { cursor } = await index.scanPage({ reverse, limit: 2 })
+      await index.rebuild()
+      const { rows } = await index.scanPage({ reverse, cursor })
+      expect(rows.map(({ price }) => price)).toEqual(expected)
+    }),
+  )
+
   it('keeps a prefix apart from the values that begin like it', () =>
     withSite(Auction, async ({ app }) => {
       for (const tenant of ['a', 'a\0', 'ab']) await app.entity(Auction, tenant).edit({ tenant, endsAt: new Date(0) })

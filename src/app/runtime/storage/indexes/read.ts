@@ -4,7 +4,6 @@
  */
 import { decodeKey } from '../../../../client/data/keys.js'
 import { countAtVersion, latestVersionOf, scanAtVersion } from '../../../../client/scans/at-version.js'
-import { encodeScanCursor } from '../../../../client/scans/cursor.js'
 import type { RowPage } from '../../../../client/tables/types.js'
 import type { Holdfast } from '../../../../client/types.js'
 import { notFound } from '../../../../common/base/arguments.js'
@@ -25,6 +24,7 @@ import { decode } from '../../../model/entity/values.js'
 import type { IndexSelector } from '../../base/messages.js'
 import type { Directory } from '../../routing/directory.js'
 import type { StoredEntityType } from '../inspect/lists.js'
+import { IndexCursors } from './cursor.js'
 import { describeNotReady, readIndexStatuses } from './status.js'
 
 const PAGE_BYTES_TARGET = 512 * 1024
@@ -74,10 +74,9 @@ export function currentIndexVersion(db: Holdfast, { app, type, shards }: StoredE
 }
 
 /** Returns the spans on which the result of a query depends. */
-export function indexSpans({ app, type, index }: IndexLocation, query: AnyQuery) {
-  const { start, end } = querySpan(query, (values) =>
-    entrySpan([app, type], index.id, keyValues(index.on, values, { isPrefix: true })),
-  )
+export function indexSpans(stored: IndexLocation, query: AnyQuery) {
+  const { app, type, index } = stored
+  const { start, end } = spanOf(stored, query)
   return {
     entries: { start: decodeKey(start), end: decodeKey(end) },
     readiness: { prefix: indexKeys.readiness([app, type], index.id) },
@@ -103,18 +102,24 @@ export async function countIndex(db: Holdfast, stored: IndexLocation, query: Any
   return countAtVersion(db, entries, at)
 }
 
+function spanOf({ app, type, index }: IndexLocation, query: AnyQuery) {
+  return querySpan(query, (values) => entrySpan([app, type], index.id, keyValues(index.on, values, { isPrefix: true })))
+}
+
 async function readRows(db: Holdfast, stored: IndexLocation, query: AnyQuery, at: Version) {
   const limit = pageLimitOf(query)
-  const { cursor, reverse = false } = query
+  const { reverse = false } = query
+  const cursors = new IndexCursors([stored.app, stored.type], stored.index)
+  const { start, end } = cursors.unread(spanOf(stored, query), query)
   // One more row shows whether another page follows.
-  const scan = { ...indexSpans(stored, query).entries, cursor, reverse, limit: limit + 1 }
+  const scan = { start: decodeKey(start), end: decodeKey(end), reverse, limit: limit + 1 }
   const rows: AnyIndexRow[] = []
   let bytes = 0
   let lastKey = '' as Key
   for await (const page of scanAtVersion(db, scan, at)) {
     for (const { key, value } of page) {
       const isFull = rows.length === limit || bytes >= PAGE_BYTES_TARGET
-      if (isFull) return { rows, cursor: encodeScanCursor(lastKey, reverse) }
+      if (isFull) return { rows, cursor: cursors.after(lastKey, reverse) }
       rows.push(decode(value))
       bytes += value.length
       lastKey = key

@@ -1,0 +1,49 @@
+/**
+ * The cursors of an index. A rebuild gives an index a new id, and so new keys. A cursor therefore holds a key in which a
+ * hash of its name and order stands for the id, so that scans and bookmarks continue in the rebuilt index.
+ */
+import { encodeScanCursor, spanAfterCursor } from '../../../../client/scans/cursor.js'
+import type { Key } from '../../../../common/base/ids.js'
+import type { AnyQuery, BoundedSpan } from '../../../../common/base/index-keys.js'
+import type { RegisteredIndex } from '../../../model/entity/indexes/catalog.js'
+import { entrySpan } from '../../../model/entity/indexes/rows.js'
+import { hash } from '../../../model/entity/rows.js'
+
+export class IndexCursors {
+  readonly #storedPrefix: string
+  readonly #cursorPrefix: string
+
+  constructor(
+    type: readonly [app: string, type: string],
+    { id, name, on }: Pick<RegisteredIndex, 'id' | 'name' | 'on'>,
+  ) {
+    const prefixOf = (indexId: number) => entrySpan(type, indexId, []).start.slice(0, -1)
+    this.#storedPrefix = prefixOf(id)
+    this.#cursorPrefix = prefixOf(hash(JSON.stringify([name, on])))
+  }
+
+  /** Encodes the position after an entry. */
+  after(key: Key, reverse: boolean): string {
+    return encodeScanCursor(this.#toCursorKey(key), reverse)
+  }
+
+  /**
+   * Returns the part of a query's span that follows its cursor.
+   *
+   * @throws HoldfastError `INVALID_ARGUMENT` if the cursor belongs to another query or index.
+   */
+  unread(span: BoundedSpan, { cursor = null, reverse = false }: AnyQuery): BoundedSpan {
+    if (cursor === null) return span
+    const whole = { start: this.#toCursorKey(span.start), end: this.#toCursorKey(span.end) }
+    const { start, end } = spanAfterCursor(whole, cursor, reverse)
+    return { start: this.#toStoredKey(start), end: this.#toStoredKey(end ?? whole.end) }
+  }
+
+  #toCursorKey(key: Key): Key {
+    return (this.#cursorPrefix + key.slice(this.#storedPrefix.length)) as Key
+  }
+
+  #toStoredKey(key: Key): Key {
+    return (this.#storedPrefix + key.slice(this.#cursorPrefix.length)) as Key
+  }
+}
