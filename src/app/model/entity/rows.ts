@@ -199,7 +199,10 @@ export interface Commit {
   /** The commit has no events, but creates or replaces the state of an entity. */
   setsState?: true
   /** The content of this commit and of all earlier ones is gone. It has a snapshot, and no other field but `timeMs`. */
-  erased?: ErasedCalls
+  erased?: ErasedCalls & {
+    /** The store version that the row had before it was overwritten. Consumers compare it with their position. */
+    readonly version: number
+  }
   /** An operator has brought back an earlier state and its timers. The commit always has a snapshot, and empty `events`. */
   restored?: RestoreSource
 }

@@ -64,20 +64,26 @@ describe("a consumer with from: 'state'", () => {
     ['deleted', (app) => app.deleteEntity(Short, 'c'), ['initial [1]', 'deleted']],
     ['only called', (app) => errorOf(app.entity(Short, 'c').reject(null)), ['initial [1]']],
   ]
-  it.each(outages)('resumes after a long outage in which a remaining entity was %s', (_, act, lines) =>
-    scenario(source, async ({ app, cluster }) => {
-      await Promise.all(['a', 'b', 'c'].map((id) => app.entity(Short, id).add(1)))
-      const hangsOnB = mirror({ batch: { maxSize: 1 } }, (id) => id === 'b' && new Promise(() => {}))
-      const host = await cluster.host(hostOf(hangsOnB))
-      await cluster.clock.sleep(1_000)
-      expect(await linesOf(app)).toEqual({ a: ['initial [1]'] })
-      expect(await app.consumer('mirror').status()).toMatchObject({ lag: 1 })
-      host.crash()
-      await Promise.all([act(app), cluster.clock.sleep(5_000)])
-      await Promise.all([host.restart({ modules: [mirror()] }), cluster.clock.sleep(3_000)])
-      expect(await linesOf(app)).toEqual({ a: ['initial [1]'], b: ['initial [1]'], c: lines })
-      expect(await app.consumer('mirror').status()).toMatchObject({ lag: 0, missed: 0 })
-    }),
+  const erasures: typeof outages = [
+    ['left to expire', async () => {}, ['initial [1]']],
+    ['stripped of its history', (app) => app.eraseHistory(Short, 'c'), ['initial [1]']],
+  ]
+  it.each([...outages, ...erasures])(
+    'resumes after a long outage in which a remaining entity was %s',
+    (_, act, lines) =>
+      scenario(source, async ({ app, cluster }) => {
+        await Promise.all(['a', 'b', 'c'].map((id) => app.entity(Short, id).add(1)))
+        const hangsOnB = mirror({ batch: { maxSize: 1 } }, (id) => id === 'b' && new Promise(() => {}))
+        const host = await cluster.host(hostOf(hangsOnB))
+        await cluster.clock.sleep(1_000)
+        expect(await linesOf(app)).toEqual({ a: ['initial [1]'] })
+        expect(await app.consumer('mirror').status()).toMatchObject({ lag: 1 })
+        host.crash()
+        await Promise.all([act(app), cluster.clock.sleep(5_000)])
+        await Promise.all([host.restart({ modules: [mirror()] }), cluster.clock.sleep(3_000)])
+        expect(await linesOf(app)).toEqual({ a: ['initial [1]'], b: ['initial [1]'], c: lines })
+        expect(await app.consumer('mirror').status()).toMatchObject({ lag: 0, missed: 0 })
+      }),
   )
 
   it.each(outages)('reports a loss if an entity was %s in an outage beyond its hold', (_, act) =>

@@ -15,9 +15,12 @@ interface Redaction {
  */
 export async function redactCommit(shard: CleanedShard, entity: EntityKey, redaction: Redaction): Promise<void> {
   const key = keys.commit(entity, redaction.revision)
-  const commit = await shard.fetch(() => shard.host.ports.db.get<Commit>(key))
-  if (commit === undefined || (commit.erased && commit.erased.calls.length <= redaction.callsMax)) return
-  const erased = await shard.fetch(() => summarizeCalls(shard, entity, redaction))
+  const stored = await shard.fetch(() => shard.host.ports.db.getEntry<Commit>(key))
+  if (stored === undefined) return
+  const commit = stored.value
+  if (commit.erased && commit.erased.calls.length <= redaction.callsMax) return
+  const calls = await shard.fetch(() => summarizeCalls(shard, entity, redaction))
+  const erased = { ...calls, version: commit.erased?.version ?? stored.version }
   write(shard, [{ key, value: encode({ timeMs: commit.timeMs, erased } satisfies Commit) }])
   await shard.commits.flushed()
 }

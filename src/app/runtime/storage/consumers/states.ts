@@ -26,6 +26,11 @@ const PAGE_ROWS = 500
 /** The number of states that a partition reads at a time. Each can be as large as a row. */
 const STATES_PER_READ = 16
 
+/** The revision that an entity had at some version of the store. */
+interface LogPosition extends CommitId {
+  readonly hasLaterRows: boolean
+}
+
 /**
  * Yields the state of each entity of a shard as of the consumer's starting position, and then the position from which
  * the commits follow. Yields nothing if the consumer needs no initial states from this shard.
@@ -36,10 +41,14 @@ export async function* readInitialStates(
   { initialAfterId, ...start }: ShardPosition,
 ): AsyncGenerator<SourceItem[]> {
   if (initialAfterId === undefined) return
-  const read = async ({ id, revision }: CommitId): Promise<SourceItem> => ({
-    ...(await readInitialState(db, { shard, id }, revision)),
-    position: [shard[2], { ...start, initialAfterId: id }],
-  })
+  const read = async ({ id, revision, hasLaterRows }: LogPosition): Promise<SourceItem> => {
+    const entity = { shard, id }
+    // Erasing a commit overwrites its row, which then only seems to be later than the position.
+    const next = hasLaterRows ? await db.get<Commit>(keys.commit(entity, revision + 1)) : undefined
+    const includesNext = next?.erased !== undefined && next.erased.version <= start.after
+    const item = await readInitialState(db, entity, includesNext ? revision + 1 : revision)
+    return { ...item, position: [shard[2], { ...start, initialAfterId: id }] }
+  }
   for await (const page of revisionsAt(db, shard, start.after, initialAfterId)) {
     while (page.length > 0) yield await Promise.all(page.splice(0, STATES_PER_READ).map(read))
   }
@@ -95,14 +104,14 @@ async function* revisionsAt(
   shard: ShardKey,
   version: number,
   afterId: string,
-): AsyncGenerator<CommitId[]> {
+): AsyncGenerator<LogPosition[]> {
   // The index of all entities would lack those that have been deleted since, so this scans the logs.
   const endOfLog = (id: string) => keys.commit({ shard, id }, 0)
   const end = [...keys.shardRecord(shard), []]
   let start = endOfLog(afterId)
-  let current = null as (CommitId & { readonly isFinal: boolean }) | null
+  let current = null as (LogPosition & { readonly isFinal: boolean }) | null
   for (let rows = PAGE_ROWS; rows === PAGE_ROWS; ) {
-    const page: CommitId[] = []
+    const page: LogPosition[] = []
     rows = 0
     for await (const row of db.scan({ start, end, limit: PAGE_ROWS, keysOnly: true })) {
       const key = row.key as RowKey
@@ -114,7 +123,8 @@ async function* revisionsAt(
       }
       if (commit !== null && !current?.isFinal) {
         const isFinal = row.version <= version
-        current = { id: commit.id, revision: isFinal ? commit.revision : commit.revision - 1, isFinal }
+        const hasLaterRows: boolean = current !== null || !isFinal
+        current = { id: commit.id, revision: isFinal ? commit.revision : commit.revision - 1, hasLaterRows, isFinal }
       }
       start = current?.isFinal ? endOfLog(current.id) : [...key, null]
     }
