@@ -2,7 +2,7 @@ import { NonRetryableError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { Account, REVENUE } from './account.js'
 import { Order, totalCents } from './catalog.js'
-import { placeOrder, updateOrder } from './orders.js'
+import { type OrderKey, placeOrder, updateOrder } from './orders.js'
 import { pack, recallParcel, shipParcel } from './shipping.js'
 import { Stock } from './stock.js'
 
@@ -17,12 +17,14 @@ export const checkout = workflow(
   },
   async (ctx, order) => {
     const { runId, nowMs } = ctx
-    const id = `${runId}@${nowMs}`
+    // The carrier recognizes parcels by this id. Unlike a time, it is the same if the run is repeated after a restore.
+    const id = ctx.uuid()
+    const key: OrderKey = [order.customer, id]
     const cents = totalCents(order.lines)
 
     await ctx
       .transaction('place-order', (tx) => placeOrder(tx, { ...order, id, runId, cents, placedAt: new Date(nowMs) }))
-      .compensate((undo) => undo.child(undoOrder, id))
+      .compensate((undo) => undo.child(undoOrder, key))
 
     const reservations = order.lines.map(({ sku, quantity }) =>
       ctx
@@ -38,7 +40,7 @@ export const checkout = workflow(
       .compensate((undo) => undo.call(Account, order.customer).credit(cents))
 
     const trackingNumbers = await ctx.map(shipParcel, pack(id, order)).compensate((undo) => undo.each(recallParcel))
-    await ctx.transaction('mark-ready', (tx) => updateOrder(tx, id, { status: 'ready', trackingNumbers }))
+    await ctx.transaction('mark-ready', (tx) => updateOrder(tx, key, { status: 'ready', trackingNumbers }))
 
     const confirmation = await ctx.waitForSignal('confirm', { timeout: '15m' })
     if (confirmation === undefined)
@@ -50,12 +52,12 @@ export const checkout = workflow(
       .credit(cents)
       .compensate((undo) => undo.call(Account, REVENUE).debit(cents))
 
-    await ctx.transaction('mark-confirmed', (tx) => updateOrder(tx, id, { status: 'confirmed', trackingNumbers }))
+    await ctx.transaction('mark-confirmed', (tx) => updateOrder(tx, key, { status: 'confirmed', trackingNumbers }))
     return trackingNumbers
   },
 )
 
 /** Starts only if the order was placed, and only once no other transaction of its checkout can commit. */
-export const undoOrder = workflow('undo-order', { shards: 4 }, (ctx, id: string) =>
-  ctx.transaction('mark-undone', (tx) => updateOrder(tx, id, { status: 'undone', trackingNumbers: [] })),
+export const undoOrder = workflow('undo-order', { shards: 4 }, (ctx, key: OrderKey) =>
+  ctx.transaction('mark-undone', (tx) => updateOrder(tx, key, { status: 'undone', trackingNumbers: [] })),
 )

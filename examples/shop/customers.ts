@@ -7,7 +7,8 @@ import { startSession } from './sessions.js'
 /** An index compares exact values, so addresses are stored and looked up in lower case. */
 export const Email = z.email().max(254).toLowerCase()
 
-const CustomerRow = z.object({ name: Customer, email: Email, passwordHash: z.string() })
+/** A customer who is being erased has no password. */
+const CustomerRow = z.object({ name: Customer, email: Email, passwordHash: z.string().nullable() })
 
 export const customers = table('customers', {
   schema: CustomerRow,

@@ -1,4 +1,4 @@
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import type { FastifyInstance, FastifyReply } from 'fastify'
 import type { Holdfast } from 'holdfast'
 import { RejectedError } from 'holdfast/app'
 import { z } from 'zod'
@@ -11,9 +11,9 @@ import { endSession, findSession, SESSION_SECONDS, startSession } from './sessio
 const Login = z.object({ email: Email, password: z.string().max(200) })
 const SignUp = z.object({ name: Customer, email: Email, password: z.string().min(8).max(200) })
 
-/** Returns the name of the customer who sent the request. */
-export async function authenticate(db: Holdfast, request: FastifyRequest): Promise<string> {
-  const token = tokenOf(request)
+/** Returns the name of the customer who sent this Cookie header. */
+export async function authenticate(db: Holdfast, cookies: string | null | undefined): Promise<string> {
+  const token = tokenOf(cookies)
   const customer = token && (await findSession(db, token))
   if (!customer) throw new RejectedError('UNAUTHENTICATED', 'Please log in.')
   return customer
@@ -31,26 +31,27 @@ export function addLoginRoutes(server: FastifyInstance, db: Holdfast): void {
     const { email, password } = Login.parse(body)
     if (!(await admitAttempt(db, { ip, email }))) return tooManyAttempts(reply)
     const customer = await customers.in(db).index.byEmail.get([email])
-    if (customer === undefined || !(await matchesPassword(password, customer.passwordHash)))
+    if (!customer?.passwordHash || !(await matchesPassword(password, customer.passwordHash)))
       throw new RejectedError('UNAUTHENTICATED', 'The e-mail address or the password is wrong.')
     return setCookie(reply, await startSession(db, customer.name)).send({ name: customer.name })
   })
 
-  server.get('/api/session', async (request) => ({ name: await authenticate(db, request) }))
+  server.get('/api/session', async (request) => ({ name: await authenticate(db, request.headers.cookie) }))
 
   server.delete('/api/session', async (request, reply) => {
-    const token = tokenOf(request)
+    const token = tokenOf(request.headers.cookie)
     if (token !== undefined) await endSession(db, token)
     return setCookie(reply, '', 0).code(204).send()
   })
 }
 
-function tokenOf(request: FastifyRequest): string | undefined {
-  return /(?:^|; )shop-session=([\w-]+)/.exec(request.headers.cookie ?? '')?.[1]
+function tokenOf(cookies: string | null | undefined): string | undefined {
+  return /(?:^|; )shop-session=([\w-]+)/.exec(cookies ?? '')?.[1]
 }
 
 function setCookie(reply: FastifyReply, token: string, seconds = SESSION_SECONDS): FastifyReply {
-  const secure = reply.request.protocol === 'https' ? '; Secure' : ''
+  const { protocol, headers } = reply.request
+  const secure = protocol === 'https' || headers.origin?.startsWith('https:') ? '; Secure' : ''
   return reply.header(
     'Set-Cookie',
     `shop-session=${token}; Path=/; Max-Age=${seconds}; HttpOnly; SameSite=Lax${secure}`,

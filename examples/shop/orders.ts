@@ -15,11 +15,13 @@ const OrderRow = Order.extend({
   trackingNumbers: z.array(z.string()),
 })
 type OrderRow = z.infer<typeof OrderRow>
+export type OrderKey = [customer: string, id: string]
 type Progress = Pick<OrderRow, 'status' | 'trackingNumbers'>
 
 export const orders = table('orders', {
   schema: OrderRow,
-  key: ['id'],
+  // The customer comes first, so that one customer's orders can be restored from a backup.
+  key: ['customer', 'id'],
   indexes: {
     byCustomer: { on: ['customer', 'placedAt'] },
     byCustomerAndStatus: { on: ['customer', 'status', 'placedAt'] },
@@ -48,6 +50,6 @@ export async function placeOrder(tx: Transaction, order: Omit<OrderRow, keyof Pr
   await orders.in(tx).insert({ ...order, status: 'placed', trackingNumbers: [] })
 }
 
-export async function updateOrder(tx: Transaction, id: string, progress: Progress): Promise<void> {
-  await orders.in(tx).update([id], (row) => ({ ...row, ...progress }))
+export async function updateOrder(tx: Transaction, key: OrderKey, progress: Progress): Promise<void> {
+  await orders.in(tx).update(key, (row) => ({ ...row, ...progress }))
 }

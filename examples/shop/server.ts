@@ -1,13 +1,14 @@
 import { readFile } from 'node:fs/promises'
-import Fastify, { type FastifyInstance, type FastifyRequest } from 'fastify'
+import Fastify, { type FastifyInstance } from 'fastify'
 import { type Holdfast, HoldfastError } from 'holdfast'
-import { expose, type HttpAccess, RejectedError, type RunningApp } from 'holdfast/app'
+import { type App, RejectedError, type RunningApp } from 'holdfast/app'
 import { UniqueViolationError } from 'holdfast/tables'
 import { z } from 'zod'
-import { Account, Cart, checkout, Stock } from './app.js'
-import { CATALOG, type Order } from './catalog.js'
+import { API } from './api.js'
+import { CATALOG } from './catalog.js'
 import { addLoginRoutes, authenticate } from './login.js'
 import { listOrders, OrderQuery } from './orders.js'
+import { Stock } from './stock.js'
 
 const PAGE = new URL('page/', import.meta.url)
 const FILES = [
@@ -16,28 +17,25 @@ const FILES = [
   { path: '/page.js', name: 'page.js', type: 'text/javascript' },
 ]
 
+/** The whole shop, for a process of your own. */
 export function createServer(db: Holdfast, app: RunningApp): FastifyInstance {
-  const api = app.httpHandler({
-    basePath: '/api',
-    openapi: true,
-    authenticate: (_, request: FastifyRequest) => authenticate(db, request),
-    expose: [
-      expose(Cart, { commands: ['setQuantity', 'checkOut'], views: ['contents'], authorize: ownsEntity }),
-      expose(Account, { views: ['balance'], authorize: ownsEntity }),
-      expose(checkout, { operations: ['start', 'result', 'cancel'], signals: ['confirm'], authorize: ownsRun }),
-    ],
-  })
+  const api = app.httpHandler({ ...API, authenticate: ({ headers }) => authenticate(db, headers.get('cookie')) })
+  const server = createSite(db, app)
+  server.register(api.fastify)
+  return server
+}
 
+/** The page and the shop's own routes. */
+export function createSite(db: Holdfast, app: App): FastifyInstance {
   const server = Fastify()
   server.setErrorHandler((error: Error, _, reply) => {
     const [status, message] = describeError(error)
     if (status >= 500) console.error(error)
     return reply.code(status).send({ message })
   })
-  server.register(api.fastify)
   addLoginRoutes(server, db)
   server.get('/api/orders', async (request) => {
-    return listOrders(db, await authenticate(db, request), OrderQuery.parse(request.query))
+    return listOrders(db, await authenticate(db, request.headers.cookie), OrderQuery.parse(request.query))
   })
   server.get('/api/products', () => {
     return Promise.all(
@@ -60,13 +58,4 @@ function describeError(error: Error & { statusCode?: number }): [status: number,
   if (error instanceof HoldfastError)
     return error.code === 'INVALID_ARGUMENT' ? [400, error.message] : [503, 'Please try again later.']
   return error.statusCode === undefined ? [500, 'Something went wrong.'] : [error.statusCode, error.message]
-}
-
-function ownsEntity({ caller, id }: HttpAccess): boolean {
-  return id === caller
-}
-
-function ownsRun({ caller, id, operation, input }: HttpAccess): boolean {
-  // The input says who pays, so checking the id is not enough.
-  return id.startsWith(`${caller}/`) && (operation !== 'start' || (input as Order).customer === caller)
 }

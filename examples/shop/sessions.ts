@@ -21,3 +21,10 @@ export function findSession(db: Holdfast, token: string): Promise<string | undef
 export async function endSession(db: Holdfast, token: string): Promise<void> {
   await db.delete(sessionKey(token))
 }
+
+/** Reads every session of the shop, so it suits only rare jobs. */
+export async function endAllSessions(db: Holdfast, customer: string): Promise<void> {
+  for await (const { key, value } of db.scan({ prefix: ['shop', 'session'] })) {
+    if (value === customer) await db.delete(key)
+  }
+}

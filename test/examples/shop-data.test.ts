@@ -75,7 +75,9 @@ scenario('orders are listed by customer and status, and a new order does not shi
   for (const id of 'dbeac') await place(id)
   await place('x', 'anna')
   for (const id of 'bax')
-    await db.transaction((tx) => updateOrder(tx, id, { status: 'confirmed', trackingNumbers: [] }))
+    await db.transaction((tx) =>
+      updateOrder(tx, [id === 'x' ? 'anna' : 'ann', id], { status: 'confirmed', trackingNumbers: [] }),
+    )
   const list = async (query: object) => {
     const { rows, cursor } = await listOrders(cluster.db, 'ann', { limit: 3, ...query })
     return { ids: rows.map(({ id }) => id).join(''), cursor }

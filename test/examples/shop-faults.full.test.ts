@@ -10,7 +10,7 @@ import { INITIAL_STOCK } from '../../examples/shop/stock.js'
 import { ownerOf, workerOf } from '../app/runtime/workflows/fixtures.js'
 import { isFullVolume } from '../support/volume.js'
 
-const { Account, Cart, checkout, migrate, Stock } = definitions
+const { Account, Cart, checkout, eraseCustomer, migrate, Stock } = definitions
 type Checkout = Pick<Run, 'graph'>
 
 const LINES: Line[] = [
@@ -156,6 +156,19 @@ describe.each(isFullVolume ? [1, 2, 3, 4, 5, 6] : [1])('the shop conserves money
       }
     },
   )
+
+  scenario('when a customer is erased while he and another check out', async ({ app, cluster, kill, expectSold }) => {
+    const cart = app.entity(Cart, 'bob')
+    await cart.setQuantity('mug', 1)
+    await cart.checkOut(ORDER.address)
+    const erasure = await app.start(eraseCustomer, 'bob')
+    const run = await app.start(checkout, ORDER)
+    await kill()
+    await run.signal('confirm', TERMS)
+    await Promise.all([erasure.result(WAIT), run.result(WAIT)])
+    expect((await listOrders(cluster.db, 'bob', { limit: 1 })).rows).toEqual([])
+    await expectSold(LINES)
+  })
 
   scenario('when the customer never confirms', async ({ app, kill, reach, skip, expectSold }) => {
     const run = await app.start(checkout, ORDER)
