@@ -16,7 +16,7 @@ x-settings: &settings
   HOLDFAST_JOIN: holdfast-0:7500,holdfast-1:7500,holdfast-2:7500
   HOLDFAST_ENDPOINTS: &endpoints holdfast-0:7400,holdfast-1:7400,holdfast-2:7400
 
-# The apps that may be deployed, separated by spaces. Each gets a certificate and a user.
+# The apps that may be deployed, separated by spaces. Each gets a certificate and a user. Give it a port in `runner` too.
 x-apps: &apps
   APPS: shop
 
@@ -48,10 +48,10 @@ x-backup: &backup
     driver: local
   environment:
     # A folder in the volume `backups`, or s3://… with the AWS variables. A restored cluster needs a new location.
-    BACKUP_LOCATION: /var/lib/holdfast/first
+    BACKUP_LOCATION: /backups/first
     HOLDFAST_CERTS: /etc/holdfast/saver
     HOLDFAST_ENDPOINTS: *endpoints
-  volumes: ["backups:/var/lib/holdfast", "saver-certs:/etc/holdfast/saver:ro"]
+  volumes: ["backups:/backups", "saver-certs:/etc/holdfast/saver:ro"]
 
 services:
   # Creates the CA once, and renews the certificates on every run. The nodes get only their own certificate, not the CA's key.
@@ -64,7 +64,7 @@ services:
     command:
       - |
         holdfast cert create certs --node all=holdfast-0,holdfast-1,holdfast-2 --host saver=backup-follow --user prometheus
-        for name in runner $$APPS; do holdfast cert create certs --host $$name=runner; done
+        for name in runner $$APPS; do holdfast cert create certs --host $$name=runner,localhost; done
         holdfast cert renew certs
         cp certs/node-all/* /etc/holdfast/certs/
         cp certs/host-saver/* /etc/holdfast/saver/
@@ -103,7 +103,8 @@ services:
     environment:
       HOLDFAST_CERTS: /var/lib/holdfast/certs/user-root
       HOLDFAST_ENDPOINTS: *endpoints
-    volumes: ["authority:/var/lib/holdfast"]
+    # `backup restore-data` reads the backups, and unpacks them in /tmp.
+    volumes: ["authority:/var/lib/holdfast", "backups:/backups", /tmp]
 
   # Creates the users that have no role yet, so it undoes neither a grant nor a revocation. An app may at first use the keys that
   # begin with its name, and a deploy says if it needs more.
@@ -136,6 +137,8 @@ services:
       - --app-certs=/etc/holdfast/runner/apps
       - --metrics=0.0.0.0:7900
       - --http=shop=7800
+    ports:
+      - 127.0.0.1:7800:7800
     restart: unless-stopped
     # Running tasks get one minute to finish.
     stop_grace_period: 90s

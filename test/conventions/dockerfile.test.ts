@@ -1,4 +1,4 @@
-// Finds the files that `npm run package` would miss in the image. test/deploy/image.full.test.ts really builds it.
+// Finds the files that `npm run package` would miss in the image. The lifecycle test really builds it.
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'

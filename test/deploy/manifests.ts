@@ -27,6 +27,8 @@ export interface Service {
   readonly command?: readonly string[]
   readonly healthcheck?: { readonly test: readonly string[] }
   readonly volumes: readonly string[]
+  readonly ports?: readonly string[]
+  readonly restart?: string
   readonly read_only: boolean
   readonly cap_drop: readonly string[]
   readonly environment: Environment

@@ -37,7 +37,7 @@ describe.skipIf(!hasPrometheus)('an alert fires (needs prometheus)', () => {
     backup = new CliProcess([...command.split(' '), '--interval=1s'], { env: fixture.environmentOf('host-saver') })
     fixture.onCleanup(() => backup.stop('SIGKILL'))
     await backup.until(/full backup/)
-    const targets = { 'app-runners': new URL(runner.metricsUrl!).host, 'backup-follow': backupAddress }
+    const targets = { 'app-runners': [new URL(runner.metricsUrl!).host], 'backup-follow': [backupAddress] }
     prometheus = await startPrometheus(fixture.certs(), targets)
     fixture.onCleanup(() => prometheus.close())
     const file = join(await fixture.folder(), 'app.ts')

@@ -1,24 +1,20 @@
-// Deploys each template with the users of the Compose file, and follows the advice of each error literally.
+// Deploys an app with the users of the Compose file, and follows the advice of each error literally.
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { TEMPLATES, type TemplateName } from '../../cli/new/templates.js'
 import type { RunnerService } from '../../src/platform/runner/node/service.js'
-import { root } from '../conventions/project.js'
 import { ProductionFixture } from './production.js'
 
 const fixture = new ProductionFixture()
 let runner: RunnerService
 
 beforeAll(async () => {
-  await fixture.up([...Object.keys(TEMPLATES), 'notes'])
+  await fixture.up(['minimal', 'agent', 'notes'])
   runner = await fixture.startRunner()
 })
 afterAll(() => fixture.clear())
 
-const deploy = (name: TemplateName) => fixture.deploy(join(root, TEMPLATES[name].folder, 'app.ts'), name)
 const commandIn = (text: string) => /`(holdfast user grant .*?)`/.exec(text)?.[1] ?? expect.unreachable(text)
-const cookieOf = (response: Response) => ({ cookie: response.headers.getSetCookie()[0]!.split(';')[0]! })
 
 /** Makes a request without credentials of the cluster. On loopback, a gateway checks plain HTTP like HTTPS. */
 function visit(app: string, path: string, init?: RequestInit): Promise<Response> {
@@ -26,42 +22,6 @@ function visit(app: string, path: string, init?: RequestInit): Promise<Response>
 }
 
 // Each test continues where the one before it ended.
-describe('the templates', () => {
-  it.each(['minimal', 'agent'] as const)('%s deploys at once', async (name) => {
-    expect(await deploy(name)).toMatchObject({ exit: 0, err: expect.not.stringContaining('authenticate') })
-  })
-
-  it.each(['game', 'shop'] as const)('%s gets no rights by itself, and deploys after one command', async (name) => {
-    const before = await fixture.root.auth.list()
-    const { err } = await deploy(name)
-    expect(err).toContain('was not activated')
-    expect(await fixture.root.auth.list()).toEqual(before)
-    await fixture.shell(commandIn(err))
-    expect(await deploy(name)).toMatchObject({ exit: 0 })
-  })
-
-  it('minimal serves a visitor', async () => {
-    expect(await (await visit('minimal', '/counter/visits/count')).json()).toBe(0)
-  })
-
-  it('game serves a player who has logged in', async () => {
-    const headers = cookieOf(await visit('game', '/login', { method: 'POST', body: 'ann' }))
-    expect(await visit('game', '/lobby/main/hall', { headers })).toHaveProperty('status', 200)
-  })
-
-  it('game refuses a visitor who has not', async () => {
-    expect(await visit('game', '/lobby/main/hall')).toHaveProperty('status', 401)
-  })
-
-  it("agent shows a guest their own conversation, and nobody else's", async () => {
-    const login = await visit('agent', '/login', { method: 'POST' })
-    const { user } = (await login.json()) as { user: string }
-    const read = (id: string) =>
-      visit('agent', `/conversation/${encodeURIComponent(id)}/chat`, { headers: cookieOf(login) })
-    expect([(await read(user)).status, (await read('bob')).status]).toEqual([200, 403])
-  })
-})
-
 describe('an app without a login that uses an undeclared key', () => {
   const SOURCE = `
     import { defineApp, expose, fn } from 'holdfast/app'

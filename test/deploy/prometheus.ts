@@ -30,17 +30,24 @@ function writePrometheusConfig(folder: string): string {
   return file
 }
 
-/** Starts a real Prometheus. `targets` has the address of one process for each job. */
-export async function startPrometheus(folder: string, targets: Readonly<Record<string, string>>) {
-  for (const [job, target] of Object.entries(targets))
-    writeFileSync(join(folder, `${job}.json`), JSON.stringify([{ targets: [target] }]))
+/**
+ * Starts a real Prometheus. `targets` has the addresses for each job, and `prefix` is a command that runs a program
+ * where their names resolve.
+ */
+export async function startPrometheus(
+  folder: string,
+  targets: Readonly<Record<string, readonly string[]>>,
+  prefix: readonly string[] = [],
+) {
+  for (const [job, addresses] of Object.entries(targets))
+    writeFileSync(join(folder, `${job}.json`), JSON.stringify([{ targets: addresses }]))
   const address = await freeAddress()
   const flags = [
     `--config.file=${writePrometheusConfig(folder)}`,
     `--storage.tsdb.path=${join(folder, 'tsdb')}`,
     `--web.listen-address=${address}`,
   ]
-  const child = spawn('prometheus', flags, { stdio: 'ignore' })
+  const child = spawn('env', [...prefix, 'prometheus', ...flags], { stdio: 'ignore' })
   const exited = once(child, 'exit')
   /** Returns one label of each series that matches. */
   const query = async (expression: string, label: string): Promise<string[]> => {

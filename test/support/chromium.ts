@@ -7,6 +7,6 @@ export const CHROMIUM = process.env.PATH?.split(delimiter)
   .map((folder) => join(folder, 'chromium'))
   .find(existsSync)
 
-export function launchChromium(): Promise<Browser> {
-  return chromium.launch({ executablePath: CHROMIUM!, args: ['--no-sandbox'] })
+export function launchChromium(...flags: string[]): Promise<Browser> {
+  return chromium.launch({ executablePath: CHROMIUM!, args: ['--no-sandbox', ...flags] })
 }

@@ -14,10 +14,14 @@ export interface Image {
   readonly rootfs: string
   readonly entrypoint: readonly string[]
   readonly command: readonly string[]
-  /** The options of `buildah run` with which npm reaches this machine's registry. */
-  readonly npmOptions: readonly string[]
-  /** Returns the arguments with which `buildah` runs a program with the image's user, environment and directory. */
-  runArguments(options: readonly string[], program: readonly string[]): string[]
+  /** The options with which `buildah` finds `container`. */
+  readonly storage: readonly string[]
+  readonly container: string
+}
+
+/** Returns the arguments with which `buildah` runs a program with the image's user, environment and directory. */
+export function runArguments(image: Image, options: readonly string[], program: readonly string[]): string[] {
+  return [...image.storage, 'run', '--isolation=chroot', '--no-hosts', ...options, image.container, '--', ...program]
 }
 
 /** Builds deploy/Dockerfile, and keeps all images and containers in `folder`. */
@@ -42,19 +46,12 @@ export async function buildImage(folder: string): Promise<Image> {
     rootfs: await buildah('mount', container),
     entrypoint: config.Entrypoint,
     command: config.Cmd,
-    npmOptions,
-    runArguments: (options, program) => [
-      ...storage,
-      'run',
-      '--isolation=chroot',
-      ...options,
-      container,
-      '--',
-      ...program,
-    ],
+    storage,
+    container,
   }
 }
 
+/** Returns the options with which npm in a container reaches this machine's registry. */
 async function mountNpmSettings(folder: string): Promise<string[]> {
   const { registry, cafile } = JSON.parse(await outputOf('npm', 'config', 'list', '--json'))
   const npmrc = join(folder, 'npmrc')
