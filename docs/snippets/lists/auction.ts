@@ -21,7 +21,7 @@ export const Auction = entity(
       tenant: tenantOf(id),
       title: '',
       words: [] as string[],
-      status: 'new',
+      status: 'new' as 'new' | 'open' | 'closed',
       endsAt: 0,
       price: 0,
       bids: [] as Bid[],

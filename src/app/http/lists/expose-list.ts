@@ -29,7 +29,7 @@ export interface ListContext {
 
 /** The options of {@link exposeList}. */
 export interface ExposeListOptions<
-  Values extends readonly unknown[] = readonly unknown[],
+  Prefix extends readonly unknown[] = readonly unknown[],
   Schemas extends readonly Schema[] = readonly Schema[],
   Name extends string = string,
 > extends ExposeOptions {
@@ -38,7 +38,7 @@ export interface ExposeListOptions<
    * function must be synchronous, and depend only on its parameters. The request fails if it returns no value, or a null
    * or undefined one.
    */
-  readonly prefix: Partial<Values> | ((context: ListContext, ...args: ParsedArguments<Schemas>) => Partial<Values>)
+  readonly prefix: Prefix | ((context: ListContext, ...args: ParsedArguments<Schemas>) => Prefix)
   /**
    * One schema for each argument that clients pass. `authorize` gets the parsed values as `input`.
    * @defaultValue no arguments
@@ -81,12 +81,14 @@ export function exposeList<
   X,
   Type extends string,
   Index extends keyof X & string,
+  // Without a parameter of its own, a literal that `prefix` returns would widen, and not fit a field that is a union.
+  const Prefix extends Partial<IndexValues<S, X[Index]>>,
   const Schemas extends readonly Schema[] = [],
   Name extends string = Index,
 >(
   entity: Entity<S> & Indexed<X> & { readonly type: Type },
   index: Index,
-  options: ExposeListOptions<IndexValues<S, X[Index]>, Schemas, Name>,
+  options: ExposeListOptions<Prefix, Schemas, Name>,
 ): Exposure<{
   listsOf: Type
   /** A page reads a list like a view whose last parameter selects the page. */
