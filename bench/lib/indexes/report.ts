@@ -35,7 +35,7 @@ export async function reportIndexes(environment: Environment, size: { entities: 
       row('rows written by a command without an index', ({ written }) => written.plain),
       row('... that changes no indexed field (gate: no more)', ({ written }) => written.unindexedField),
       row('... that moves an entry', ({ written }) => written.move),
-      row(`rows read by a page of ${PAGE.limit} (gate: equal)`, ({ page }) => page.rows),
+      row(`entries read by a page of ${PAGE.limit} (gate: equal)`, ({ page }) => page.rows),
       row('entities loaded by it (gate: 0)', ({ page }) => page.entities),
       row('build on an idle host, s', ({ build }) => Math.round(build.seconds)),
       row('... most entities in memory, sampled each second', ({ build }) => build.activations),
