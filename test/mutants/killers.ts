@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { isDeepStrictEqual } from 'node:util'
 import type { JsonTestResults } from 'vitest/node'
 import { root } from '../conventions/project.js'
 import { runJobs } from '../sim/runner/pool.js'
@@ -36,7 +37,10 @@ export async function runKillers(folder: string, killers: readonly Killer[]): Pr
   const outcomes = new Map<Killer, Outcome>()
   const batched: TestKiller[] = []
   for (const killer of killers) {
-    if ('seed' in killer || filesOf(killer).some(isFullTier)) outcomes.set(killer, await runKiller(folder, killer))
+    // Several mutants may name the same long test.
+    const [, known] = [...outcomes].find(([other]) => isDeepStrictEqual(other, killer)) ?? []
+    if (known !== undefined) outcomes.set(killer, known)
+    else if ('seed' in killer || filesOf(killer).some(isFullTier)) outcomes.set(killer, await runKiller(folder, killer))
     else batched.push(killer)
   }
   for (const round of groupIntoRounds(batched, filesOf)) {
