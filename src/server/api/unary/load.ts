@@ -20,6 +20,11 @@ const READ_BYTES_TARGET = 16 * 1024 * 1024
 /** A read counts at least this much, which limits the waste when small results are followed by large ones. */
 const READ_BYTES_MIN = 128 * 1024
 const WRITE_OVERHEAD_BYTES = 4 * 1024
+/**
+ * Stands in for a missing deadline while a call waits for its turn, so it is shed after half of this. The default timeout
+ * starts only afterwards. It would shed most of a burst whose caller is willing to wait, and has no SDK that retries.
+ */
+const QUEUE_TIMEOUT_MS = 60_000
 
 /**
  * A result up to this size is sent even if the byte limit has been reached. An error would save no memory. Also, the
@@ -101,7 +106,8 @@ export class UnaryLoad {
       call.request.length +
       (isRead ? Math.max(READ_BYTES_MIN, this.#resultSizes.expected(client)) : WRITE_OVERHEAD_BYTES)
     const admission = isRead ? this.#reads : this.#writes
-    return admission.admit({ client, bytes, timeoutMs: remainingMs(call), isCancelled: () => call.cancelled })
+    const timeoutMs = remainingMs(call, QUEUE_TIMEOUT_MS)
+    return admission.admit({ client, bytes, timeoutMs, isCancelled: () => call.cancelled })
   }
 
   #checkCapacity(client: ClientId, bytes: number): void {
