@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/store/replicas/background/merges/tombstone-collector.ts
     text: |-
-      if (absorbed.length === 0) return []
+      const forgotten = absorbed.map
     replacement: |-
-      if (absorbed.length >= 0) return []
+      const forgotten = absorbed.slice(0, 0).map

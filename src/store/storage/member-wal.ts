@@ -1,5 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import type { IncarnationId } from '../../common/base/ids.js'
+import { type IncarnationId, META_RANGE } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
@@ -58,7 +58,13 @@ export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; id
   if (typeof opened === 'string' && holdsOnlyCopy(deps)) throw onlyCopyLostError(deps, opened)
   const { wal, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, wal: opened }
   try {
-    const node = { ...wal.node, directoryToken: identity.token, incarnationCounter: nextIncarnationCounter(identity) }
+    const node = {
+      ...wal.node,
+      directoryToken: identity.token,
+      incarnationCounter: nextIncarnationCounter(identity),
+      // A node that has never rejoined has had no earlier WAL.
+      ...(identity.rejoins.length === 0 && { rangeWatermark: META_RANGE }),
+    }
     const appended = new Promise<void>((resolve) => wal.append([{ kind: 'node', ...node }], resolve))
     await (deps.waitsForSpace ? appended : unlessWalBlocks(wal, appended))
     const updated = withIncarnation(identity, { id: deps.incarnation, batch: wal.lastBatch })

@@ -186,11 +186,7 @@ export interface OpenedStateDb {
 
 // ---- The write-ahead log ----
 
-/**
- * The span and generation that a replica had before it installed a snapshot or was removed. In both cases the replica
- * skips log entries, which may include a split. The old span lets the node create the child replicas that such a split
- * would have created (see `SkippedSplits`).
- */
+/** The span and generation of a removed replica. They show when its range is absorbed, and its tombstone can go. */
 export interface VacatedSpan {
   readonly span: Span
   readonly generation: Generation
@@ -212,11 +208,6 @@ export interface Checkpoint {
    * this index and term, as after installing a snapshot, all later entries are discarded too.
    */
   readonly truncated: { readonly index: LogIndex; readonly term: Term }
-  /**
-   * The replica's span and generation before the first snapshot that may have skipped a split. Absent if there was no
-   * such snapshot.
-   */
-  readonly vacated?: VacatedSpan
   /** Set while a voter still waits for its first snapshot: the range's generation when this replica was created. */
   readonly placedAt?: Generation
   /** The state is corrupt and must not be served. It is kept until it is repaired or replaced. */
@@ -235,6 +226,11 @@ export interface NodeRecord {
   readonly incarnationCounter: number
   /** The marker of the state store's last completed sync. */
   readonly stateMarker: number
+  /**
+   * No earlier WAL of this node has known a range with a higher id (see `SkippedSplits`). Absent until a node that has
+   * lost a WAL has reached the meta range.
+   */
+  readonly rangeWatermark?: RangeId
 }
 
 /** Keys that `range` has owned since a merge that gave it `generation`, or that were split from it afterwards. */

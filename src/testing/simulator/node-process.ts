@@ -5,6 +5,7 @@ import { OverloadDetector } from '../../common/base/overload.js'
 import { type Buggify, silentLogger, silentMetrics } from '../../common/base/ports.js'
 import type { RecoveryRecord } from '../../common/base/recovery.js'
 import type { BootstrapConfig } from '../../store/replicas/base/bootstrap-config.js'
+import type { PeerFrame, PeerMessage } from '../../store/replicas/base/ports.js'
 import { Store } from '../../store/replicas/loop/store.js'
 import { knownState } from '../../store/replicas/node/state/known-state.js'
 import { replicaCodec } from '../../store/storage/codec/replica-codec.js'
@@ -46,6 +47,7 @@ interface NodeMachine {
   readonly disk: SimDisk
   readonly rangeVersion: number
   readonly locality: readonly string[]
+  readonly hasStalledSnapshots: boolean
 }
 
 /**
@@ -194,12 +196,21 @@ export class SimNodeProcess<Node extends NodeMachine> {
       process: this.process,
       random: this.#random.fork('peers'),
       wire: wire(this.#node),
-      frame: (frame) => this.#store?.receive(frame),
+      frame: (frame) => this.#receive(frame),
       nodeSeen: (node, rangeVersion) => this.#store?.nodeSeen(node, rangeVersion),
       onPeerUp: (node) => this.#store?.peerUp(node),
       onPeerDown: (node) => this.#store?.peerDown(node),
       onRejected: (error) => this.#onRejected(error),
     })
+  }
+
+  #receive(frame: PeerFrame): void {
+    const store = this.#store
+    if (store === null) return
+    if (!this.#node.hasStalledSnapshots) return store.receive(frame)
+    const isStalled = (message: PeerMessage) =>
+      message.type === 'snapshotOffer' && !store.replica(message.range)?.hasState
+    store.receive({ ...frame, messages: frame.messages.filter((message) => !isStalled(message)) })
   }
 
   #createStore(wal: Wal, bootstrap: BootstrapConfig, peers: PeerSessions, peerRegistry: PeerIncarnations): Store {

@@ -49,6 +49,8 @@ export class SimNode {
   rangeVersion = RANGE_VERSION
   /** The node's locality tiers above its host. A change takes effect at the next start. */
   locality: readonly string[] = []
+  /** While this is set, replicas without a state get no snapshot, as if their ranges were very large. */
+  hasStalledSnapshots = false
   #running: SimNodeProcess<SimNode> | null = null
   /** The whole machine is off: not even its operating system responds. */
   #isOff = false
@@ -134,6 +136,7 @@ export class SimNode {
     if (running === null || !running.isServing || this.isPaused) return 'is not serving'
     if (this.disk.isHanging) return 'has a hanging disk'
     if (this.disk.db.hasCorruption) return 'has a corrupt record'
+    if (running.wal!.node.rangeWatermark === undefined) return 'has no range watermark'
     const { scheduler } = this.#options
     const behindMs = EPOCH_MS + scheduler.nowMs + scheduler.skippedMs - versionMs(running.store!.now)
     if (behindMs > CLOCK_LAG_MS_MAX) return `has a hybrid clock that is ${Math.round(behindMs)} ms behind`

@@ -15,8 +15,17 @@ import { rawKey } from '../../../src/testing/simulator/workload/registers.js'
 export const RETENTION_MS = 2_000
 /** Long enough for many rounds of offers. */
 export const LONG_MS = 20_000
+/** A node that was down catches up by snapshots, and so skips merges and splits. */
+export const SHORT_LOGS = {
+  logRetainedForFollowersBytes: 0,
+  logRetainedForSnapshotsBytes: 0,
+  stateSyncEveryBytes: 1_024,
+}
 
-/** A simulated cluster with a short retention, in which emptied ranges merge within seconds. */
+/**
+ * A simulated cluster with a short retention, in which emptied ranges merge within seconds. By default they do so even
+ * while a node is down, as if nobody had noticed its failure yet.
+ */
 export class MergeFixture {
   readonly cluster: SimCluster
   readonly db: Holdfast
@@ -28,7 +37,7 @@ export class MergeFixture {
 
   static async start(options: Partial<SimClusterOptions> = {}): Promise<MergeFixture> {
     const limits = { historyRetentionMs: RETENTION_MS, readPinMs: 600, ...options.limits }
-    const cluster = new SimCluster({ seed: 1, ...options, limits })
+    const cluster = new SimCluster({ seed: 1, rare: { 'merge without a node': 1 }, ...options, limits })
     await cluster.start()
     return new MergeFixture(cluster)
   }

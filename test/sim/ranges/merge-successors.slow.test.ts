@@ -5,10 +5,7 @@ import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { PeerDispatcher } from '../../../src/store/replicas/loop/peer-dispatcher.js'
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
 import { sweep } from '../../support/sweep.js'
-import { dropReports, LONG_MS, MergeFixture } from './merge-fixture.js'
-
-/** A node that was down catches up by snapshots, and so skips merges and splits. */
-const SHORT_LOGS = { logRetainedForFollowersBytes: 0, logRetainedForSnapshotsBytes: 0, stateSyncEveryBytes: 1_024 }
+import { dropReports, LONG_MS, MergeFixture, SHORT_LOGS } from './merge-fixture.js'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -19,11 +16,12 @@ function rangeOf(message: PeerMessage): RangeId | null {
   return 'range' in message ? message.range : null
 }
 
-/** Drops the messages of this range, until the returned function is called. */
+/** Drops the messages of this range, and those by which a child proves its split, until the result is called. */
 function dropMessagesOf(range: RangeId, drops: (message: PeerMessage) => boolean = () => true): () => void {
   const { dispatch } = PeerDispatcher.prototype
   const spy = vi.spyOn(PeerDispatcher.prototype, 'dispatch')
   spy.mockImplementation(function (this: PeerDispatcher, from, message) {
+    if (message.type === 'place') return
     if (rangeOf(message) !== range || !drops(message)) dispatch.call(this, from, message)
   })
   return () => spy.mockRestore()

@@ -309,23 +309,6 @@ describe('a node that has missed a merge and the split after it', () => {
   })
 })
 
-it('a range that has merged and split is not absorbed while the index hides its child', async () => {
-  const fixture = await MergeFixture.start()
-  const { cluster, db } = fixture
-  await fixture.drain(['l', 'r'])
-  const publishAll = dropReports(({ span, lastMerge }) => lastMerge !== undefined && span.end === null)
-  await fixture.waitFor(() => fixture.ranges === 2)
-  await cluster.run(async () => {
-    await db.put('t', 'kept')
-    await db.cluster.split('r')
-    await db.delete('!')
-  })
-  await cluster.runFor(12_000)
-  expect(fixture.rangeOf('l').span.start).toBe(rawKey('l'))
-  publishAll()
-  await fixture.expectSettled(2)
-})
-
 describe('a watch', () => {
   const SPAN = { start: 'l', end: 'z' }
   const boundariesOf = (cursor: string) => decodeCursor(cursor).frontier.length

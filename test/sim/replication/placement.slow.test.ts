@@ -311,7 +311,7 @@ describe('a node that has missed a split', () => {
       for (const key of rangeKeys(20)) await db.put(key, new Uint8Array(500))
       cluster.restart(3)
       await sleep(3_000)
-      expect(replica(3, 2)!.vacated).not.toBeNull()
+      expect(replica(3, 2)!.stateEpoch).toBeGreaterThan(0)
       cluster.node(1).send(3 as NodeId, { type: 'invite', descriptor: replica(1, child)!.descriptor })
       await sleep(200)
       expect(replica(3, child)?.id).toBeUndefined()

@@ -130,6 +130,7 @@ const planSchema: z.ZodType<FaultPlan> = z
     watchers: nonNegativeInt.exactOptional(),
     backups: z.boolean().exactOptional(),
     merges: z.boolean().exactOptional(),
+    outages: nonNegativeInt.exactOptional(),
     thinkMsMax: ms,
     registers: count.exactOptional(),
     paddingBytesMax: nonNegativeInt.exactOptional(),
@@ -139,7 +140,7 @@ const planSchema: z.ZodType<FaultPlan> = z
     syncMsMax: ms,
     quality,
     limits: z.partialRecord(z.enum(LIMIT_NAMES), nonNegativeInt).exactOptional(),
-    rare: z.partialRecord(z.enum(RARE_PATHS), chance).exactOptional(),
+    rare: z.partialRecord(z.enum(RARE_PATHS), z.number().min(0).max(1)).exactOptional(),
   })
   .superRefine(({ faults, limits: overrides = {}, nodes }, context) => {
     try {

@@ -18,17 +18,24 @@ import {
 } from '../../../src/testing/simulator/workload/registers.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { checkLinearizability } from '../../histories/linearizability.js'
+import { SplittingQueue } from './queue.js'
 import { Watcher } from './watcher.js'
 import { WorkloadClient } from './workload.js'
 
 /** Neighbouring groups of keys that sort after the registers. Each is filled and drained at its own pace. */
 const ZONES = ['qa', 'qb'].map(zoneKeys)
+export const QUEUE_PREFIX = 'qc'
 const ALL_ZONES = { start: 'q', end: 'r' }
 const FIRST_CLIENT_ID = 2_000
 const CALL = { timeout: 1_000 }
 const FAULTS_DURING_MERGES = 5
+/** The fraction of runs that end with several outages, which make a run much longer. */
+const OUTAGES_CHANCE = 0.4
+const OUTAGES = 3
 const COLLAPSE_MS = 180_000
 const POLL_MS = 500
+/** Makes a node that is down miss merges, and catch up by snapshots. */
+const MISSED_MERGES = { 'merge without a node': 1, 'log cut early': 0.5, 'early sync': 0.01 }
 
 /** The events that show merges under faults. */
 export const MERGE_EVENTS = [
@@ -50,12 +57,16 @@ export function withMerges(plan: FaultPlan, random: SeededRandom): FaultPlan {
     return { ...action, atMs: Math.round(random.between(0.1, 0.7) * healedMs), forMs, during: 'merge', waitMs: 10_000 }
   })
   const limits = { ...plan.limits, historyRetentionMs: 2_000, readPinMs: 600 }
-  return { ...plan, merges: true, limits, faults: [...plan.faults, ...aimed].sort((a, b) => a.atMs - b.atMs) }
+  const faults = [...plan.faults, ...aimed].sort((a, b) => a.atMs - b.atMs)
+  const rare = { ...plan.rare, ...(random.chance(0.7) && MISSED_MERGES) }
+  const outages = random.chance(OUTAGES_CHANCE) ? OUTAGES : 1
+  return { ...plan, merges: true, outages, limits, rare, faults }
 }
 
 /**
  * Makes ranges merge all the time. In each cycle it splits a zone, runs the usual random calls on it, deletes its keys,
- * and then only reads for a while. A watcher and a transactional consumer use the zones throughout.
+ * and then only reads for a while. A watcher and a transactional consumer use the zones throughout, and a queue
+ * may move through the keys after them.
  */
 export class MergeWorkload {
   static readonly keyNames = ZONES.flatMap(allKeyNames)
@@ -64,6 +75,7 @@ export class MergeWorkload {
   readonly #random: SeededRandom
   readonly #history: WorkloadHistory
   readonly #watcher: Watcher
+  readonly #queue: SplittingQueue
   #nextId = FIRST_CLIENT_ID
   #isStopped = false
   #running: Promise<unknown> = Promise.resolve()
@@ -72,13 +84,14 @@ export class MergeWorkload {
     this.#cluster = cluster
     this.#calls = calls
     this.#random = random
+    this.#queue = new SplittingQueue(cluster, QUEUE_PREFIX, random.fork('queue'))
     this.#history = new WorkloadHistory(calls)
     const keys = { registers: ZONES.flatMap(({ registers }) => registers), pairs: [] }
     const deps = { random: random.fork('watcher'), keys, calls, counters: cluster.clientCounters }
     this.#watcher = new Watcher({ ...cluster.clientCore(), ...deps })
   }
 
-  start(): void {
+  start({ hasQueue = false } = {}): void {
     const cluster = this.#cluster
     const report = (error: Error) => cluster.report(`a client of the merging ranges failed: ${error.stack}`)
     const observe = cluster.onApplied
@@ -88,7 +101,8 @@ export class MergeWorkload {
     }
     this.#watcher.run().catch(report)
     const consumer = this.#random.chance(0.5) ? this.#consume() : null
-    this.#running = Promise.all([...ZONES.map((keys) => this.#cycle(keys)), consumer]).catch(report)
+    const queue = hasQueue ? this.#runQueue() : null
+    this.#running = Promise.all([...ZONES.map((keys) => this.#cycle(keys)), consumer, queue]).catch(report)
   }
 
   stop(): void {
@@ -101,6 +115,7 @@ export class MergeWorkload {
     const cluster = this.#cluster
     await cluster.run(() => this.#running, COLLAPSE_MS)
     await cluster.run(() => Promise.all(ZONES.map((keys) => this.#drainForGood(keys))), COLLAPSE_MS)
+    await cluster.run(() => this.#queue.drain(COLLAPSE_MS), COLLAPSE_MS)
     const untilMs = cluster.nowMs + COLLAPSE_MS
     for (let problem = this.#whyNotCollapsed; problem !== null; problem = this.#whyNotCollapsed) {
       if (cluster.violations.length > 0) break
@@ -122,6 +137,10 @@ export class MergeWorkload {
     if (rows !== descriptors.length) return `the index has ${rows} rows for ${descriptors.length} ranges`
     const { missing } = this.#watcher
     return missing === null ? cluster.whyNotRecovered : `their watcher lacks ${missing}`
+  }
+
+  async #runQueue(): Promise<void> {
+    while (!this.#isStopped) await this.#queue.step().catch(ignoreFailure)
   }
 
   async #cycle(keys: WorkloadKeys): Promise<void> {

@@ -92,7 +92,7 @@ function randomBasePlan(kind: RunKind, seed: number, options: Partial<RandomPlan
     randomFaultPlan(random, { fromMs: FROM_MS, untilMs: 50_000, allowSmallSizeLimits: true, ...overrides })
   switch (kind) {
     case 'minute':
-      return generate({ rotation: seed, ...options })
+      return { ...generate({ rotation: seed, ...options }), outages: 1 }
     case 'hour':
       return hourPlan(generate({ nodes: 3, clients: 3, thinkMsMax: 4_000, untilMs: HOUR_MS, timeScale: 40 }))
     case 'many ranges':

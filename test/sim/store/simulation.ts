@@ -19,9 +19,10 @@ import { RESEND_MS } from '../../../src/testing/simulator/world/stream.js'
 import { checkLinearizability, describeOperations } from '../../histories/linearizability.js'
 import { BackupWorkload } from './backups.js'
 import { checkFailover } from './check-failover.js'
+import { checkMajorities } from './check-majorities.js'
 import { checkPlacementConverges } from './check-placement.js'
 import { LogCounters } from './log-counters.js'
-import { MergeWorkload } from './merges.js'
+import { MergeWorkload, QUEUE_PREFIX } from './merges.js'
 import { reportTimeout } from './report-timeout.js'
 import { checkRestores } from './restore.js'
 import { randomPlanOfKind, runKindOf } from './run-kinds.js'
@@ -143,8 +144,8 @@ const FIRST_READER_ID = 1_000
 
 /**
  * Runs one of Holdfast's own simulations: a cluster under a random workload and the plan's faults. Afterwards it heals
- * all faults, and checks recovery, garbage collection, the stored data, linearizability and failover. Failures are
- * returned in `violations` rather than thrown.
+ * all faults, and checks progress with a majority, recovery, garbage collection, the stored data, linearizability and
+ * failover. Failures are returned in `violations` rather than thrown.
  */
 export async function simulateSeed(options: SimulationOptions): Promise<SimulationResult> {
   const run = new Simulation(options)
@@ -225,8 +226,9 @@ class Simulation {
     const backups = this.#plan.backups ? new BackupWorkload(cluster, this.#random.fork('backups')) : null
     const backedUp = backups?.run().catch((error: Error) => cluster.report(`a backup failed: ${error.stack}`))
     const merges = this.#plan.merges ? new MergeWorkload(cluster, this.#calls, this.#random.fork('merges')) : null
-    merges?.start()
+    merges?.start({ hasQueue: (this.#plan.outages ?? 0) > 1 })
     await this.#runChecked(this.#plan.healedMs)
+    await this.#checkMajorities()
     merges?.stop()
     backups?.stop()
     for (const watcher of watchers) watcher.catchUp()
@@ -265,9 +267,19 @@ class Simulation {
     await this.#awaitOrphanCleanup()
     await cluster.checkStored()
     await this.#checkGcWhenIdle()
-    this.#calls.finish([...allKeyNames(this.#keys), ...(merges === null ? [] : MergeWorkload.keyNames)])
+    this.#calls.finish([...allKeyNames(this.#keys), ...(merges === null ? [] : MergeWorkload.keyNames)], QUEUE_PREFIX)
     this.#checkHistory()
     await checkFailover(cluster, this.#random.fork('one fault'))
+  }
+
+  /** The first minority fails as the plan's faults end, unless lost data must be restored first. */
+  async #checkMajorities(): Promise<void> {
+    const { outages = 0 } = this.#plan
+    if (outages === 0) return
+    const timeoutMs = REPAIR_MS * this.#timeScale + this.#snapshotTransferMs
+    const isRestored = await this.#cluster.runWhile(() => this.#injector.hasLostData, timeoutMs)
+    if (isRestored) await checkMajorities(this.#cluster, { outages, timeoutMs, random: this.#random.fork('outages') })
+    else reportTimeout(this.#cluster, `lost data was not restored in ${timeoutMs} ms: ${this.#cluster.whyNotRecovered}`)
   }
 
   /** Starts the watchers of one client. Every second client has several, mostly of single keys, which share their polls. */

@@ -1,17 +1,15 @@
 import { ok } from 'node:assert'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
-import type { Key, RangeId, ReplicaId, Version } from '../../../src/common/base/ids.js'
+import type { Key, RangeId, Version } from '../../../src/common/base/ids.js'
 import { contains, overlaps } from '../../../src/common/base/span.js'
 import type { RequestOrigin } from '../../../src/common/protocol/origin.js'
 import type { Write } from '../../../src/common/protocol/writes.js'
 import { decisionOn, describeRetired, isRetired, lastWrittenOf, mergeStateOf } from '../../../src/store/kv/merge.js'
 import { descriptorKey, encodeMeta } from '../../../src/store/kv/meta.js'
 import type { Command, RetiredRange, StateRecord } from '../../../src/store/kv/types.js'
-import { SkippedSplits } from '../../../src/store/replicas/background/membership/skipped-splits.js'
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
-import type { VacatedSpan } from '../../../src/store/storage/types.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
-import { bookkeeping, del, Harness, k, origin, put, RANGE, REPLICAS, v } from './helpers.js'
+import { bookkeeping, del, Harness, k, origin, put, RANGE, v } from './helpers.js'
 
 // A model of range merges without Raft, disks or time. `Ranges` runs the real state machines, each as one committed log,
 // with a network that delays and repeats messages forever. `Node` is one node whose replicas follow those logs at any
@@ -25,7 +23,6 @@ export type PlantedBug =
   | 'accepts the answer to an older seal'
   | 'keeps the old storage id'
   | 'removes the replicas that a merge overlaps'
-  | 'takes a merged range for the child of a skipped split'
 
 /** The effect of one entry. The first of each log is the range's initial state. */
 interface Step {
@@ -208,13 +205,11 @@ export class Ranges {
 }
 
 interface ModelReplica {
-  readonly id: ReplicaId
   /** The index of the last applied step. */
   position: number
   descriptor: Descriptor
   /** The live keys under the replica's storage id, which a split shares. Nothing ever deletes the unreferenced ones. */
   storage: Set<Key>
-  vacated: VacatedSpan | null
 }
 
 export class Node {
@@ -225,16 +220,14 @@ export class Node {
   readonly #snapshotChance: number
   readonly #index = new MetaIndex()
   readonly #replicas = new Map<RangeId, ModelReplica>()
-  readonly #tombstones = new Map<RangeId, VacatedSpan>()
-  /** The ranges in which the node may have voted with a disk that it has lost. */
-  #forgotten: readonly RangeId[] = []
+  readonly #tombstones = new Set<RangeId>()
 
   constructor(ranges: Ranges, random: SeededRandom, bug: PlantedBug | null) {
     this.#ranges = ranges
     this.#random = random
     this.#bug = bug
     this.#snapshotChance = random.pick([0.02, 0.2])
-    this.#create(RANGE, 0, new Set(), null)
+    this.#create(RANGE, 0, new Set())
   }
 
   step(): void {
@@ -263,9 +256,9 @@ export class Node {
     )
   }
 
-  #create(range: RangeId, position: number, storage: Set<Key>, vacated: VacatedSpan | null): void {
+  #create(range: RangeId, position: number, storage: Set<Key>): void {
     const { descriptor } = this.#logOf(range)[position]!
-    this.#replicas.set(range, { id: REPLICAS[0]!.replica, position, descriptor, storage, vacated })
+    this.#replicas.set(range, { position, descriptor, storage })
   }
 
   #apply(range: RangeId): void {
@@ -277,7 +270,7 @@ export class Node {
     replica.descriptor = descriptor
     for (const { key, value } of records) replica.storage[value === null ? 'delete' : 'add'](key)
     if (child !== null && !this.#replicas.has(child) && !this.#tombstones.has(child))
-      this.#create(child, 0, replica.storage, null)
+      this.#create(child, 0, replica.storage)
     if (!hasAbsorbed) return
     if (this.#bug !== 'keeps the old storage id') replica.storage = new Set()
     const others = this.#overlapping(descriptor)
@@ -288,10 +281,8 @@ export class Node {
   #install(range: RangeId): void {
     const log = this.#logOf(range)
     const { descriptor, rows } = log.at(-1)!
-    const before = this.#replicas.get(range)
     if (this.#overlapping(descriptor).length > 0 || this.#tombstones.has(range)) return
-    const hasSkipped = before !== undefined && before.descriptor.generation !== descriptor.generation
-    this.#create(range, log.length - 1, new Set(rows), before?.vacated ?? (hasSkipped ? before.descriptor : null))
+    this.#create(range, log.length - 1, new Set(rows))
   }
 
   #clean(range: RangeId): void {
@@ -299,16 +290,15 @@ export class Node {
     if (replica !== undefined && this.#index.isAbsorbed(replica.descriptor)) this.#remove(replica)
   }
 
-  #remove({ descriptor, vacated }: ModelReplica): void {
+  #remove({ descriptor }: ModelReplica): void {
     ok(this.#ranges.all.get(descriptor.range)!.isAbsorbed, 'a replica of an existing range is removed')
     this.#replicas.delete(descriptor.range)
-    this.#tombstones.set(descriptor.range, vacated ?? descriptor)
+    this.#tombstones.add(descriptor.range)
   }
 
   #loseDisk(): void {
     this.#replicas.clear()
     this.#tombstones.clear()
-    this.#forgotten = [...this.#ranges.all.keys()]
   }
 
   #check(): void {
@@ -317,20 +307,6 @@ export class Node {
       ok(
         `${stored.sort()}` === `${this.#logOf(range)[position]!.rows.toSorted()}`,
         "a replica's rows differ from its log",
-      )
-    }
-    const skipped = new SkippedSplits({
-      replicas: this.#replicas,
-      wal: { recovered: new Map(), vacated: this.#tombstones },
-      minReplicaId: (range) => (this.#tombstones.has(range) ? 1 : 0) as ReplicaId,
-    })
-    for (const range of this.#forgotten) {
-      const { descriptor } = this.#logOf(range).at(-1)!
-      const ignoresMerges = this.#bug === 'takes a merged range for the child of a skipped split'
-      const seen = ignoresMerges ? { ...descriptor, lastMerge: undefined } : descriptor
-      ok(
-        !skipped.wasCreatedBySkippedSplit(seen, descriptor.replicas[0]!.replica),
-        'a voter is recreated without its votes',
       )
     }
   }

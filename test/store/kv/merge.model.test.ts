@@ -32,7 +32,6 @@ describe('the model of merges', () => {
     ['accepts the answer to an older seal', 'a key has no owner, or two'],
     ['keeps the old storage id', 'rows differ from its log'],
     ['removes the replicas that a merge overlaps', 'a replica of an existing range is removed'],
-    ['takes a merged range for the child of a skipped split', 'recreated without its votes'],
   ])('finds the bug in a store that %s', (bug, violation) => {
     expect(() => explore(bug, 1_000)).toThrow(violation)
   })

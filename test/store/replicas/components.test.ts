@@ -7,7 +7,7 @@ import { failure } from '../../../src/store/replicas/base/replies.js'
 import { Ticker } from '../../../src/store/replicas/base/time/ticker.js'
 import { MetaIndex } from '../../../src/store/replicas/node/index/meta-index.js'
 import type { JoinResult } from '../../../src/store/replicas/node/index/meta-publisher.js'
-import { RangeIdPool } from '../../../src/store/replicas/node/index/range-id-pool.js'
+import { RangeIdAllocator } from '../../../src/store/replicas/node/index/range-id-allocator.js'
 import { SimProcess } from '../../../src/testing/simulator/world/process.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { Scheduler } from '../../../src/testing/simulator/world/scheduler.js'
@@ -127,44 +127,52 @@ describe('ticks', () => {
   })
 })
 
-describe('the pool of range ids', () => {
-  function pool(own: Partial<LimitValues> = {}) {
+describe('the allocator of range ids', () => {
+  function allocator(own: Partial<LimitValues> = {}) {
     const requests: number[] = []
-    const ids = new RangeIdPool(new SeededRandom('ids'), { ...limits, ...own }, (request) => requests.push(request))
+    const ids = new RangeIdAllocator(new SeededRandom('ids'), { ...limits, ...own }, (request) =>
+      requests.push(request),
+    )
     const results: (number | string)[] = []
     const take = (expiresAt = 1_000) =>
       ids.take({ expiresAt, use: (id) => results.push(id), reject: ({ code }) => results.push(code) })
     return { ids, requests, results, take }
   }
 
-  it('sends one request for all waiting splits, and uses each id once', () => {
-    const { ids, requests, results, take } = pool()
+  it('sends one request for all splits that have arrived during the previous one', () => {
+    const { ids, requests, results, take } = allocator()
     for (let i = 0; i < 3; i++) take()
-    expect(requests).toHaveLength(1)
     ids.onAllocated(requests[0]!, 10)
-    expect(results).toEqual([10, 11, 12])
+    ids.onAllocated(requests[1]!, 20)
+    expect([results, requests.length]).toEqual([[10, 20, 21], 2])
+  })
+
+  it('keeps no id for a later split', () => {
+    const { ids, requests, results, take } = allocator()
     take()
-    expect(results).toEqual([10, 11, 12, 13])
+    for (let tick = 0; tick < 25; tick++) ids.tick(0)
+    ids.onAllocated(requests[0]!, 10)
+    ids.onAllocated(requests[1]!, 11)
     take()
-    expect(requests).toHaveLength(2)
+    expect([results, requests.length]).toEqual([[10], 3])
   })
 
   it('limits the number of waiting splits', () => {
-    const { take } = pool({ splitsWaitingMax: 2 })
+    const { take } = allocator({ splitsWaitingMax: 2 })
     expect([take(), take(), take()]).toEqual([true, true, false])
   })
 
   it('accepts an answer once, and none without a request', () => {
-    const { ids, requests, results, take } = pool()
+    const { ids, requests, results, take } = allocator()
     for (let i = 0; i < 6; i++) take()
     ids.onAllocated(requests[0]!, 10)
     ids.onAllocated(requests[0]!, 10)
     ids.onAllocated(requests[0]! + 1_000, 90)
-    expect(results).toEqual([10, 11, 12, 13])
+    expect(results).toEqual([10])
   })
 
   it('repeats the request until there is an answer with ids, and accepts late ones', () => {
-    const { ids, requests, results, take } = pool()
+    const { ids, requests, results, take } = allocator()
     take()
     for (let tick = 0; tick < 25; tick++) ids.tick(0)
     expect(requests).toHaveLength(2)
@@ -177,7 +185,7 @@ describe('the pool of range ids', () => {
   })
 
   it('accepts the answer of the node that has ids, even if another one answered first that it has none', () => {
-    const { ids, requests, results, take } = pool()
+    const { ids, requests, results, take } = allocator()
     take()
     ids.onAllocated(requests[0]!, null)
     ids.onAllocated(requests[0]!, 10)
@@ -185,7 +193,7 @@ describe('the pool of range ids', () => {
   })
 
   it('rejects splits after their deadline, and new ones above the limit', () => {
-    const { ids, requests, results, take } = pool()
+    const { ids, requests, results, take } = allocator()
     take(50)
     for (let i = 0; i < 999; i++) expect(take(1_000)).toBe(true)
     expect(take()).toBe(false)

@@ -159,31 +159,12 @@ describe('a node whose records of the merged spans are corrupt', () => {
   })
 })
 
-it('the tombstone of an absorbed range stays until the voter of the range that it had split off exists', async () => {
+it('a range that an absorbed one had split off gets its voter without the tombstone of its parent', async () => {
   const harness = await StoreHarness.open({ nodes: 3, splitAt: ['m'] })
   const child = rangeOf(CHILD, { start: k('t'), end: null }, 2)
   await publish(harness, mergedUpTo(k('t')), child)
-  expect([...harness.wal.tombstones.keys()]).toEqual([RIGHT])
+  expect([...harness.wal.tombstones.keys()]).toEqual([])
   await restart(harness)
   await place(harness, child)
   expect(harness.replica(CHILD).id).toBe(ONE)
-  await harness.runFor(CLEANUP_MS)
-  expect([...harness.wal.tombstones.keys()]).toEqual([])
-})
-
-it('the tombstone of an absorbed range stays while a range that it split off after a merge is not indexed', async () => {
-  const harness = await StoreHarness.open({ nodes: 3, splitAt: ['m', 't'] })
-  // The range at 'm' has absorbed the one at 't', has split there again, and was then absorbed itself.
-  const lastMerge = { range: RIGHT, generation: 2 as Generation }
-  const merged = { ...rangeOf(RIGHT, { start: k('m'), end: null }, 2), lastMerge }
-  const child = { ...rangeOf(CHILD, { start: k('t'), end: null }, 3), lastMerge }
-  await publish(harness, merged, mergedUpTo(k('t')))
-  expect(harness.store.replica(RIGHT)).toBeUndefined()
-  const published = entryOf(2, 1, { kind: 'publish', version: v(2), descriptors: [child], nodes: [] })
-  harness.receive(2, append(2, 1, [published], { range: META_RANGE, previousTerm: 1, commit: 2 }))
-  await harness.runFor(CLEANUP_MS)
-  await place(harness, child)
-  expect(harness.store.replica(CHILD)?.id).toBe(ONE)
-  await harness.runFor(CLEANUP_MS)
-  expect([...harness.wal.tombstones.keys()]).toEqual([])
 })

@@ -34,6 +34,8 @@ export interface StoreHarnessOptions {
   /** Limits that differ from production. Default: a small cache, and no automatic state sync. */
   readonly limits?: Partial<LimitValues>
   readonly clockOffsetMs?: number
+  /** Whether the node has had an earlier WAL. */
+  readonly hasRejoined?: boolean
   /** Called for every applied entry, also after restarts of the node. */
   onApplied?(replica: Replica, applied: AppliedEntry): void
 }
@@ -192,6 +194,10 @@ export class StoreHarness {
       fatal,
       logger: silentLogger,
     })
+    if (opened.node.rangeWatermark === undefined && !this.#options.hasRejoined) {
+      const node = { kind: 'node', ...opened.node, rangeWatermark: META_RANGE } as const
+      await new Promise<void>((resolve) => opened.append([node], resolve))
+    }
     const wal = new ObservedWal(opened, (items) => {
       const batch = { iteration: this.#iteration, items, durable: false }
       this.batches.push(batch)

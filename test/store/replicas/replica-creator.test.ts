@@ -24,7 +24,14 @@ const descriptor: Descriptor = {
 
 function replicaOf(of: number, options: { id: number; hasState: boolean; from?: string; to?: string }): Replica {
   const span = { start: k(options.from ?? 'a'), end: k(options.to ?? 'm') }
-  const fake = { range: of, ...options, overlaps: (other: Descriptor['span']) => overlaps(span, other) }
+  const fake = {
+    range: of,
+    ...options,
+    placedBy: null,
+    uncommittedSplits: () => [],
+    catchUpTo: () => false,
+    overlaps: (other: Descriptor['span']) => overlaps(span, other),
+  }
   return fake as unknown as Replica
 }
 

@@ -1,110 +1,32 @@
 import { describe, expect, it } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
-import { SkippedSplits } from '../../../src/store/replicas/background/membership/skipped-splits.js'
-import type { Replica } from '../../../src/store/replicas/replica/replica.js'
-import { vacatedBy, vacatedByRemoval } from '../../../src/store/replicas/replica/vacated.js'
-import type { RecoveredRange, VacatedSpan } from '../../../src/store/storage/types.js'
-import { append, heartbeat, preVote, vote } from './followers.js'
+import { META_RANGE } from '../../../src/common/base/ids.js'
+import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
+import { append, entry, heartbeat, preVote, vote } from './followers.js'
 import { StoreHarness } from './harness.js'
-import { DATA, k } from './requests.js'
+import { DATA, k, v } from './requests.js'
 import { sendSnapshot } from './snapshots.js'
 
 const ONE = 1 as ReplicaId
 const TWO = 2 as ReplicaId
 const CHILD = 9 as RangeId
 
-function descriptorOf(options: {
-  start: string
-  end: string | null
-  generation: number
-  replicas?: number[]
-}): Descriptor {
-  const { start, end, generation, replicas = [1, 2, 3] } = options
+function descriptorOf(options: { start: string; end: string | null; generation: number }): Descriptor {
+  const { start, end, generation } = options
   return {
     range: CHILD,
     span: { start: k(start), end: end === null ? null : k(end) },
     generation: generation as Generation,
     epoch: 0,
-    replicas: replicas.map((id) => ({ replica: id as ReplicaId, node: id as never, role: 'voter' })),
+    replicas: [1, 2, 3].map((id) => ({ replica: id as ReplicaId, node: id as never, role: 'voter' })),
     nextReplica: 9 as ReplicaId,
   }
 }
 
-describe('the span vacated by a snapshot', () => {
-  const before = descriptorOf({ start: 'a', end: null, generation: 3 })
-  const after = descriptorOf({ start: 'a', end: 'm', generation: 4 })
-
-  it('is the one that the replica had as a member; a state older than its own id proves nothing', () => {
-    expect(vacatedBy(ONE, { before, after })).toEqual({ span: before.span, generation: 3 })
-    expect(vacatedBy(4 as ReplicaId, { before, after })).toBeNull()
-  })
-
-  it('is none if the span has not changed', () => {
-    expect(vacatedBy(ONE, { before, after: { ...before, epoch: 7 } })).toBeNull()
-  })
-})
-
-it("a child's voter is created if the removed parent replica was a member and the child never existed on this node", () => {
-  const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
-  const creates = ({ id = 1, generation = 3, lowest = 0 }) => {
-    const descriptor = descriptorOf({ start: 'a', end: null, generation })
-    const vacated = vacatedByRemoval({ id: id as ReplicaId, descriptor, vacated: null })
-    const wal = { recovered: new Map(), vacated: new Map(vacated === null ? [] : [[DATA, vacated]]) }
-    const skipped = new SkippedSplits({ replicas: new Map(), wal, minReplicaId: () => lowest as ReplicaId })
-    return skipped.mayHaveCreated(CHILD) && skipped.wasCreatedBySkippedSplit(child, TWO)
-  }
-  expect([{}, { id: 4 }, { generation: 4 }, { lowest: 3 }].map(creates)).toEqual([true, false, false, false])
-})
-
-describe('a range was created by a split that this node skipped', () => {
-  const vacated = { span: { start: k('a'), end: null }, generation: 3 as Generation }
-  const child = descriptorOf({ start: 'm', end: 'z', generation: 4 })
-
-  function skippedBy(options: { vacated?: VacatedSpan | null; end?: string; knows?: RangeId; lowest?: number }) {
-    const { end = 'm' } = options
-    const parent = { range: DATA, vacated: options.vacated === undefined ? vacated : options.vacated }
-    const descriptor = descriptorOf({ start: 'a', end, generation: 5 })
-    const known = options.knows === undefined ? [] : [[options.knows, {} as RecoveredRange] as const]
-    return new SkippedSplits({
-      replicas: new Map([[DATA, { ...parent, descriptor } as unknown as Replica]]),
-      wal: { recovered: new Map(known), vacated: new Map() },
-      minReplicaId: () => (options.lowest ?? 0) as ReplicaId,
-    })
-  }
-
-  it('if it is within a span vacated by a snapshot, with a higher generation', () => {
-    const skipped = skippedBy({})
-    expect([skipped.mayHaveCreated(CHILD), skipped.wasCreatedBySkippedSplit(child)]).toEqual([true, true])
-    expect(skipped.wasCreatedBySkippedSplit({ ...child, generation: 3 as Generation })).toBe(false)
-    expect(
-      skippedBy({ vacated: { ...vacated, span: { start: k('a'), end: k('m') } } }).wasCreatedBySkippedSplit(child),
-    ).toBe(false)
-  })
-
-  it('but not while the parent has the keys, or without such a snapshot', () => {
-    expect(skippedBy({ end: 'n' }).wasCreatedBySkippedSplit(child)).toBe(false)
-    const none = skippedBy({ vacated: null })
-    expect([none.mayHaveCreated(CHILD), none.wasCreatedBySkippedSplit(child)]).toEqual([false, false])
-  })
-
-  it.each([
-    ['exists on this node', { range: DATA }],
-    ['has anything in the WAL, even just a vote', { knows: CHILD }],
-    ['left a tombstone', { lowest: 1 }],
-  ])('but not if a replica of it %s', (_, options: { range?: RangeId; knows?: RangeId; lowest?: number }) => {
-    const { range = CHILD } = options
-    const skipped = skippedBy(options)
-    expect([skipped.mayHaveCreated(range), skipped.wasCreatedBySkippedSplit({ ...child, range })]).toEqual([
-      false,
-      false,
-    ])
-  })
-})
-
 /** Node 1 after a snapshot of the data range has skipped a split: [m, ...) belongs to the child now. */
-async function afterSkippedSplit(): Promise<StoreHarness> {
-  const harness = await StoreHarness.open({ nodes: 3 })
+async function afterSkippedSplit({ hasRejoined = false } = {}): Promise<StoreHarness> {
+  const harness = await StoreHarness.open({ nodes: 3, hasRejoined })
   const { span } = harness.replica(DATA).descriptor
   await sendSnapshot(harness, { span: { ...span, end: k('m') }, generation: 2 as Generation })
   await harness.runWhile(() => harness.messagesTo(2, 'snapshotPull').length < 2)
@@ -213,5 +135,54 @@ describe('the voter of a range that a skipped split has created', () => {
       expect(harness.store.replica(CHILD)).toBeUndefined()
     }
     expect(harness.failures).toEqual([])
+  })
+})
+
+describe('a node that has had an earlier WAL', () => {
+  it.each([
+    { range: 'any range while it has no watermark', watermark: null, answer: 'asks for a new id' },
+    { range: 'a range below its watermark', watermark: CHILD + 1, answer: 'asks for a new id' },
+    { range: 'a range above its watermark', watermark: CHILD - 1, answer: 'creates its voter' },
+  ])('$answer in $range', async ({ watermark, answer }) => {
+    const harness = await afterSkippedSplit({ hasRejoined: true })
+    for (let beat = 0; beat < 10; beat++) {
+      harness.receive(2, heartbeat(2, 1, META_RANGE))
+      await harness.runFor(100)
+    }
+    const { request } = harness.messagesTo(2, 'allocate')[0] as { request: number }
+    harness.receive(2, { type: 'allocated', request, first: watermark })
+    await harness.runFor(100)
+    harness.crash()
+    await harness.start()
+    place(harness)
+    await harness.runFor(100)
+    const outcome = [harness.store.replica(CHILD)?.id, harness.messagesTo(2, 'vacant').length]
+    expect(outcome).toEqual(answer === 'creates its voter' ? [ONE, 0] : [undefined, 1])
+  })
+})
+
+describe('a parent and its child do not wait for each other', () => {
+  it('the empty voter of a child does not block that of a parent which has yet to apply the split', async () => {
+    const harness = await afterSkippedSplit()
+    const grandchild = { ...descriptorOf({ start: 't', end: null, generation: 3 }), range: 10 as RangeId }
+    harness.receive(3, { type: 'place', replica: ONE, descriptor: grandchild, nonce: null })
+    await harness.runFor(100)
+    place(harness)
+    await harness.runFor(100)
+    expect([CHILD, grandchild.range].map((range) => harness.store.replica(range)?.id)).toEqual([ONE, ONE])
+  })
+
+  it.each([
+    ['applies a split when its child makes contact', CHILD, 2],
+    ['does not apply a split when another range makes contact', 10 as RangeId, 1],
+  ])('a parent without a quorum %s', async (_, child, generationAfter) => {
+    const harness = await StoreHarness.open({ nodes: 3 })
+    const { generation } = harness.replica(DATA).descriptor
+    const payload = encodeCommands([{ kind: 'split', version: v(1), origin: null, generation, at: k('m'), child }])
+    harness.receive(2, append(2, 1, [{ ...entry(1, 1), timestamp: v(1), payload }], { commit: 0 }))
+    await harness.runFor(100)
+    place(harness)
+    await harness.runFor(100)
+    expect(harness.replica(DATA).descriptor.generation).toBe(generationAfter)
   })
 })

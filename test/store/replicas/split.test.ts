@@ -183,14 +183,16 @@ describe('a split', () => {
 
   it('makes a write proposed after it fail with RANGE_MOVED when it is applied', async () => {
     const { harness, client } = await startLeader()
-    // The ids that were requested for the first split are also used for the second, which is therefore proposed
-    // immediately.
-    await splitAt(harness, client, 'x')
-    const request = split('m', { generation: 2 })
-    const behind = put('q', '1', { generation: 2 })
-    harness.submit(client, request, behind)
+    const { raft } = harness.replica(DATA)
+    const { lastIndex } = raft
+    const request = split('m')
+    const behind = put('q', '1')
+    harness.submit(client, request)
+    await harness.runWhile(() => raft.lastIndex === lastIndex)
+    harness.submit(client, behind)
     await harness.runWhile(() => client.outcome(behind) === 'nothing')
     expect([client.outcome(request), client.outcome(behind)]).toEqual(['split', 'RANGE_MOVED'])
+    expect(raft.lastIndex).toBe(lastIndex + 2)
   })
 
   it('keeps existing data, and confines scans to one range', async () => {

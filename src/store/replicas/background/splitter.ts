@@ -12,7 +12,7 @@ import type { Clock, Logger } from '../../../common/base/ports.js'
 import type { SplitEstimate, StateStore } from '../../storage/types.js'
 import { scanIntervalFactor } from '../base/time/scheduler.js'
 import type { DiskSpace } from '../node/disk-space.js'
-import type { RangeIdPool } from '../node/index/range-id-pool.js'
+import type { RangeIdAllocator } from '../node/index/range-id-allocator.js'
 import type { Replica } from '../replica/replica.js'
 
 const COMMAND_BYTES = 64
@@ -30,7 +30,7 @@ export interface SplitterDeps {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly state: Pick<StateStore, 'estimateSplit'>
-  readonly ids: Pick<RangeIdPool, 'take'>
+  readonly ids: Pick<RangeIdAllocator, 'take'>
   readonly diskSpace: Pick<DiskSpace, 'isLocalDiskFull'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly logger: Logger

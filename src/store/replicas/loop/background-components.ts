@@ -29,7 +29,7 @@ import type { PeerMessage } from '../base/ports.js'
 import { type JobScheduler, type PeriodicJob, scanIntervalFactor } from '../base/time/scheduler.js'
 import type { DiskSpace } from '../node/disk-space.js'
 import type { MetaIndex } from '../node/index/meta-index.js'
-import type { RangeIdPool } from '../node/index/range-id-pool.js'
+import type { RangeIdAllocator } from '../node/index/range-id-allocator.js'
 import { PERIOD_TICKS, type RecentReplicas } from '../node/quiescence/recent-replicas.js'
 import type { ReplicaFactory } from '../node/state/factory.js'
 import { ReplicaLifecycle } from '../node/state/lifecycle.js'
@@ -53,7 +53,7 @@ export interface BackgroundDeps {
   wound(lock: Lock): void
   readonly throttle: SnapshotThrottle
   readonly index: MetaIndex
-  readonly ids: RangeIdPool
+  readonly ids: RangeIdAllocator
   readonly codec: EntryCodec
   readonly incarnation: IncarnationId
   readonly clock: Clock
@@ -126,6 +126,7 @@ export class BackgroundComponents {
   readonly versions: RangeVersions
   readonly #collector: GcScheduler
   readonly #mergeCleaner: MergeCleaner
+  readonly #skippedSplits: SkippedSplits
   readonly #tombstones: TombstoneCollector
   readonly #thresholds: ThresholdAdvancer
   readonly #deps: BackgroundDeps
@@ -137,6 +138,7 @@ export class BackgroundComponents {
       deps
     const monotonicMs = () => deps.clock.monotonicMs()
     const metrics = deps.metrics ?? silentMetrics
+    const buggify = deps.buggify ?? neverBuggify
     const inUse = () => [...this.sender.storages, ...this.stateRepair.storages]
     this.lifecycle = new ReplicaLifecycle({
       limits,
@@ -166,14 +168,14 @@ export class BackgroundComponents {
     })
     const { lifecycle } = this
     const minReplicaId = (range: RangeId) => lifecycle.minReplicaId(range)
-    const skippedSplits = new SkippedSplits({ replicas, wal, minReplicaId })
-    this.#tombstones = new TombstoneCollector({ self: deps.self.node, index, wal, writer, lifecycle, skippedSplits })
+    this.#skippedSplits = new SkippedSplits({ replicas, wal, writer, ids: deps.ids, minReplicaId })
+    this.#tombstones = new TombstoneCollector({ index, wal, writer, lifecycle })
     const remove = (replica: Replica) => lifecycle.remove(replica)
     this.creator = new ReplicaCreator({
       replicas,
       random,
       minReplicaId,
-      skippedSplits,
+      skippedSplits: this.#skippedSplits,
       isAbsorbed: (range) => this.#tombstones.isAbsorbed(range),
       create: (of, replica) => lifecycle.create(of, replica),
       createSplitVoter: (of, replica) => lifecycle.createSplitVoter(of, replica),
@@ -210,7 +212,7 @@ export class BackgroundComponents {
       overlapping: (replica, offer) => lifecycle.overlapping(replica, offer),
       install: (replica, offer, target, done) => lifecycle.install(replica, offer, target, done),
       hasSpaceFor: (replica, offer, demand) => deps.diskSpace.hasSpaceFor(replica, offer, demand),
-      buggify: deps.buggify ?? neverBuggify,
+      buggify,
       send,
       monotonicMs,
       markActive,
@@ -242,7 +244,7 @@ export class BackgroundComponents {
     })
     this.consistency = new ConsistencyChecker({ limits, replicas, send, markActive, onDivergence })
     this.splitter = new Splitter(deps)
-    this.merger = new RangeMerger({ ...deps, self: deps.self.node, monotonicMs })
+    this.merger = new RangeMerger({ ...deps, self: deps.self.node, monotonicMs, buggify })
     this.#mergeCleaner = new MergeCleaner({ ...deps, remove })
     this.expirer = new Expirer({ ...deps, monotonicMs })
     const sync = (done: () => void) => stateSync.start(done)
@@ -267,6 +269,10 @@ export class BackgroundComponents {
     pollWhileWaiting(INTERVAL_TICKS.repair, repair)
     pollWhileWaiting(INTERVAL_TICKS.stateRepair, stateRepair)
     pollWhileWaiting(INTERVAL_TICKS.membership, membership)
+    every(INTERVAL_TICKS.membership, {
+      hasWork: () => this.#skippedSplits.needsWatermark,
+      run: () => this.#skippedSplits.requestWatermark(),
+    })
     scanAllReplicas(INTERVAL_TICKS.orphans, () => this.orphans.poll())
     every(INTERVAL_TICKS.nodes, { run: () => this.#deps.syncNodesFromIndex() })
     pollWhileWaiting(INTERVAL_TICKS.diskSpace, diskSpace)

@@ -15,7 +15,7 @@ import type { AdvanceMessage, PeerMessage } from '../base/ports.js'
 import type { DiskSpace } from '../node/disk-space.js'
 import type { KnownNodes } from '../node/index/known-nodes.js'
 import type { MetaPublisher } from '../node/index/meta-publisher.js'
-import type { RangeIdPool } from '../node/index/range-id-pool.js'
+import type { RangeIdAllocator } from '../node/index/range-id-allocator.js'
 import type { Replica } from '../replica/replica.js'
 import type { Resolver } from '../requests/transactions/resolver.js'
 import { EarlyVotes } from './early-votes.js'
@@ -25,7 +25,7 @@ export interface PeerDispatcherDeps {
   readonly nodes: KnownNodes
   readonly metaPublisher: MetaPublisher
   readonly resolver: Resolver
-  readonly ids: RangeIdPool
+  readonly ids: RangeIdAllocator
   readonly recovery: RecoveryHandler
   readonly diskSpace: DiskSpace
   readonly placement: PlacementAgent

@@ -18,7 +18,7 @@ import { DiskSpace } from '../node/disk-space.js'
 import { KnownNodes } from '../node/index/known-nodes.js'
 import { MetaIndex } from '../node/index/meta-index.js'
 import { MetaPublisher } from '../node/index/meta-publisher.js'
-import { RangeIdPool } from '../node/index/range-id-pool.js'
+import { RangeIdAllocator } from '../node/index/range-id-allocator.js'
 import { ReplicaMap } from '../node/index/replica-map.js'
 import { Routes } from '../node/index/routes.js'
 import { NodeHeartbeats } from '../node/quiescence/node-heartbeats.js'
@@ -69,7 +69,7 @@ export class StoreComponents {
   readonly time: LogTime
   readonly stateSync: StateSync
   readonly metaPublisher: MetaPublisher
-  readonly ids: RangeIdPool
+  readonly ids: RangeIdAllocator
   readonly followerReads: FollowerReads
   readonly watches: Watches
   readonly diskSpace: DiskSpace
@@ -134,7 +134,9 @@ export class StoreComponents {
     const peers = { others: () => nodes.others, isFenced: (node: NodeId) => options.peerRegistry.isFenced(node) }
     this.metaPublisher = new MetaPublisher({ limits, self, index, bootstrap, replicas, ...peers, send, markActive })
     const { metaPublisher } = this
-    this.ids = new RangeIdPool(random, limits, (request, count) => metaPublisher.requestIds(this.ids, request, count))
+    this.ids = new RangeIdAllocator(random, limits, (request, count) =>
+      metaPublisher.requestIds(this.ids, request, count),
+    )
     const { ids } = this
     this.followerReads = new FollowerReads({
       limits,

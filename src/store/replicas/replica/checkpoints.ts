@@ -3,7 +3,7 @@ import type { LogIndex, Term } from '../../../common/base/ids.js'
 import { NO_INDEX, NO_TERM } from '../../../common/base/ids.js'
 import type { RangeMetadata } from '../../kv/types.js'
 import type { Entry } from '../../raft/types.js'
-import type { Checkpoint, VacatedSpan } from '../../storage/types.js'
+import type { Checkpoint } from '../../storage/types.js'
 import { RaftLogSize } from '../base/log/truncation.js'
 
 interface LogPosition {
@@ -28,7 +28,6 @@ export class Checkpoints {
   #newest: Checkpoint | null
   /** False if there is no durable checkpoint, or if it describes a state that a snapshot has since replaced. */
   #coversCurrentState: boolean
-  #vacated: VacatedSpan | null
   /** The log may be truncated up to here, even if other replicas need it. */
   #forcedTruncationIndex: LogIndex = NO_INDEX
   readonly #logSize: RaftLogSize
@@ -38,7 +37,6 @@ export class Checkpoints {
     this.#durableCheckpoint = checkpoint
     this.#newest = checkpoint
     this.#coversCurrentState = checkpoint !== null
-    this.#vacated = checkpoint?.vacated ?? null
     this.#logSize = new RaftLogSize(this.#truncated.index, logBytes)
   }
 
@@ -121,21 +119,9 @@ export class Checkpoints {
     this.#logSize.truncated(checkpoint.truncated.index)
   }
 
-  /**
-   * The span that the replica had before it first skipped a split by installing a snapshot, or null. `SkippedSplits`
-   * uses it to recognize the ranges that were split off. It covers later skipped splits too.
-   */
-  get vacated(): VacatedSpan | null {
-    return this.#vacated
-  }
-
-  /**
-   * Records that a snapshot was installed. The new state has no durable checkpoint yet. `vacated` is set if the
-   * snapshot may have skipped a split.
-   */
-  onStateInstalled(truncated: LogPosition, vacated: VacatedSpan | null): void {
+  /** Records that a snapshot was installed. The new state has no durable checkpoint yet. */
+  onStateInstalled(truncated: LogPosition): void {
     this.#truncated = truncated
     this.#coversCurrentState = false
-    this.#vacated ??= vacated
   }
 }

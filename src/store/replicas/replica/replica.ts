@@ -10,7 +10,7 @@ import type { Command, Lineage, RangeMetadata, SplitPosition } from '../../kv/ty
 import type { Raft } from '../../raft/raft.js'
 import type { Entry, Message, Ready } from '../../raft/types.js'
 import type { PersistedWrite } from '../../raft/write-tracker.js'
-import type { Checkpoint, VacatedSpan } from '../../storage/types.js'
+import type { Checkpoint } from '../../storage/types.js'
 import type { WalClient } from '../base/log/wal-writer.js'
 import type { SnapshotOfferMessage } from '../base/ports.js'
 import type { Schedulable } from '../base/time/timer-wheel.js'
@@ -24,7 +24,6 @@ import { RangeLoad } from './range-load.js'
 import { ReadIndexQueue } from './read-index-queue.js'
 import { Retention } from './retention.js'
 import type { ReplicaHost, ReplicaInit, StagedState } from './types.js'
-import { vacatedBy } from './vacated.js'
 
 type SnapshotPosition = Pick<SnapshotOfferMessage, 'index' | 'entryTerm' | 'bookkeeping'>
 
@@ -144,14 +143,6 @@ export class Replica implements WalClient, Schedulable {
   /** The ranges whose change logs are needed to rebuild the session table: this range first, then its ancestors. */
   get changeLogs(): readonly RangeId[] {
     return neededChangeLogs(this.machine.bookkeeping)
-  }
-
-  /**
-   * A former span of this replica, parts of which may have been split off without this node applying the split (see
-   * `SkippedSplits`).
-   */
-  get vacated(): VacatedSpan | null {
-    return this.#checkpoints.vacated
   }
 
   overlaps(span: Descriptor['span']): boolean {
@@ -399,9 +390,8 @@ export class Replica implements WalClient, Schedulable {
    * to the WAL with the Raft core's next `Ready`.
    */
   install(staged: StagedState): void {
-    const before = this.descriptor
     this.#state.install(staged)
-    this.#checkpoints.onStateInstalled(staged.applied, vacatedBy(this.id, { before, after: this.descriptor }))
+    this.#checkpoints.onStateInstalled(staged.applied)
     this.#proposer.raiseTo(this.clock)
     this.retention.recordWrite(this.clock)
     this.addressBook.onDescriptorApplied()
@@ -488,7 +478,6 @@ export class Replica implements WalClient, Schedulable {
       ...(this.hasState || invalidatedStorages.length === 0
         ? { storages }
         : { storages: invalidatedStorages, ...this.#invalidationFlags }),
-      ...(this.vacated === null ? {} : { vacated: this.vacated }),
     }
   }
 

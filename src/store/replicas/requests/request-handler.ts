@@ -38,7 +38,7 @@ import type { StoreOutbox } from '../base/outbox.js'
 import type { QueueUsage } from '../base/queue-usage.js'
 import { errorReply, failed, failure, outcomeReply, overloaded, type ProposalResult } from '../base/replies.js'
 import type { DiskSpace } from '../node/disk-space.js'
-import type { RangeIdPool } from '../node/index/range-id-pool.js'
+import type { RangeIdAllocator } from '../node/index/range-id-allocator.js'
 import type { Routes } from '../node/index/routes.js'
 import { noStateError } from '../node/state/lost-state.js'
 import { matchesDescriptor } from '../replica/matches-descriptor.js'
@@ -60,7 +60,7 @@ export interface RequestHandlerDeps {
   readonly limits: Limits
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly routes: Routes
-  readonly ids: RangeIdPool
+  readonly ids: RangeIdAllocator
   readonly state: StateStore
   readonly outbox: StoreOutbox
   readonly buggify: Buggify

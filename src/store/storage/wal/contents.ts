@@ -111,8 +111,6 @@ export class WalContents {
       case 'tombstone':
         if (isDrop(row)) this.#dropLog(range)
         this.#tombstones.set(range, row.index as ReplicaId)
-        // Keep only the span of the range's first tombstone. It is the oldest, and so proves the most (see
-        // `SkippedSplits`).
         if (body?.length && !this.#vacated.has(range)) this.#vacated.set(range, unpackVacated(body))
         return
       case 'merges':

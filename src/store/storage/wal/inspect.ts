@@ -209,6 +209,7 @@ function classifyMissingToc({ bytes, end }: SegmentImage, at: number): InvalidBa
 }
 
 function describe(row: LocatedTocRow): string {
+  if (row.type === 'node') return 'node record'
   return row.type === 'entry' ? `entry ${row.index} of range ${row.range}` : `${row.type} record of range ${row.range}`
 }
 

@@ -85,18 +85,24 @@ export function lineageLinkOf({ index, timestamp }: TocRow): Ancestor {
 
 /**
  * Stores the next storage id in `index`, the incarnation counter in `term`, the state store's sync marker in
- * `timestamp`, and the directory token in the body.
+ * `timestamp`, the range watermark or 0 in `range`, and the directory token in the body.
  */
-export function nodeRecord({ nextStorage, directoryToken, incarnationCounter, stateMarker }: NodeRecord): WalRecord {
+export function nodeRecord(node: NodeRecord): WalRecord {
+  const { nextStorage, directoryToken, incarnationCounter, stateMarker, rangeWatermark = 0 } = node
   const body = packToken(directoryToken)
   const row = { index: nextStorage, term: incarnationCounter, timestamp: stateMarker, length: body.length, body }
-  return { type: 'node', kind: null, range: 0, ...row }
+  return { type: 'node', kind: null, range: rangeWatermark, ...row }
 }
 
 /** Decodes a node record. If its body is corrupt (null), the previous directory token is kept. */
-export function nodeOf({ index, term, timestamp }: TocRow, body: Uint8Array | null, previous: NodeRecord): NodeRecord {
+export function nodeOf(
+  { range, index, term, timestamp }: TocRow,
+  body: Uint8Array | null,
+  previous: NodeRecord,
+): NodeRecord {
   const directoryToken = body === null ? previous.directoryToken : unpackToken(body)
-  return { nextStorage: index as StorageId, directoryToken, incarnationCounter: term, stateMarker: timestamp }
+  const node = { nextStorage: index as StorageId, directoryToken, incarnationCounter: term, stateMarker: timestamp }
+  return range === 0 ? node : { ...node, rangeWatermark: range as RangeId }
 }
 
 /**

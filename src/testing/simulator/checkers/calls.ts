@@ -208,13 +208,15 @@ export class CallChecker implements HistoryObserver {
 
   /**
    * Call this when all calls have ended. The records of these keys must be exactly what clients wrote: no failed
-   * writes, no duplicates, no partial batches, and no unrequested writes.
+   * writes, no duplicates, no partial batches, and no unrequested writes. Other keys may exist only under
+   * `unrecordedPrefix`.
    */
-  finish(names: readonly string[]): void {
+  finish(names: readonly string[], unrecordedPrefix?: string): void {
     for (const check of this.#deferred) check()
     this.#order.finish(names)
     const requested = new Set(names.map((name) => this.#keyOf(name)))
     for (const key of this.#records.keysWithPrefix(this.#keyOf(''))) {
+      if (unrecordedPrefix !== undefined && key.startsWith(this.#keyOf(unrecordedPrefix))) continue
       this.#violations.require(requested.has(key), () => `${JSON.stringify(key)} is stored, but no client wrote it`)
     }
     for (const name of names) {

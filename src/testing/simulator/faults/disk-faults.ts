@@ -56,6 +56,11 @@ export class DiskFaults {
     context.cluster.onRejected = (node, reason) => this.#onRejected(node, reason)
   }
 
+  /** Whether a node has lost data that the cluster has yet to restore. */
+  get hasLostData(): boolean {
+    return this.#lostData.size + this.#rolledBack.size > 0
+  }
+
   inject(fault: DiskFault): EndFault {
     switch (fault.kind) {
       case 'disk fault':

@@ -95,6 +95,11 @@ export class FaultInjector {
     return this.#restarts
   }
 
+  /** Whether a node has lost data that the cluster has yet to restore. */
+  get hasLostData(): boolean {
+    return this.#disks.hasLostData
+  }
+
   /** Schedules the plan's faults. Their times are relative to now. */
   begin(): void {
     const { scheduler } = this.#cluster

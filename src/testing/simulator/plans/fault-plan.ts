@@ -178,6 +178,8 @@ export interface FaultPlan {
   readonly backups?: boolean
   /** Whether further keys are written, split and deleted in cycles, so that their ranges merge. Default false. */
   readonly merges?: boolean
+  /** How many minorities are down in turn after `healedMs`, while the others must serve every range. Default 0. */
+  readonly outages?: number
   /** Maximum pause of a client between two calls, in milliseconds. */
   readonly thinkMsMax: number
   /** Number of keys that are written individually; some more are written in pairs. Default 16. */

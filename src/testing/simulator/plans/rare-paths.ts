@@ -17,6 +17,7 @@ const CHANCE_MAX: Readonly<Record<RarePath, number>> = {
   'leadership transferred': 0.0005,
   'late checkpoint': 0.7,
   'whole snapshot': 0.5,
+  'merge without a node': 1,
 }
 
 /** Enables about 30% of the rare code paths for a run, each with a random probability. */

@@ -1,5 +1,5 @@
 import type { Descriptor } from '../../../../common/base/descriptor.js'
-import type { NodeId, RangeId, ReplicaId } from '../../../../common/base/ids.js'
+import type { Generation, NodeId, RangeId, ReplicaId } from '../../../../common/base/ids.js'
 import { type Random, randomBelow } from '../../../../common/base/ports.js'
 import type { Message } from '../../../raft/types.js'
 import type { InviteMessage, PeerMessage, PlaceMessage } from '../../base/ports.js'
@@ -75,7 +75,8 @@ export class ReplicaCreator {
     // the id as vacant makes the leader replace it.
     const isTombstoned = replica < this.#deps.minReplicaId(range)
     if (this.#created.get(range)?.replica === replica && !isTombstoned) return
-    if (replicas.has(range) || !this.#mayCreate(descriptor)) return
+    if (replicas.has(range)) return
+    if (!this.#mayCreate(descriptor)) return this.#commitSplitOf(descriptor)
     if (this.#deps.skippedSplits.wasCreatedBySkippedSplit(descriptor, replica)) {
       this.#created.set(range, { replica, descriptor })
       return this.#deps.createSplitVoter(descriptor, replica)
@@ -123,10 +124,26 @@ export class ReplicaCreator {
    * Whether a local replica covers any of the range's keys. If so, no replica of the range is created, because the
    * overlapping one may be its parent and still have to apply the split. A parent that awaits a snapshot counts too,
    * since the snapshot may predate the split.
+   *
+   * The exception is an empty voter of a later generation. It cannot be an ancestor, and may be a child whose other
+   * replicas will exist only once this range has a quorum again.
    */
-  #overlapsLocalReplica({ span }: Descriptor): boolean {
-    for (const other of this.#deps.replicas.values()) if (other.overlaps(span)) return true
+  #overlapsLocalReplica({ span, generation }: Descriptor): boolean {
+    for (const other of this.#deps.replicas.values()) {
+      if (other.overlaps(span) && !isEmptySuccessor(other, generation)) return true
+    }
     return false
+  }
+
+  /**
+   * Lets a local parent apply the split that has created this range. The range's existence proves that the entry is
+   * committed, and the parent may have no quorum from which to learn that.
+   */
+  #commitSplitOf({ range, span }: Descriptor): void {
+    for (const parent of this.#deps.replicas.values()) {
+      if (!parent.hasState || !parent.overlaps(span)) continue
+      parent.catchUpTo(parent.uncommittedSplits().filter(({ child }) => child === range))
+    }
   }
 
   #nonceOf(descriptor: Descriptor): number {
@@ -136,6 +153,11 @@ export class ReplicaCreator {
     this.#nonces.set(descriptor.range, { nonce, descriptor })
     return nonce
   }
+}
+
+/** Whether the replica has never had a state, and was placed at a later generation than this one. */
+function isEmptySuccessor({ descriptor, placedBy }: Replica, generation: Generation): boolean {
+  return placedBy !== null && descriptor.generation === 0 && placedBy.generation > generation
 }
 
 /**

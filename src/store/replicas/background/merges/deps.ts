@@ -1,6 +1,6 @@
 import type { NodeId, RangeId, Version } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
-import type { Logger, Random } from '../../../../common/base/ports.js'
+import type { Buggify, Logger, Random } from '../../../../common/base/ports.js'
 import type { Lock } from '../../../kv/transactions/table.js'
 import type { Command } from '../../../kv/types.js'
 import type { MergeMessage } from '../../base/merge-messages.js'
@@ -17,6 +17,9 @@ export interface MergeDeps {
   readonly index: MetaIndex
   readonly random: Random
   readonly logger: Logger
+  readonly buggify: Buggify
+  /** For how long this node and the other one have not exchanged heartbeats. */
+  silentMs(node: NodeId): number
   others(): readonly NodeId[]
   /** `to` may be this node. */
   send(to: NodeId, message: MergeMessage): void

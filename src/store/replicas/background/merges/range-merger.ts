@@ -1,5 +1,5 @@
 import { type Descriptor, isJoint } from '../../../../common/base/descriptor.js'
-import { NO_INDEX, type NodeId, type RangeId, type Version } from '../../../../common/base/ids.js'
+import type { NodeId, Version } from '../../../../common/base/ids.js'
 import { decisionOn, describeRetired, isMerging, isPresplit, lastWrittenOf } from '../../../kv/merge.js'
 import type { StateStore } from '../../../storage/types.js'
 import type { MergeMessage, MergeOfferMessage, RetireRequestMessage } from '../../base/merge-messages.js'
@@ -46,8 +46,6 @@ export class RangeMerger {
   readonly #sealed: SealedRanges
   readonly #preparing = new Map<Replica, Preparation>()
   readonly #offers = new WeakMap<Replica, Offers>()
-  /** The ranges that have merged and then split off a local range that is not indexed. Null until a round needs them. */
-  #unindexedMergers: ReadonlySet<RangeId> | null = null
 
   constructor(deps: MergeDeps & { readonly state: Pick<StateStore, 'scan'> }) {
     const send: MergeDeps['send'] = (to, message) =>
@@ -78,7 +76,6 @@ export class RangeMerger {
 
   /** Makes this round's offers, and picks up the merges that former leaders have begun. */
   startRound(replicas: Iterable<Replica>): void {
-    this.#unindexedMergers = null
     for (const replica of replicas) {
       if (!replica.isLeader) continue
       this.#sealed.discover(replica)
@@ -105,43 +102,23 @@ export class RangeMerger {
     const { descriptor: right, gcThreshold } = bookkeeping
     if (!this.#empty.isEmpty(replica) || isMerging(bookkeeping) || this.isPreparing(replica)) return
     const left = index.leftOf(right.span)
-    if (left === null || this.#hasUnindexedChild(right)) return
+    if (left === null || this.#hasNodeDown(right)) return
     const offers = this.#offersOf(replica)
     offers.rounds++
     if (random.next() >= (offers.rounds <= OFFER_CHANCE.firstRounds ? OFFER_CHANCE.atFirst : OFFER_CHANCE.later)) return
-    if (this.#hasUnindexedDescendant(right)) return
     offers.lastMs = monotonicMs()
     for (const { node } of left.replicas) send(node, { type: 'mergeOffer', range: left.range, right, gcThreshold })
   }
 
   /**
-   * Whether the range has merged and then split, and the index does not show the new range yet. It may still list the
-   * absorbed range there, so nodes could not tell that they need this range's tombstone (see `TombstoneCollector`).
+   * No merge starts while a node of either range is down. A second failure would block the keys of both ranges, and the
+   * node could not serve them on its return before it has caught up with the meta index. Nothing relies on this check,
+   * because a node can fail right after it.
    */
-  #hasUnindexedChild({ range, span, generation, lastMerge }: Descriptor): boolean {
-    if (lastMerge?.range !== range || lastMerge.generation === generation || span.end === null) return false
-    const next = this.#deps.index.ownerOf(span.end)
-    return next === null || next.generation <= lastMerge.generation
-  }
-
-  /**
-   * Like `#hasUnindexedChild`, for the ranges beyond the neighbour. The index cannot tell how far they reach, so this goes
-   * by the local replicas, and visits all of them once per round.
-   */
-  #hasUnindexedDescendant({ range, lastMerge }: Descriptor): boolean {
-    if (lastMerge?.range !== range) return false
-    this.#unindexedMergers ??= this.#findUnindexedMergers()
-    return this.#unindexedMergers.has(range)
-  }
-
-  #findUnindexedMergers(): ReadonlySet<RangeId> {
-    const { index, replicas } = this.#deps
-    const mergers = new Set<RangeId>()
-    for (const { descriptor } of replicas.values()) {
-      const merger = descriptor.lastMerge?.range
-      if (merger !== undefined && merger !== descriptor.range && !index.has(descriptor)) mergers.add(merger)
-    }
-    return mergers
+  #hasNodeDown({ replicas }: Descriptor): boolean {
+    const { self, limits, silentMs, buggify } = this.#deps
+    const timeoutMs = limits.electionTicksMin * limits.tickMs
+    return replicas.some(({ node }) => node !== self && silentMs(node) >= timeoutMs) && !buggify('merge without a node')
   }
 
   #offersOf(replica: Replica): Offers {
@@ -157,9 +134,7 @@ export class RangeMerger {
     const { index, monotonicMs } = this.#deps
     if (!replica.isLeader || !this.#isEnabled || this.isPreparing(replica) || index.isAbsorbed(offer.right)) return
     if (monotonicMs() - this.#offersOf(replica).lastMs < OFFER_VALID_MS) return
-    // A node that has missed the split that created this range could not get its voter back without a quorum, once the
-    // range has merged (see `SkippedSplits`). So every replica must have existed.
-    if (replica.raft.allPersisted === NO_INDEX) return
+    if (this.#hasNodeDown(replica.descriptor)) return
     this.#prepare(replica, from, offer)
   }
 

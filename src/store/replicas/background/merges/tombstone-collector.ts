@@ -1,20 +1,15 @@
-import type { Descriptor } from '../../../../common/base/descriptor.js'
-import type { NodeId, RangeId } from '../../../../common/base/ids.js'
 import type { KnownRange } from '../../../../common/range/absorbed.js'
 import type { MergedSpan, Wal } from '../../../storage/types.js'
 import type { WalWriter } from '../../base/log/wal-writer.js'
 import type { MetaIndex } from '../../node/index/meta-index.js'
 import type { ReplicaLifecycle } from '../../node/state/lifecycle.js'
-import type { SkippedSplits } from '../membership/skipped-splits.js'
 import { isSameMergedSpan, MergedSpans } from './merged-spans.js'
 
 interface TombstoneCollectorDeps {
-  readonly self: NodeId
   readonly index: MetaIndex
   readonly wal: Pick<Wal, 'merges'>
   readonly writer: Pick<WalWriter, 'append' | 'whenDurable'>
   readonly lifecycle: Pick<ReplicaLifecycle, 'removedRanges' | 'forget'>
-  readonly skippedSplits: Pick<SkippedSplits, 'needsVacatedSpanOf'>
 }
 
 /**
@@ -55,7 +50,8 @@ export class TombstoneCollector {
     this.#revision = index.revision
     const isSame = areSame(spans, stored)
     const merged = isSame ? this.#durable : new MergedSpans(spans)
-    const forgotten = this.#findObsolete(merged)
+    const absorbed = lifecycle.removedRanges().filter((known) => merged.isAbsorbed(known))
+    const forgotten = absorbed.map(({ range }) => range)
     if (isSame && forgotten.length === 0) return
     this.#isWriting = true
     writer.append([{ kind: 'merges', spans, forgotten }])
@@ -64,24 +60,6 @@ export class TombstoneCollector {
       this.#durable = merged
       for (const range of forgotten) lifecycle.forget(range)
     })
-  }
-
-  /**
-   * The tombstone of a replica that lagged may be the evidence for a split that it never applied. It stays until the index
-   * shows who has all its keys now, and none of those ranges waits for its voter on this node. The range may also have
-   * grown in a merge that the replica missed, so any gap in the index to its right may be a range that it split off.
-   */
-  #findObsolete(merged: MergedSpans): RangeId[] {
-    const { self, index, lifecycle, skippedSplits } = this.#deps
-    const absorbed = lifecycle.removedRanges().filter((known) => merged.isAbsorbed(known) && index.supersedes(known))
-    if (absorbed.length === 0) return []
-    const isListed = ({ replicas }: Descriptor) => replicas.some(({ node }) => node === self)
-    const isNeeded = skippedSplits.needsVacatedSpanOf(index.all.filter(isListed))
-    const { lastGapStart } = index
-    return absorbed
-      .filter(({ span }) => lastGapStart === null || lastGapStart < span.start)
-      .map(({ range }) => range)
-      .filter((range) => !isNeeded(range))
   }
 }
 

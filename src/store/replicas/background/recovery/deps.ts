@@ -7,7 +7,7 @@ import type { PeerMessage, PeerRegistry } from '../../base/ports.js'
 import type { LogTime } from '../../base/time/log-time.js'
 import type { KnownNodes } from '../../node/index/known-nodes.js'
 import type { MetaIndex } from '../../node/index/meta-index.js'
-import type { RangeIdPool } from '../../node/index/range-id-pool.js'
+import type { RangeIdAllocator } from '../../node/index/range-id-allocator.js'
 import type { ReplicaFactory } from '../../node/state/factory.js'
 import type { ReplicaLifecycle } from '../../node/state/lifecycle.js'
 import type { StateSync } from '../../node/state/state-sync.js'
@@ -29,7 +29,7 @@ export interface RecoveryDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
   readonly index: MetaIndex
   readonly nodes: KnownNodes
-  readonly ids: RangeIdPool
+  readonly ids: RangeIdAllocator
   readonly time: LogTime
   readonly writer: WalWriter
   readonly stateSync: StateSync

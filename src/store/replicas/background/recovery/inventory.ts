@@ -48,14 +48,14 @@ export function replayLimitOf(replica: Replica, { wal }: RecoveryDeps): RaftLogP
  * The highest ids that this node has come across. The planner chooses new ids above those of all surviving nodes,
  * because the meta range's id counters may be lost.
  */
-export function highestIds({ replicas, index, wal, ids, nodes }: RecoveryDeps): IdCounters {
+export function highestIds({ replicas, index, wal, nodes }: RecoveryDeps): IdCounters {
   const own = [...replicas.values()].map(({ descriptor }) => descriptor)
   const descriptors = [...own, ...index.all]
   const ranges = [...descriptors.map(({ range }) => range), ...wal.recovered.keys(), ...wal.tombstones.keys()]
   const meta = replicas.get(META_RANGE)
   return {
     node: highest([...nodes.all, ...index.nodes].map(({ node }) => node)) as NodeId,
-    range: highest([...ranges, wal.merges.highestForgotten, ...ids.unused]) as RangeId,
+    range: highest([...ranges, wal.merges.highestForgotten, wal.node.rangeWatermark]) as RangeId,
     generation: highest([...descriptors, ...wal.merges.spans].map(({ generation }) => generation)) as Generation,
     metaReplica: highest([meta?.id, meta?.descriptor.nextReplica, wal.tombstones.get(META_RANGE)]) as ReplicaId,
   }

@@ -139,11 +139,6 @@ export class MetaIndex {
     return this.#ranges.overlapping(span).some((each) => each.generation > generation)
   }
 
-  /** The start of the last span that has no descriptor, or null if all keys have one. It visits all ranges. */
-  get lastGapStart(): Key | null {
-    return this.#ranges.gaps({ start: '' as Key, end: null }).at(-1)?.start ?? null
-  }
-
   /** Forgets the ranges that were merged into others. It visits all ranges. */
   forgetAbsorbed(): void {
     for (const [range, descriptor] of this.#byId) if (this.isAbsorbed(descriptor)) this.#byId.delete(range)

@@ -9,7 +9,7 @@ import type { PeerMessage } from '../../base/ports.js'
 import type { ProposalResult } from '../../base/replies.js'
 import type { Replica } from '../../replica/replica.js'
 import type { MetaIndex } from './meta-index.js'
-import type { RangeIdPool } from './range-id-pool.js'
+import type { RangeIdAllocator } from './range-id-allocator.js'
 
 const REPORT_EVERY_TICKS = 25
 /** Upper bound for a command to the meta range, without its descriptors. */
@@ -172,9 +172,9 @@ export class MetaPublisher {
     )
   }
 
-  /** Requests range ids for this node's pool. */
-  requestIds(pool: RangeIdPool, request: number, count: number): void {
-    if (this.#meta?.isLeader) return this.allocateRanges(count, (first) => pool.onAllocated(request, first))
+  /** Requests range ids for this node. */
+  requestIds(ids: RangeIdAllocator, request: number, count: number): void {
+    if (this.#meta?.isLeader) return this.allocateRanges(count, (first) => ids.onAllocated(request, first))
     for (const to of this.#metaLeaders()) this.#deps.send(to, { type: 'allocate', request, count })
   }
 

@@ -116,6 +116,8 @@ export class ReplicaLifecycle {
   readonly #switches = new Map<Replica, PendingSwitch>()
   /** Removed replicas whose tombstone is not durable yet. */
   readonly #removing = new Map<RangeId, Replica>()
+  /** The ranges whose voter `createSplitVoter` is writing to the WAL. A split must not create it too. */
+  readonly #pendingVoters = new Set<RangeId>()
   /** The ranges of the replicas that were removed since startup, and whose tombstones have no span. */
   readonly #removedWithoutSpan = new Map<RangeId, KnownRange>()
   readonly #orphanedData: OrphanedData
@@ -207,7 +209,9 @@ export class ReplicaLifecycle {
       bookkeeping: placeholderBookkeeping(range, span),
       placedAt: generation,
     }
+    this.#pendingVoters.add(range)
     writer.writeCheckpoints([{ range, checkpoint }], () => {
+      this.#pendingVoters.delete(range)
       if (replicas.has(range) || this.minReplicaId(range) !== id) return
       const replica = factory.fromCheckpoint(range, EMPTY_RAFT_STATE, checkpoint)
       this.add(replica)
@@ -223,7 +227,7 @@ export class ReplicaLifecycle {
   split(parent: Replica, effect: SplitEffect, storages: Checkpoint['storages']): boolean {
     const { descriptor } = effect.bookkeeping
     const { range } = descriptor
-    if (this.#deps.replicas.has(range)) return false
+    if (this.#deps.replicas.has(range) || this.#pendingVoters.has(range)) return false
     // An absorbed child whose log is still in the WAL must run, because it may have split again before the merge.
     if (!this.#deps.wal.recovered.has(range) && this.#deps.mayBeForgotten(descriptor)) return false
     const child = this.#deps.factory.fromSplit(parent, effect, { storages, minReplicaId: this.minReplicaId(range) })

@@ -5,8 +5,6 @@ import { type Random, randomBelow } from '../../../../common/base/ports.js'
 import type { ReplyError } from '../../../../common/protocol/requests.js'
 import { failure } from '../../base/replies.js'
 
-/** The minimum number of ids per request. Ids that are unused when the node stops are never reused. */
-const IDS_PER_REQUEST = 4
 /** Ticks after which an unanswered request is repeated. */
 const REPEAT_TICKS = 25
 /** The number of outstanding requests whose replies are still accepted. */
@@ -20,9 +18,11 @@ export interface IdWaiter {
   readonly expiresAt: number
 }
 
-/** A supply of new range ids from the meta range's counter, for splits of ranges that this node leads. */
-export class RangeIdPool {
-  #ids: RangeId[] = []
+/**
+ * Gets new range ids from the meta range's counter. It keeps none in reserve, because a range with an old id would look
+ * older than it is to a node that has replaced its disk since (see `SkippedSplits`).
+ */
+export class RangeIdAllocator {
   #waiting: IdWaiter[] = []
   /** Starts at a random number, so that answers to requests from before a restart are not accepted. */
   #request: number
@@ -42,27 +42,18 @@ export class RangeIdPool {
     return this.#waiting.length > 0
   }
 
-  get unused(): readonly RangeId[] {
-    return this.#ids
-  }
-
-  /** Passes an id to the waiter, now or when one arrives. Returns false if too many splits are already waiting. */
+  /** Passes an id to the waiter when one arrives. Returns false if too many splits are already waiting. */
   take(waiter: IdWaiter): boolean {
     if (this.#limits.exceeds('splitsWaitingMax', this.#waiting.length + 1)) return false
-    const id = this.#ids.shift()
-    if (id !== undefined) {
-      waiter.use(id)
-    } else {
-      this.#waiting.push(waiter)
-      if (this.#waiting.length === 1) this.#send()
-    }
+    this.#waiting.push(waiter)
+    if (this.#waiting.length === 1) this.#send()
     return true
   }
 
   #send(): void {
     this.#ticksUntilRepeat = REPEAT_TICKS
     this.#request++
-    const count = Math.max(IDS_PER_REQUEST, this.#waiting.length)
+    const count = this.#waiting.length
     this.#unanswered.set(this.#request, count)
     this.#requestIds(this.#request, count)
   }
@@ -76,9 +67,9 @@ export class RangeIdPool {
     const count = this.#unanswered.get(request)
     if (first === null || count === undefined) return
     this.#unanswered.delete(request)
-    for (let index = 0; index < count; index++) this.#ids.push((first + index) as RangeId)
-    while (this.#waiting.length > 0 && this.#ids.length > 0) this.#waiting.shift()!.use(this.#ids.shift()!)
+    const served = this.#waiting.splice(0, count)
     if (this.isWaiting) this.#send()
+    for (const [index, waiter] of served.entries()) waiter.use((first + index) as RangeId)
   }
 
   rejectAll(error: ReplyError): void {
