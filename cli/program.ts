@@ -152,9 +152,9 @@ const connectionOptionsLast: Help['groupItems'] = (...args) => {
 
 /** An "unknown option" may be an argument given by its name, or a key or value that begins with a dash. */
 function dashHint(command: Command, error: string): string {
-  const [, text] = /unknown option '(.*)'/.exec(error) ?? []
+  const [, text] = /unknown option '(.*)'/s.exec(error) ?? []
   if (text === undefined || command.registeredArguments.length === 0) return ''
   if (command.registeredArguments.some((argument) => text === `--${argument.name()}`))
     return `(the ${text.slice(2)} is an argument of this command: leave out ${text})\n`
-  return `(to pass it as an argument, end the options with -- first: … -- ${text})\n`
+  return `(to pass it as an argument, end the options with -- first: … -- ${text.includes('\n') ? 'VALUE' : text})\n`
 }

@@ -52,6 +52,7 @@ describe('a usage error exits with 2 and says what is wrong', () => {
     [['put', 'a', 'b', '--if-version', '-1'], /Expected an integer from 0/],
     [['put', 'a', 'b', '--if-version', '1', '--if-absent'], /cannot be used with option/],
     [['scan', '--prefix', 'a', '--start', 'b'], /cannot be used with option/],
+    [['put', 'k', '-----BEGIN CERTIFICATE-----\nMIIB'], /end the options with -- first/],
     [['put', 'k', '-Xmx2g'], /unknown option '-Xmx2g'\n.* -- -Xmx2g/],
     [['put', 'k', '-Verbose'], / -- -Verbose/],
     [['logs', '--app', 'shop'], /leave out --app/],

@@ -4,7 +4,7 @@ import { realpath, stat } from 'node:fs/promises'
 import { invalidArgument } from '../../common/base/arguments.js'
 import { packageVersion } from '../../common/process/package.js'
 import { encodeIndex } from './file-index.js'
-import { compileApp } from './packaging/compile.js'
+import { Compiler } from './packaging/compile.js'
 import { indexFiles } from './packaging/index-files.js'
 import { selectFiles } from './packaging/select.js'
 import type { Bundle } from './types.js'
@@ -38,8 +38,7 @@ export interface BuildResult extends Omit<Bundle, 'author'> {
 export async function bundleApp(file: string, options: BundleOptions = {}): Promise<BuildResult> {
   const { onFile = () => {}, cwd = '.' } = options
   await expectAppFile(file)
-  const compiled = await compileApp(await realpath(file), onFile)
-  const selection = await selectFiles(compiled, { cwd: await realpath(cwd), onFile })
+  const { compiled, selection } = await collect(await realpath(file), { cwd: await realpath(cwd), onFile })
   const { index, chunks } = await indexFiles(selection, compiled)
   const code = encodeIndex(index)
   return {
@@ -50,6 +49,17 @@ export async function bundleApp(file: string, options: BundleOptions = {}): Prom
     bytes: index.files.reduce((sum, { bytes }) => sum + bytes, 0),
     libraryVersion: packageVersion(),
     warnings: [...compiled.warnings, ...selection.warnings],
+  }
+}
+
+/** The selection can find more modules to compile, such as workers, which in turn import more files. */
+async function collect(source: string, options: Required<BundleOptions>) {
+  const compiler = new Compiler(source, options.onFile)
+  let compiled = await compiler.compileApp()
+  for (;;) {
+    const selection = await selectFiles(compiled, options)
+    if (selection.uncompiled.length === 0) return { compiled, selection }
+    compiled = await compiler.compileAlso(selection.uncompiled)
   }
 }
 

@@ -29,6 +29,11 @@ const BASE = ['app.ts', 'app.ts.mjs', 'package.json']
 describe('bundling', () => {
   it.each([
     ['a syntax error', '\nconst a: = 1', /app\.ts:2:10/],
+    [
+      'a standard decorator without TypeScript',
+      '@sealed export class A {}',
+      /app\.ts has a standard decorator.*npm install/,
+    ],
     ['a missing file', "import './gone.js'", /gone\.js/],
     ['a missing package', "import 'left-pad'", /app\.ts imports left-pad, which cannot be found: install it/],
     ['a binary file as text', "export { default } from './logo.png?raw'", /logo\.png is not UTF-8 text.*readFileSync/s],
@@ -176,7 +181,11 @@ describe('native code', () => {
   })
 
   async function check(files: Files): Promise<void> {
-    const base = { 'package.json': '{"dependencies":{"a":"1"}}', 'node_modules/a/package.json': '{"name":"a"}' }
+    const base = {
+      'app.ts': "export const driver = 'a'",
+      'package.json': '{"dependencies":{"a":"1"}}',
+      'node_modules/a/package.json': '{"name":"a"}',
+    }
     expectPlatform((await bundleProject({ ...base, ...files })).native!, RUNNER)
   }
 

@@ -4,17 +4,21 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
-import { dirname, isAbsolute, relative, resolve } from 'node:path'
+import { basename, dirname, isAbsolute, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { stripVTControlCharacters } from 'node:util'
 import type { ImportKind, Plugin } from 'rolldown'
 import { HoldfastError } from '../../../common/base/errors.js'
+import { hasDecorators, lowerDecorators } from './decorators.js'
 import { installedPackageOf, isProvided, packageNameOf } from './packages.js'
 import { displayPath } from './paths.js'
 import { isCommonJs, isDeclaredEsm, loadRolldown } from './syntax.js'
+import { type CompiledModule, findImportedTypes } from './type-exports.js'
 
 const RAW_SUFFIX = '?raw'
 const EXPORT_ALL = /\bexport\s*\*\s*from\s*['"]([^'"]+)/g
+/** How the compiler exports the value of `module.exports`, or of `export =`. */
+const COMMONJS_EXPORT = /^export default (require_[\w$]+\(\));$/m
 const CONCURRENCY = 8
 /** The prefixes of virtual modules: one that requires a file, and one that also loads it in the order of the imports. */
 const REQUIRE = '\0require:'
@@ -31,17 +35,16 @@ export interface CompiledApp {
   readonly outputs: ReadonlyMap<string, Uint8Array>
   /** The source file and all that compiled modules import, including files of packages. */
   readonly modules: ReadonlySet<string>
+  /** The JSON files that compiled modules contain. */
+  readonly inlined: ReadonlySet<string>
   readonly warnings: readonly string[]
 }
 
-/** @throws HoldfastError `INVALID_ARGUMENT` for a syntax error or an unresolved import. */
-export function compileApp(source: string, onFile: (path: string) => void): Promise<CompiledApp> {
-  return new Compiler(onFile).run(source)
-}
-
-class Compiler {
+export class Compiler {
   readonly #onFile: (path: string) => void
-  readonly #outputs = new Map<string, Uint8Array>()
+  readonly #source: string
+  readonly #outputs = new Map<string, CompiledModule>()
+  readonly #inlined = new Set<string>()
   /** For each module that has been found, whether it is CommonJS. */
   readonly #modules = new Map<string, Promise<boolean>>()
   readonly #queue: string[] = []
@@ -49,20 +52,53 @@ class Compiler {
   readonly #problems = new Set<string>()
   readonly #warnings: string[] = []
 
-  constructor(onFile: (path: string) => void) {
+  constructor(source: string, onFile: (path: string) => void) {
+    this.#source = source
     this.#onFile = onFile
   }
 
-  async run(source: string): Promise<CompiledApp> {
-    const entry = this.#enqueue(source)
+  /** @throws HoldfastError `INVALID_ARGUMENT` for a syntax error or an unresolved import. */
+  async compileApp(): Promise<CompiledApp> {
+    const source = this.#source
+    const problems = await this.#compileAll([source])
+    if (problems.length > 0) {
+      const what = `${displayPath(source)} cannot be bundled; fix this and deploy again`
+      throw new HoldfastError('INVALID_ARGUMENT', `${what}:\n${problems.join('\n')}`)
+    }
+    const entry = outputPathOf(source)
+    // A CommonJS file was compiled only to check it. It runs as it is, because other modules may require it too.
+    if ((await isCommonJs(source)) && COMMONJS_EXPORT.test(this.#outputs.get(entry)!.code)) {
+      const code = `export { default } from ${JSON.stringify(toUrl(`./${basename(source)}`))}`
+      this.#outputs.set(entry, { source, code })
+    }
+    return this.#result()
+  }
+
+  /** Adds modules that the app may load by their paths. That is a guess, so their problems are only warnings. */
+  async compileAlso(files: readonly string[]): Promise<CompiledApp> {
+    for (const file of files) this.#modules.set(file, isCommonJs(file))
+    for (const problem of await this.#compileAll(files))
+      this.#warnings.push(`a module that the app may load by its path cannot be compiled: ${problem}`)
+    return this.#result()
+  }
+
+  /** Compiles files and what they import, and returns their problems. */
+  async #compileAll(files: readonly string[]): Promise<string[]> {
+    this.#problems.clear()
+    for (const file of files) this.#enqueue(file)
     while (this.#queue.length > 0)
       await Promise.all(this.#queue.splice(0, CONCURRENCY).map((file) => this.#compile(file)))
-    if (this.#problems.size > 0) {
-      const what = `${displayPath(source)} cannot be bundled; fix this and deploy again`
-      throw new HoldfastError('INVALID_ARGUMENT', `${what}:\n${[...this.#problems].join('\n')}`)
-    }
+    return [...this.#problems]
+  }
+
+  async #result(): Promise<CompiledApp> {
+    const source = this.#source
+    const types = await findImportedTypes(this.#outputs)
+    const outputs = new Map<string, Uint8Array>()
+    for (const [path, { code }] of this.#outputs)
+      outputs.set(path, Buffer.from(withExtraExports(code, types.get(path))))
     const modules = new Set([source, ...this.#modules.keys()])
-    return { source, entry, outputs: this.#outputs, modules, warnings: this.#warnings }
+    return { source, entry: outputPathOf(source), outputs, modules, inlined: this.#inlined, warnings: this.#warnings }
   }
 
   /** Returns the path that the compiled module will have. */
@@ -73,40 +109,47 @@ class Compiler {
   }
 
   async #compile(file: string): Promise<void> {
-    const { build } = await loadRolldown()
     try {
-      const { output } = await build({
-        input: file,
-        write: false,
-        platform: 'node',
-        makeAbsoluteExternalsRelative: false,
-        transform: {
-          // Runners may have an older Node.js than the machine that deploys.
-          target: 'node20.19',
-          define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
-        },
-        plugins: [this.#imports(file), rawText(this.#onFile)],
-        onLog: (level, { code, exporter, message }) => {
-          if (code === 'UNRESOLVED_IMPORT')
-            this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
-          else if (level === 'warn' && code !== 'PLUGIN_TIMINGS') this.#warnings.push(plain(message))
-        },
-        output: {
-          format: 'esm',
-          codeSplitting: false,
-          keepNames: true,
-          comments: false,
-          sourcemap: 'inline',
-          sourcemapExcludeSources: true,
-          // A relative path would be resolved against the runner's cache folder.
-          sourcemapPathTransform: (source, map) => pathToFileURL(resolve(dirname(map), source)).href,
-        },
-      })
-      this.#outputs.set(outputPathOf(file), Buffer.from(output[0].code))
+      let code = await this.#build(file, [])
+      if (await hasDecorators(code)) code = await this.#build(file, [lowerDecorators(file)])
+      this.#outputs.set(outputPathOf(file), { source: file, code })
     } catch (error) {
       const { errors = [error as Error] } = error as { errors?: Error[] }
       for (const { message } of errors) this.#problems.add(plain(message))
     }
+  }
+
+  async #build(file: string, plugins: readonly Plugin[]): Promise<string> {
+    const { build } = await loadRolldown()
+    const { output } = await build({
+      input: file,
+      write: false,
+      platform: 'node',
+      makeAbsoluteExternalsRelative: false,
+      transform: {
+        // Runners may have an older Node.js than the machine that deploys.
+        target: 'node20.19',
+        define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
+      },
+      plugins: [...plugins, this.#imports(file), rawText(this.#onFile)],
+      onLog: (level, { code, exporter, message }) => {
+        if (code === 'UNRESOLVED_IMPORT')
+          this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
+        else if (level === 'warn' && code !== 'PLUGIN_TIMINGS') this.#warnings.push(plain(message))
+      },
+      output: {
+        format: 'esm',
+        codeSplitting: false,
+        keepNames: true,
+        comments: false,
+        sourcemap: 'inline',
+        sourcemapExcludeSources: true,
+        // A relative path would be resolved against the runner's cache folder.
+        sourcemapPathTransform: (source, map) => pathToFileURL(resolve(dirname(map), source)).href,
+      },
+    })
+    for (const id of output[0].moduleIds) if (isAbsolute(id) && id.endsWith('.json')) this.#inlined.add(id)
+    return output[0].code
   }
 
   /** Turns each import of `file` into the relative path of a file in the release. JSON and text are inlined. */
@@ -145,8 +188,20 @@ class Compiler {
   }
 }
 
+/** Adds exports for `types`, and for the value that `require` returns. They come last, so the source map stays right. */
+function withExtraExports(code: string, types: Iterable<string> = []): string {
+  const values = new Map([...types].map((name) => [name, 'undefined']))
+  const [, required] = COMMONJS_EXPORT.exec(code) ?? []
+  if (required !== undefined) values.set('module.exports', required)
+  const lines = [...values].map(
+    ([name, value], at) => `\nvar __export${at} = ${value}; export { __export${at} as ${JSON.stringify(name)} };`,
+  )
+  const end = code.lastIndexOf('\n//# sourceMappingURL=')
+  return end < 0 ? code + lines.join('') : code.slice(0, end) + lines.join('') + code.slice(end)
+}
+
 /** An ES module in JavaScript keeps its name, so that an import with a computed path gets the same instance. */
-function outputPathOf(file: string): string {
+export function outputPathOf(file: string): string {
   return /\.m?js$/.test(file) && isDeclaredEsm(file) ? file : `${file}.mjs`
 }
 

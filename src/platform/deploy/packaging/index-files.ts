@@ -9,6 +9,7 @@ import { CHUNK_BYTES, type FileIndex, hashChunk, type IndexedFile, RELEASE_BYTES
 import type { Chunk } from '../types.js'
 import type { CompiledApp } from './compile.js'
 import { IGNORE_FILE } from './exclusions.js'
+import { FileCache } from './file-cache.js'
 import { findNativePackages } from './native.js'
 import { installedPackageOf } from './packages.js'
 import { ancestorsOf, displayPath, isWithin } from './paths.js'
@@ -17,6 +18,8 @@ import type { Selection } from './select.js'
 const MiB = 2 ** 20
 const CONCURRENCY = 32
 const LARGEST_SHOWN = 5
+
+const knownHashes = new FileCache<string[]>()
 
 interface SourceFile extends Omit<IndexedFile, 'chunks'> {
   /** The content of a compiled module, which is not on disk. */
@@ -66,17 +69,27 @@ function describeFile(path: string, content: Uint8Array | undefined): SourceFile
 
 /** Adds the chunks of a file to `chunks`, and returns their hashes. */
 async function addChunks(file: SourceFile, chunks: Map<string, Chunk>): Promise<string[]> {
-  const hashes: string[] = []
-  for (let offset = 0; offset < file.bytes; offset += CHUNK_BYTES) {
+  const hashes = await (file.content === undefined ? knownHashes.get(file.path, () => hashFile(file)) : hashFile(file))
+  for (const [at, hash] of hashes.entries()) {
+    const offset = at * CHUNK_BYTES
     const bytes = Math.min(CHUNK_BYTES, file.bytes - offset)
-    const hash = hashChunk(await readPart(file, { offset, bytes }))
     const read = async () => {
       const content = await readPart(file, { offset, bytes })
       if (hashChunk(content) !== hash) throw changedError(file)
       return promisify(deflateRaw)(content, { level: 3 })
     }
-    hashes.push(hash)
     chunks.set(hash, { bytes, read })
+  }
+  return hashes
+}
+
+async function hashFile(file: SourceFile): Promise<string[]> {
+  // The hashes of a part must not be cached as those of the whole file.
+  if (file.content === undefined && statSync(file.path).size !== file.bytes) throw changedError(file)
+  const hashes: string[] = []
+  for (let offset = 0; offset < file.bytes; offset += CHUNK_BYTES) {
+    const bytes = Math.min(CHUNK_BYTES, file.bytes - offset)
+    hashes.push(hashChunk(await readPart(file, { offset, bytes })))
   }
   return hashes
 }
@@ -112,6 +125,6 @@ function checkSize(files: readonly SourceFile[]): void {
     .slice(0, LARGEST_SHOWN)
     .map(([path, bytes]) => `${displayPath(path)} (${format(bytes)})`)
   const problem = `the app takes ${format(totalBytes)}; expected at most ${format(RELEASE_BYTES_MAX)}`
-  const advice = `List files that it does not need in ${IGNORE_FILE}, and move such packages to devDependencies`
+  const advice = `List what it does not need in ${IGNORE_FILE}, with node_modules/NAME for a package`
   throw new HoldfastError('TOO_LARGE', `${problem}. The largest are ${largest.join(', ')}. ${advice}`)
 }

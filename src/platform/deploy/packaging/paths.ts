@@ -26,3 +26,15 @@ export function locate(path: string): { path: string; stats: Stats } | null {
 export function displayPath(path: string): string {
   return relative('', path) || '.'
 }
+
+/** Returns the name that `tsc` gives to the output of a TypeScript file. */
+export function emittedPathOf(source: string): string {
+  return source.replace(/\.([cm]?)tsx?$/, '.$1js')
+}
+
+/** Returns the TypeScript file from which `tsc` would create a file that does not exist, or null. */
+export function sourceOfMissing(path: string): string | null {
+  const source = path.replace(/\.([cm]?)js$/, '.$1ts')
+  if (source === path || locate(path) !== null) return null
+  return [source, `${source}x`].find((each) => locate(each)?.stats.isFile()) ?? null
+}

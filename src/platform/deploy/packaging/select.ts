@@ -1,6 +1,6 @@
 /**
- * Selects the files of a release: the project's folder, and whole packages with all their dependencies. No analysis can
- * tell which files a package reads, so strings in the app's code only ever add to the selection.
+ * Selects the files of a release: the project's folder, and the packages that the app can reach (decision 0160). No
+ * analysis can tell which files a package reads, so each is selected whole, with all its dependencies.
  */
 import { readdirSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
@@ -8,7 +8,8 @@ import { homedir } from 'node:os'
 import { basename, dirname, join, relative } from 'node:path'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { RELEASE_FILES_MAX } from '../file-index.js'
-import type { CompiledApp } from './compile.js'
+import { type CompiledApp, outputPathOf } from './compile.js'
+import { engineOf, namesInSettings, readPackageRules, scanSpecifiers } from './dependencies.js'
 import { Exclusions, IGNORE_FILE } from './exclusions.js'
 import {
   findPackage,
@@ -21,12 +22,13 @@ import {
   scopesOf,
   searchPathsOf,
 } from './packages.js'
-import { ancestorsOf, displayPath, isWithin, locate } from './paths.js'
+import { ancestorsOf, displayPath, emittedPathOf, isWithin, locate, sourceOfMissing } from './paths.js'
 import { referencesOf } from './syntax.js'
 
 const SCRIPT = /\.([cm]?[jt]s|[jt]sx)$/
 /** Hosts have source maps enabled for the app's sake, and would otherwise parse those of every package. */
 const SOURCE_MAP = /\.[cm]?[jt]s\.map$/
+const TYPESCRIPT = /(?<!\.d|\.test|\.spec)\.[cm]?tsx?$/
 const PATH_LENGTH_MAX = 256
 
 /** All paths are absolute. */
@@ -39,6 +41,8 @@ export interface Selection {
   readonly links: ReadonlyMap<string, string>
   /** The folders of the selected packages. */
   readonly packages: ReadonlySet<string>
+  /** The TypeScript files that the app may load by their paths, and that the compiler has not seen. */
+  readonly uncompiled: readonly string[]
   readonly warnings: readonly string[]
 }
 
@@ -70,6 +74,17 @@ class Selector {
   readonly #emptyFolders = new Set<string>()
   readonly #links = new Set<string>()
   readonly #warnings = new Map<string, string>()
+  readonly #packageRules: ReadonlyMap<string, boolean>
+  /** The dependencies of the app's project for which no use has been found yet. */
+  readonly #unreached = new Set<string>()
+  /** The own files that the code names, or whose folder it names. */
+  readonly #namedFiles = new Set<string>()
+  /** TypeScript files that may be loaded under the name that `tsc` would give them. */
+  readonly #loadedByPath = new Set<string>()
+  /** How the paths of computed imports begin. */
+  readonly #importPrefixes = new Set<string>()
+  /** Whether the code has a computed import that could load anything. */
+  #hasOpenImport = false
   #cwd: string
 
   constructor(app: CompiledApp, options: SelectOptions) {
@@ -77,17 +92,21 @@ class Selector {
     this.#options = options
     this.#root = projectOf(app.source) ?? dirname(app.source)
     this.#exclusions = new Exclusions(this.#root, this.#codeFolders)
+    this.#packageRules = readPackageRules(this.#root)
     this.#cwd = isWithin(options.cwd, this.#root) ? options.cwd : this.#root
   }
 
   async run(): Promise<Selection> {
     for (const file of this.#app.modules) this.#addModule(file)
-    for (const file of this.#modules) await this.#followReferences(file)
-    // The exclusions depend on where modules are, which is known only now.
-    this.#exclusions = new Exclusions(this.#root, this.#codeFolders)
-    for (const folder of this.#projects) this.#addProjectFolder(folder)
-    for (const [path, module] of this.#named) this.#addNamed(path, module)
-    const links = this.#resolveLinks()
+    for (const [name, isDeployed] of this.#packageRules) if (isDeployed) this.#addDependency(name, this.#root)
+    let ownCount: number
+    do {
+      await this.#addOwnFiles()
+      ownCount = this.#modules.size + this.#projects.size
+      await this.#addIndirectDependencies()
+      // Such a dependency may be a workspace, with modules and files of its own.
+    } while (this.#modules.size + this.#projects.size > ownCount)
+    const links = new Map([...this.#resolveLinks(), ...this.#linksToOutputs()])
     const warnings = [...this.#warnings.values()]
     return {
       cwd: this.#cwd,
@@ -95,8 +114,63 @@ class Selector {
       emptyFolders: this.#emptyFolders,
       links,
       packages: this.#packages,
+      uncompiled: [...this.#loadedByPath].filter((file) => !this.#app.modules.has(file)),
       warnings,
     }
+  }
+
+  async #addOwnFiles(): Promise<void> {
+    for (const file of this.#modules) await this.#followReferences(file)
+    // The exclusions depend on where modules are, which is known only now.
+    this.#exclusions = new Exclusions(this.#root, this.#codeFolders)
+    for (const folder of this.#projects) this.#addProjectFolder(folder)
+    for (const [path, module] of this.#named) this.#addNamed(path, module)
+    const prefixes = [...this.#importPrefixes]
+    for (const file of this.#files) {
+      const hasPrefix = prefixes.some((prefix) => file.startsWith(prefix)) && installedPackageOf(file) === null
+      if (hasPrefix) this.#namedFiles.add(file)
+      const mayBeImported = hasPrefix || (this.#hasOpenImport && this.#namedFiles.has(file))
+      if (mayBeImported && TYPESCRIPT.test(file)) this.#noteMissing(emittedPathOf(file))
+    }
+  }
+
+  /** Adds the dependencies of the project that something other than the app's modules may load. */
+  async #addIndirectDependencies(): Promise<void> {
+    if (this.#hasOpenImport) this.#reach([...this.#unreached])
+    const ownFiles = new Set([...this.#namedFiles, ...this.#app.inlined, ...this.#modules])
+    for (const file of ownFiles) {
+      if (this.#unreached.size === 0) return
+      this.#reach(namesInSettings(file))
+      // A library may load the scripts of a named folder, as it does migrations.
+      for (const specifier of await scanSpecifiers(file)) {
+        const imported = /^[.#]/.test(specifier) ? resolveRequired(specifier, file) : null
+        if (imported === null) this.#reach([packageNameOf(specifier)])
+        else ownFiles.add(imported)
+      }
+    }
+    for (const file of this.#files) {
+      if (this.#unreached.size === 0) return
+      if (installedPackageOf(file) === null) this.#reach([engineOf(file)])
+      else this.#reach((await scanSpecifiers(file)).map(packageNameOf))
+    }
+  }
+
+  #reach(names: readonly string[]): void {
+    for (const name of names) if (this.#unreached.has(name)) this.#addDependency(name, this.#root)
+  }
+
+  /** Notes the source of a JavaScript file that would exist if `tsc` had run. */
+  #noteMissing(path: string): void {
+    const source = sourceOfMissing(path)
+    if (source === null || installedPackageOf(source) !== null || this.#exclusions.of(source) !== null) return
+    if (locate(source)?.path === source) this.#loadedByPath.add(source)
+  }
+
+  /** Node.js resolves links, so a module has one instance under both of its names. */
+  #linksToOutputs(): (readonly [string, string])[] {
+    return [...this.#loadedByPath]
+      .map((file) => [emittedPathOf(file), outputPathOf(file)] as const)
+      .filter(([, output]) => this.#app.outputs.has(output))
   }
 
   /** A module that the app imports is always deployed, with the package or project around it. */
@@ -119,11 +193,15 @@ class Selector {
     this.#packages.add(folder)
     if (installedPackageOf(folder) === null) this.#projects.add(folder)
     else this.#addInstalledFolder(folder)
-    for (const name of runtimeDependencies(readPackageJson(folder))) this.#addDependency(name, folder)
+    for (const name of runtimeDependencies(readPackageJson(folder))) {
+      if (folder !== this.#root) this.#addDependency(name, folder)
+      else if (!isProvided(name)) this.#unreached.add(name)
+    }
   }
 
   #addDependency(name: string, from: string): void {
-    const found = isProvided(name) ? null : findPackage(name, from)
+    if (from === this.#root) this.#unreached.delete(name)
+    const found = isProvided(name) || this.#packageRules.get(name) === false ? null : findPackage(name, from)
     if (found === null) return
     if (found.path !== found.real) this.#links.add(found.path)
     this.#addPackage(found.real)
@@ -132,23 +210,26 @@ class Selector {
   }
 
   #addRequired(specifier: string, importer: string): void {
-    let file: string
-    try {
-      file = createRequire(importer).resolve(specifier)
-    } catch {
-      // The module is optional, or the compiler has resolved it.
-      return
-    }
-    if (!isBuiltin(file) && !this.#modules.has(file)) this.#addModule(file)
+    const file = resolveRequired(specifier, importer)
+    if (file !== null && !this.#modules.has(file)) this.#addModule(file)
+    const isCompiled = this.#app.outputs.has(outputPathOf(importer)) && importer !== this.#app.source
+    if (file !== null || isCompiled || !/\.[cm]?js$/.test(importer)) return
+    // JavaScript that runs as it is may require TypeScript.
+    for (const suffix of ['', '.js', '/index.js']) this.#noteMissing(join(dirname(importer), specifier + suffix))
   }
 
   async #followReferences(module: string): Promise<void> {
     if (!SCRIPT.test(module)) return
     const folder = dirname(module)
-    const { specifiers, strings } = await referencesOf(module)
+    const { specifiers, strings, prefixes } = await referencesOf(module)
     for (const specifier of specifiers) {
       if (/^[./#]/.test(specifier)) this.#addRequired(specifier, module)
       else if (!isBuiltin(specifier)) this.#addDependency(packageNameOf(specifier), folder)
+    }
+    this.#reach([...specifiers, ...strings].map(packageNameOf))
+    for (const prefix of prefixes) {
+      if (prefix.startsWith('.')) this.#importPrefixes.add(join(folder, prefix))
+      else this.#hasOpenImport = true
     }
     const { devDependencies = {} } = readPackageJson(projectOf(module) ?? folder)
     for (const text of strings) {
@@ -167,6 +248,7 @@ class Selector {
       const isStart = /^[./]*$/.test(text) || isWithin(module, path)
       return !isStart && locate(path) !== null ? [path] : []
     }
+    for (const base of [dirname(module), this.#cwd]) this.#noteMissing(join(base, text))
     const paths = [dirname(module), this.#cwd].flatMap(find)
     // The app is started from a folder above its project, and its paths rely on that.
     if (paths.length === 0 && isWithin(this.#root, cwd) && find(cwd).some((path) => isWithin(path, this.#root))) {
@@ -202,7 +284,10 @@ class Selector {
     if (exclusion === null) {
       const isFolder = locate(path)!.stats.isDirectory()
       const files = isFolder ? this.#addOwnFolder(path) : this.#addOwnFile(path)
-      for (const file of files) this.#options.onFile(file)
+      for (const file of files) {
+        this.#namedFiles.add(file)
+        this.#options.onFile(file)
+      }
       if (isFolder) this.#reportFolders(path, files)
     } else if (!exclusion.isExplicit && !this.#files.has(path)) {
       const problem = `${displayPath(module)} names ${displayPath(path)}, which is not deployed`
@@ -274,6 +359,17 @@ class Selector {
     // A path below another link is reached through that one.
     for (const path of links.keys()) if (ancestorsOf(dirname(path)).some((each) => links.has(each))) links.delete(path)
     return links
+  }
+}
+
+/** Returns null for a built-in module, and for one that is optional or that only the compiler can resolve. */
+function resolveRequired(specifier: string, importer: string): string | null {
+  try {
+    const file = createRequire(importer).resolve(specifier)
+    // Node.js caches what it has resolved, even after the file is deleted.
+    return isBuiltin(file) || locate(file) === null ? null : file
+  } catch {
+    return null
   }
 }
 

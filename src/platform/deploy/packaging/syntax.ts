@@ -10,6 +10,8 @@ export interface References {
   readonly specifiers: ReadonlySet<string>
   /** Its other strings. Any of them may name a file or a package. */
   readonly strings: ReadonlySet<string>
+  /** How each of its computed specifiers begins, such as `./plugins/`. An unknown beginning is empty. */
+  readonly prefixes: ReadonlySet<string>
 }
 
 /** Loads the compiler, which nothing but a deploy needs. */
@@ -42,6 +44,7 @@ export async function referencesOf(file: string): Promise<References> {
   const { parseSync, Visitor } = await loadRolldown()
   const specifiers = new Set<string>()
   const strings = new Set<string>()
+  const prefixes = new Set<string>()
   // A node is visited before its children, so it can claim a string before that is taken for an ordinary one.
   const claimed = new Set<ESTree.Node>()
   const claim = (node: ESTree.Node | null | undefined, isLoaded: boolean) => {
@@ -49,13 +52,19 @@ export async function referencesOf(file: string): Promise<References> {
     claimed.add(node)
     if (isLoaded) specifiers.add(node.value)
   }
+  const load = (node: ESTree.Node | undefined) => {
+    if (isString(node)) claim(node, true)
+    else if (node !== undefined && !isOwnJson(node)) prefixes.add(prefixOf(node))
+  }
   new Visitor({
     ImportDeclaration: ({ source, importKind }) => claim(source, importKind !== 'type'),
     ExportNamedDeclaration: ({ source, exportKind }) => claim(source, exportKind !== 'type'),
     ExportAllDeclaration: ({ source, exportKind }) => claim(source, exportKind !== 'type'),
-    ImportExpression: ({ source }) => claim(source, true),
+    ImportExpression: ({ source }) => load(source),
+    TSExternalModuleReference: ({ expression }) => claim(expression, true),
     CallExpression({ callee, arguments: args }) {
-      if (callee.type === 'Identifier' && callee.name === 'require') return claim(args[0], true)
+      if (callee.type === 'Identifier' && callee.name === 'require') return load(args[0])
+      if (isLoader(callee) && !isString(args[0])) load(args[0])
       // These may be the segments of a path, as in join(__dirname, '..', 'logo.png').
       const segments = args.flatMap((arg) => (isString(arg) ? [arg.value] : []))
       if (segments.length > 1) strings.add(segments.join('/'))
@@ -65,7 +74,26 @@ export async function referencesOf(file: string): Promise<References> {
     },
     TemplateElement: ({ value }) => void strings.add(value.raw),
   }).visit(parseSync(file, readFileSync(file, 'utf8')).program)
-  return { specifiers, strings }
+  return { specifiers, strings, prefixes }
+}
+
+/** Recognizes `require.resolve`, `import.meta.resolve`, `createRequire(…)`, and names such as `_require`. */
+function isLoader(callee: ESTree.Node): boolean {
+  if (callee.type === 'MemberExpression') return callee.object.type === 'MetaProperty' || isLoader(callee.object)
+  if (callee.type === 'CallExpression')
+    return callee.callee.type === 'Identifier' && callee.callee.name === 'createRequire'
+  return callee.type === 'Identifier' && /(?<!create)require$/i.test(callee.name)
+}
+
+function prefixOf(node: ESTree.Node): string {
+  if (node.type === 'TemplateLiteral') return node.quasis[0]!.value.raw
+  if (node.type === 'BinaryExpression') return prefixOf(node.left)
+  return isString(node) ? node.value : ''
+}
+
+function isOwnJson(node: ESTree.Node): boolean {
+  const isRelativeTemplate = node.type === 'TemplateLiteral' && prefixOf(node).startsWith('.')
+  return isRelativeTemplate && node.quasis.at(-1)!.value.raw.endsWith('.json')
 }
 
 function isString(node: ESTree.Node | null | undefined): node is ESTree.StringLiteral {

@@ -1,0 +1,144 @@
+// A release must print what its project prints when `tsc` compiles it and `node` runs it.
+import { execFile } from 'node:child_process'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import ts from 'typescript'
+import { afterAll, expect, it, onTestFinished } from 'vitest'
+import { realClock } from '../../../src/client/real-ports.js'
+import { BundleCache } from '../../../src/platform/runner/node/bundle-cache.js'
+import { ProjectFolder } from '../../support/project-folder.js'
+import { releaseSourceOf } from '../../support/release-source.js'
+
+interface Shape {
+  /** The files of `src`. The first is the entry. */
+  readonly files: Record<string, string>
+  readonly type?: 'commonjs'
+  readonly options?: object
+}
+
+const WORKER = "import { Worker } from 'node:worker_threads'\n"
+const PRINT = "import { word } from './word.js'\nconsole.log(word as string)"
+const WORD = "export const word: string = 'hello'"
+const DECORATED = `const twice = (method: any, { name }: any) => () => [name, method(), method()]
+  const plusOne = () => ({ init: (n: number) => n + 1 })
+  export class A { @twice hi() { return 1 }\n @plusOne accessor n = 1 }
+  console.log(new A().hi(), new A().n, A.name)`
+
+const SHAPES: Record<string, Shape> = {
+  'a worker in TypeScript': {
+    files: {
+      'app.ts': `${WORKER}new Worker(new URL('./worker.js', import.meta.url))`,
+      'worker.ts': PRINT,
+      'word.ts': WORD,
+    },
+  },
+  'a worker in a CommonJS project': {
+    type: 'commonjs',
+    files: { 'app.ts': `${WORKER}new Worker(__dirname + '/worker.js')`, 'worker.ts': PRINT, 'word.ts': WORD },
+  },
+  'a forked process that starts a worker': {
+    files: {
+      'app.ts': "import { fork } from 'node:child_process'\nfork(import.meta.dirname + '/child.mjs')",
+      'child.mts': `${WORKER}new Worker(new URL('./worker.cjs', import.meta.url))`,
+      'worker.cts': "import path = require('node:path')\nconsole.log(path.sep)",
+    },
+  },
+  'a computed import that shares a module with the app': {
+    files: {
+      'app.ts':
+        "import { all } from './all.js'\nfor (const n of 'a') await import('./plugins/' + n + '.js')\nconsole.log(all)",
+      'all.ts': 'export const all: string[] = []',
+      'plugins/a.ts': "import { all } from '../all.js'\nall.push('a')",
+    },
+  },
+  'a folder of modules that it lists': {
+    files: {
+      'app.ts': `import { readdirSync } from 'node:fs'
+        const folder = new URL('./jobs/', import.meta.url)
+        for (const name of readdirSync(folder)) if (name.endsWith('.js')) console.log((await import(folder + name)).word)`,
+      'jobs/a.ts': WORD,
+    },
+  },
+  'a computed require': {
+    type: 'commonjs',
+    files: { 'app.ts': "for (const n of 'a') console.log(require('./jobs/' + n).word)", 'jobs/a.ts': WORD },
+  },
+  'JavaScript that requires TypeScript': {
+    type: 'commonjs',
+    files: { 'app.ts': "import './old'", 'old.js': "console.log(require('./word').word)", 'word.ts': WORD },
+  },
+  'a CommonJS entry in a cycle': {
+    type: 'commonjs',
+    files: { 'app.js': "exports.a = 1\nconsole.log(require('./b').b)", 'b.js': "exports.b = require('./app').a" },
+  },
+  'export = and import = require': {
+    type: 'commonjs',
+    files: { 'app.ts': "import f = require('./f')\nconsole.log(f())", 'f.ts': 'export = () => 1' },
+  },
+  'standard decorators': { files: { 'app.ts': DECORATED } },
+  'standard decorators in a CommonJS project': { type: 'commonjs', files: { 'app.ts': DECORATED } },
+  'an accessor field': { files: { 'app.ts': 'class A { accessor n = 1 }\nconsole.log(new A().n)' } },
+  'legacy decorators with metadata': {
+    options: { experimentalDecorators: true, emitDecoratorMetadata: true },
+    files: {
+      'app.ts': `import { Db, Options } from './db.js'
+        Object.assign(Reflect, { metadata: (key: string, types: any[]) => () => console.log(key, types.map((t) => t.name)) })
+        const service = (_: unknown) => {}
+        @service class A { constructor(readonly db: Db, options: Options) {} }`,
+      'db.ts': 'export class Db {}\nexport interface Options { a: 1 }',
+    },
+  },
+  'types that are re-exported like values': {
+    files: {
+      'app.ts': "import { word } from './index.js'\nconsole.log(word)",
+      'index.ts': "export { word, Word } from './all.js'\nexport { Id } from './id.js'",
+      'all.ts': "export * from './word.js'",
+      'word.ts': `${WORD}\nexport interface Word {}`,
+      'id.ts': 'export type Id = string',
+    },
+  },
+  'enums and namespaces': {
+    files: {
+      'app.ts': "import { A, B, C } from './kinds.js'\nconsole.log(A, B.Y, C.z)",
+      'kinds.ts': 'export enum A { X }\nexport const enum B { Y = 2 }\nexport namespace C { export const z = 3 }',
+    },
+  },
+  'class fields under an older target': {
+    options: { target: 'es2020' },
+    files: {
+      'app.ts': 'class A { a?: number; b = this.c; constructor(readonly c: number) {} }\nconsole.log(new A(1))',
+    },
+  },
+  'using declarations': {
+    files: { 'app.ts': "{ using a = { [Symbol.dispose]: () => console.log('closed') }\nconsole.log('open') }" },
+  },
+  'JSON with an import attribute': {
+    files: { 'app.ts': "import a from './a.json' with { type: 'json' }\nconsole.log(a)", 'a.json': '{"a":1}' },
+  },
+}
+
+const OPTIONS = { module: 'nodenext', target: 'es2022', lib: ['es5'], types: [], allowJs: true, rootDir: 'src' }
+const cache = new BundleCache({ clock: realClock })
+afterAll(() => cache.close())
+
+async function outputOf(file: string, cwd: string): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [file], { cwd, env: {} })).stdout
+}
+
+it.each(Object.entries(SHAPES))('a release behaves like tsc and node with %s', async (_, shape) => {
+  const project = new ProjectFolder()
+  onTestFinished(() => project.remove())
+  const config = { compilerOptions: { ...OPTIONS, ...shape.options, outDir: 'dist' }, include: ['src'] }
+  project.write('package.json', JSON.stringify({ name: 'shop', type: shape.type ?? 'module' }))
+  project.write('tsconfig.json', JSON.stringify(config))
+  project.link('node_modules/typescript', dirname(createRequire(import.meta.url).resolve('typescript/package.json')))
+  const [entry] = Object.entries(shape.files).map(([name, content]) => project.write(`src/${name}`, content))
+  const release = await cache.fetch(await releaseSourceOf(entry!, { cwd: project.path }), Promise.resolve())
+
+  const { fileNames, options } = ts.parseJsonConfigFileContent(config, ts.sys, project.path)
+  ts.createProgram(fileNames, options).emit()
+  const expected = await outputOf(join(project.path, 'dist/app.js'), project.path)
+  expect(expected).not.toBe('')
+  expect(await outputOf(release.file, release.cwd)).toBe(expected)
+})
