@@ -1,7 +1,7 @@
 import { accessSync } from 'node:fs'
 import { basename } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
@@ -24,6 +24,7 @@ const DEFAULT_NODES = 3
 const DEFAULT_PORT = 7400
 const CONSOLE_PORT_OFFSET = 300
 const APP_PORT_OFFSET = 400
+const DEFAULT_INSPECT_PORT = 9229
 const NODES_MAX = 9
 const RANGES_MAX = 1_000
 const REPLICAS_MAX = 3
@@ -87,11 +88,22 @@ initialState, or to delete those of that type. Without a terminal, the change is
     .option('--env-file <file>', 'environment variables of that app, as lines of NAME=VALUE')
     .addOption(httpOption())
     .addOption(
+      new Option('--inspect [port]', "let a debugger attach to that app's host, on 127.0.0.1")
+        .preset(String(DEFAULT_INSPECT_PORT))
+        .argParser(inspectPort),
+    )
+    .addOption(
       new Option('--on-conflict <action>', 'what to do with stored entities that no longer fit the code')
         .choices(['ask', 'keep', 'delete'])
         .default('ask'),
     )
     .action((file: string | undefined, options: DevOptions) => runDev({ ...options, file }, context))
+}
+
+/** In `dev --inspect app.ts`, which is the order that `node` takes, the file would be read as the port. */
+function inspectPort(text: string): number {
+  if (/^\d+$/.test(text)) return integer({ min: 0, max: 65_535 })(text)
+  throw new InvalidArgumentError('Expected a port. Put the file first: `holdfast dev app.ts --inspect`.')
 }
 
 async function runDev(options: DevOptions, context: Context): Promise<void> {
@@ -118,11 +130,11 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
   }
 }
 
-async function checkOptions({ file, app, envFile }: DevAppOptions): Promise<void> {
+async function checkOptions({ file, inspect, app, envFile }: DevAppOptions): Promise<void> {
   if (envFile !== undefined) accessSync(envFile)
   if (file !== undefined) return expectAppFile(file)
-  if ((app ?? envFile) === undefined) return
-  throw new HoldfastError('INVALID_ARGUMENT', '--app and --env-file need a file: `holdfast dev app.ts`')
+  if ((inspect ?? app ?? envFile) === undefined) return
+  throw new HoldfastError('INVALID_ARGUMENT', '--inspect, --app and --env-file need a file: `holdfast dev app.ts`')
 }
 
 interface ServeDeps {
@@ -148,7 +160,12 @@ async function prepareState(options: DevOptions, directory: DevDirectory): Promi
   await checkPortsFree(nodes, advice)
   if (saved?.initialised && !keepsPorts) await forkAll(directory, nodes)
   directory.prepare(nodes)
-  const state = { initialised: saved?.initialised ?? false, ranges: options.ranges ?? saved?.ranges ?? 1, nodes }
+  const state = {
+    initialised: saved?.initialised ?? false,
+    cluster: saved?.cluster,
+    ranges: options.ranges ?? saved?.ranges ?? 1,
+    nodes,
+  }
   directory.write(state)
   return state
 }
@@ -190,6 +207,8 @@ async function serve(
   try {
     const status = await waitUntilServing(db, state.nodes.length, stop)
     if (status === null) return
+    const { adoptOwnApps } = await import('../dev/own-apps.js')
+    directory.write({ ...state, initialised: true, cluster: await adoptOwnApps(db, state.cluster) })
     const { serveConsole } = await import('../admin/apps.js')
     const [{ port, httpPort }] = state.nodes as [DevNode]
     // If the nodes use random ports, so do the console and the app: a fixed offset could collide with another cluster.

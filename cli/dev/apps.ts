@@ -13,17 +13,20 @@ import { updateEnv } from '../../src/platform/deploy/operations.js'
 import type { AppSpec } from '../../src/platform/deploy/rows.js'
 import { generateSecretsKey, SecretsKey } from '../../src/platform/deploy/secrets.js'
 import type { DeployContext } from '../../src/platform/deploy/types.js'
+import { DebugProxy } from '../../src/platform/runner/node/debug-proxy.js'
 import { defaultMemoryMb, startRunnerService } from '../../src/platform/runner/node/service.js'
 import { deployFile, describeActivation } from '../admin/deployments.js'
 import { ignoreUnavailable } from '../context.js'
 import { formatLogLine } from '../output/app-logs.js'
 import { type ConflictPolicy, ConflictPrompt } from './conflict-prompt.js'
+import { LogFilter } from './log-filter.js'
 import { SourceWatcher } from './source-watcher.js'
 import { deployWithStateChanges } from './state-changes.js'
 import { retryStuckFunctions } from './stuck-functions.js'
 
 /** Saving a file should not wait for long tasks. Interrupted ones run again with the new code. */
 const GRACE_MS = 1_000
+const DEPLOY_POLL_MS = 25
 const SHUTDOWN_TIMEOUT_MS = 3_000
 const RECONNECT_DELAY_MS = 1_000
 
@@ -31,6 +34,8 @@ export interface DevAppOptions {
   readonly file?: string | undefined
   readonly app?: string
   readonly envFile?: string
+  /** The port for debuggers. */
+  readonly inspect?: number
   readonly http?: ReadonlyMap<string, number>
   readonly onConflict: ConflictPolicy
 }
@@ -49,13 +54,17 @@ interface DevAppDeps {
 export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }: DevAppDeps, options: DevAppOptions) {
   const { file, app = defaultAppName(file ?? '') } = options
   if (!existsSync(secretsKeyFile)) writeFileSync(secretsKeyFile, generateSecretsKey(), { mode: 0o600, flush: true })
+  const debugProxy = options.inspect === undefined ? undefined : new DebugProxy(app)
+  const debugAddress = await debugProxy?.listen(options.inspect ?? 0)
   const runner = await startRunnerService(db, {
     apps: null,
     listen: '127.0.0.1',
     insecure: false,
     http: new Map([...(file === undefined ? [] : [[app, httpPort] as const]), ...(options.http ?? [])]),
     memoryMb: defaultMemoryMb(),
-    spares: 1,
+    // A save takes one process to check the release, and one to host it.
+    spares: file === undefined ? 1 : 2,
+    debugProxy,
     nodeEnv: 'development',
     checksReplay: true,
     maxGraceMs: GRACE_MS,
@@ -65,19 +74,26 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
         if (level === 'warn' || level === 'error') log(`runner: ${message}`)
       },
     },
+  }).catch((error: unknown) => {
+    debugProxy?.close()
+    throw error
   })
   return {
     async follow(stop: AbortSignal): Promise<void> {
       for (const [name, url] of runner.urls) log(`${name} serves HTTP at ${url}`)
+      if (debugAddress !== undefined) log(`a debugger can attach to ${app} at ${debugAddress}`)
       if (file === undefined) return log('a runner is ready for "holdfast deploy"')
-      const deployment = { db, clock: realClock, app }
+      const deployment = { db, clock: realClock, app, pollMs: DEPLOY_POLL_MS }
       const logUntilStopped = (line: string) => {
         if (!stop.aborted) log(line)
       }
       const stopDeploying = deployOnSave(deployment, { ...options, file }, { input, log: logUntilStopped })
       await printLogs(deployment, log, stop).finally(stopDeploying)
     },
-    close: () => runner.close(SHUTDOWN_TIMEOUT_MS),
+    close() {
+      debugProxy?.close()
+      return runner.close(SHUTDOWN_TIMEOUT_MS)
+    },
   }
 }
 
@@ -90,7 +106,7 @@ function defaultAppName(file: string): string {
 /** Returns the function that stops deploying. */
 function deployOnSave(
   deployment: DeployContext,
-  { file, envFile, onConflict }: DevAppOptions & { file: string },
+  { file, envFile, onConflict, inspect }: DevAppOptions & { file: string },
   { input, log }: Pick<DevAppDeps, 'input' | 'log'>,
 ): () => void {
   const envNames = new Set<string>()
@@ -102,7 +118,11 @@ function deployOnSave(
     if (envFile !== undefined) await applyEnvFile(deployment, envFile, envNames).catch(report)
     const deps = { deployment, resolve: resolveConflict, deleteEntities: deleteEntities.bind(null, deployment), log }
     const activated = await deployWithStateChanges(deps, (options) =>
-      deployFile(deployment, file, { ...options, onFile: (path) => watcher.add(path) }),
+      deployFile(deployment, file, {
+        ...options,
+        embedsSources: inspect !== undefined,
+        onFile: (path) => watcher.add(path),
+      }),
     ).catch(report)
     watcher.includesSiblings = !activated
     if (!activated) return log('waiting for changes')
@@ -147,11 +167,12 @@ async function applyEnvFile(deployment: DeployContext, file: string, names: Set<
 }
 
 async function printLogs({ db, app }: DeployContext, log: DevAppDeps['log'], stop: AbortSignal): Promise<void> {
+  const filter = new LogFilter()
   let sinceMs = Date.now()
   while (!stop.aborted) {
     await ignoreUnavailable(async () => {
       for await (const lines of followLogs(db, app, { sinceMs }, stop)) {
-        for (const line of lines) log(formatLogLine(line))
+        for (const line of lines.flatMap((each) => filter.apply(each) ?? [])) log(formatLogLine(line))
         sinceMs = Math.max(sinceMs, (lines.at(-1)?.time ?? 0) + 1)
       }
     })

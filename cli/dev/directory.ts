@@ -17,6 +17,8 @@ export interface DevNode {
 export interface DevState {
   readonly format: number
   readonly initialised: boolean
+  /** The id of the cluster when it last served. */
+  readonly cluster?: string | undefined
   readonly ranges: number
   readonly nodes: readonly DevNode[]
 }

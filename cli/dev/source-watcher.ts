@@ -3,7 +3,7 @@ import { basename, dirname, join, resolve } from 'node:path'
 import { IGNORE_FILE } from '../../src/platform/deploy/packaging/exclusions.js'
 
 /** An editor may save a file in several steps. */
-const DEBOUNCE_MS = 100
+const DEBOUNCE_MS = 50
 const SOURCE_FILE = /\.([cm]?[jt]sx?|json)$/
 /** Hidden files, and the temporary files of editors. */
 const SCRATCH_FILE = /^[.#]|~$|^4913$/

@@ -21,6 +21,8 @@ export interface BundleOptions {
    * @defaultValue the working directory of this process
    */
   readonly cwd?: string
+  /** Whether source maps contain the sources, which a browser's debugger cannot read from disk. */
+  readonly embedsSources?: boolean
 }
 
 /** Its `code` is an encoded `FileIndex`. */
@@ -36,9 +38,13 @@ export interface BuildResult extends Omit<Bundle, 'author'> {
  * the files exceed the limits of a release.
  */
 export async function bundleApp(file: string, options: BundleOptions = {}): Promise<BuildResult> {
-  const { onFile = () => {}, cwd = '.' } = options
+  const { onFile = () => {}, cwd = '.', embedsSources = false } = options
   await expectAppFile(file)
-  const { compiled, selection } = await collect(await realpath(file), { cwd: await realpath(cwd), onFile })
+  const { compiled, selection } = await collect(await realpath(file), {
+    cwd: await realpath(cwd),
+    onFile,
+    embedsSources,
+  })
   const { index, chunks } = await indexFiles(selection, compiled)
   const code = encodeIndex(index)
   return {
@@ -54,7 +60,7 @@ export async function bundleApp(file: string, options: BundleOptions = {}): Prom
 
 /** The selection can find more modules to compile, such as workers, which in turn import more files. */
 async function collect(source: string, options: Required<BundleOptions>) {
-  const compiler = new Compiler(source, options.onFile)
+  const compiler = new Compiler(source, options)
   let compiled = await compiler.compileApp()
   for (;;) {
     const selection = await selectFiles(compiled, options)

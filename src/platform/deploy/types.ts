@@ -16,6 +16,8 @@ export interface DeployContext {
    * @defaultValue 60,000
    */
   readonly timeoutMs?: number | undefined
+  /** How often to look for the runners' progress. The default is 100. */
+  readonly pollMs?: number
 }
 
 /** The content of a release. Only the `Processes` port interprets `code` and `chunks`. */

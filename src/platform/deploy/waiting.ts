@@ -14,14 +14,14 @@ const RUNNER_START_MS = 10_000
 
 /** Repeats `read` until it returns a value. Returns undefined after the context's timeout. */
 export async function poll<T>(
-  { clock, timeoutMs = WAIT_TIMEOUT_MS }: DeployContext,
+  { clock, timeoutMs = WAIT_TIMEOUT_MS, pollMs = POLL_MS }: DeployContext,
   read: () => Promise<T | undefined>,
 ): Promise<T | undefined> {
   const untilMs = clock.monotonicMs() + timeoutMs
   for (;;) {
     const value = await read()
     if (value !== undefined || clock.monotonicMs() >= untilMs) return value
-    await new Promise<void>((resolve) => clock.setTimer(POLL_MS, resolve))
+    await new Promise<void>((resolve) => clock.setTimer(pollMs, resolve))
   }
 }
 

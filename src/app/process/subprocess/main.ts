@@ -18,6 +18,7 @@ import { ChunkEncoder } from '../../runtime/worker/chunk-encoder.js'
 import { encodeProgress } from '../../runtime/worker/heartbeats.js'
 import { appForStep } from '../../runtime/worker/step-app.js'
 import { createApp } from '../create-app.js'
+import { importApp } from '../import-app.js'
 import { runInTrace } from '../monitoring/opentelemetry.js'
 import {
   decodeMessage,
@@ -83,7 +84,7 @@ async function serve(request: ToSubprocess): Promise<void> {
 
 async function load(request: LoadRequest) {
   setMaskedTexts(request.maskedTexts)
-  const exported = Object.values(await import(request.module)).filter(isTask)
+  const exported = Object.values(await importApp(request.module)).filter(isTask)
   const tasks = new Map(exported.map((task) => [task.id, task]))
   const missing = request.tasks.filter((id) => !tasks.has(id))
   if (missing.length > 0) throw new Error(`it must export ${missing.join(', ')}`)

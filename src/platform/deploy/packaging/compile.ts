@@ -40,7 +40,13 @@ export interface CompiledApp {
   readonly warnings: readonly string[]
 }
 
+interface CompilerOptions {
+  readonly onFile: (path: string) => void
+  readonly embedsSources: boolean
+}
+
 export class Compiler {
+  readonly #embedsSources: boolean
   readonly #onFile: (path: string) => void
   readonly #source: string
   readonly #outputs = new Map<string, CompiledModule>()
@@ -52,7 +58,8 @@ export class Compiler {
   readonly #problems = new Set<string>()
   readonly #warnings: string[] = []
 
-  constructor(source: string, onFile: (path: string) => void) {
+  constructor(source: string, { onFile, embedsSources }: CompilerOptions) {
+    this.#embedsSources = embedsSources
     this.#source = source
     this.#onFile = onFile
   }
@@ -68,7 +75,7 @@ export class Compiler {
     const entry = outputPathOf(source)
     // A CommonJS file was compiled only to check it. It runs as it is, because other modules may require it too.
     if ((await isCommonJs(source)) && COMMONJS_EXPORT.test(this.#outputs.get(entry)!.code)) {
-      const code = `export { default } from ${JSON.stringify(toUrl(`./${basename(source)}`))}`
+      const code = `export { default as 'module.exports' } from ${JSON.stringify(toUrl(`./${basename(source)}`))}`
       this.#outputs.set(entry, { source, code })
     }
     return this.#result()
@@ -143,7 +150,7 @@ export class Compiler {
         keepNames: true,
         comments: false,
         sourcemap: 'inline',
-        sourcemapExcludeSources: true,
+        sourcemapExcludeSources: !this.#embedsSources,
         // A relative path would be resolved against the runner's cache folder.
         sourcemapPathTransform: (source, map) => pathToFileURL(resolve(dirname(map), source)).href,
       },

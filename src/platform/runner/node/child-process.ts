@@ -18,6 +18,8 @@ interface Assignment {
   readonly memoryMb: number
   readonly heartbeatTimeoutMs: number
   readonly logs: LogCollector
+  /** Whether a debugger is attached, which may keep the process silent for any time. */
+  mayBePaused(): boolean
   onMessage(message: FromChild): void
 }
 
@@ -61,7 +63,7 @@ export class Child {
   }
 
   /** Gives the process its release, and from then on kills it if it uses too much memory or stops responding. */
-  assign({ request, memoryMb, heartbeatTimeoutMs, logs, onMessage }: Assignment): void {
+  assign({ request, memoryMb, heartbeatTimeoutMs, logs, mayBePaused, onMessage }: Assignment): void {
     for (const name of ['stdout', 'stderr'] as const) {
       this.#process[name]?.setEncoding('utf8').on('data', (chunk: string) => logs.write(name, chunk))
     }
@@ -74,7 +76,7 @@ export class Child {
       else if (message !== null) onMessage(message)
     })
     const timer = setInterval(() => {
-      silentMs += SAMPLE_INTERVAL_MS
+      silentMs = mayBePaused() ? 0 : silentMs + SAMPLE_INTERVAL_MS
       if (silentMs <= heartbeatTimeoutMs) return void this.#checkMemory(memoryMb)
       const advice = 'look for an endless loop, and make CPU-bound tasks isolated'
       this.kill(`did not respond for ${heartbeatTimeoutMs / 1_000} s and was killed; ${advice}`)

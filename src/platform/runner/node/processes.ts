@@ -7,6 +7,7 @@ import type { ManifestRow } from '../../deploy/rows.js'
 import type { HostLaunch, HostProcess, InspectOptions, ProcessEvents, Processes, ReleaseSource } from '../ports.js'
 import { BundleCache } from './bundle-cache.js'
 import { type Child, EXITED_NORMALLY } from './child-process.js'
+import type { DebugProxy } from './debug-proxy.js'
 import { type EnvironmentDeps, environmentOf } from './environment.js'
 import { LogCollector } from './log-collector.js'
 import type { LogStore } from './log-store.js'
@@ -24,6 +25,8 @@ export interface ProcessOptions extends Omit<EnvironmentDeps, 'db'> {
   readonly advertise?: string | undefined
   readonly insecure: boolean
   readonly spares: number
+  /** Lets a debugger attach to the host of one app. */
+  readonly debugProxy?: DebugProxy | undefined
   /** The memory of all hosts together. It also limits a release that is being checked, whose own limit is unknown. */
   readonly memoryMb: number
 }
@@ -42,6 +45,7 @@ interface Job {
   readonly memoryMb: number
   /** Aborting it kills the process, and its reason becomes the reason of the exit. */
   readonly controller: AbortController
+  readonly debugProxy?: DebugProxy | undefined
   request(load: LoadRequest): ToChild
   onMessage(message: FromChild, child: Child): void
 }
@@ -95,7 +99,8 @@ export class NodeProcesses implements Processes {
           controller.abort('was checked')
         }
         if (message.kind !== 'replaying' && message.kind !== 'manifest') return
-        const { kind, ...row } = message
+        const { kind, ...reported } = message
+        const row = this.#deps.debugProxy?.app === source.app ? withOneHost(reported) : reported
         if (kind === 'replaying') {
           beforeReplay = row
           // The replay keeps to its own time limit. A process that it blocks is killed for its silence.
@@ -129,14 +134,18 @@ export class NodeProcesses implements Processes {
     const name = `host-${launch.id}`
     const network = { listen, advertise, insecure }
     const assignment = { app, id, generation, tasks, graceMs, requestGraceMs }
+    const isDebugged = this.#deps.debugProxy?.app === app && tasks === null
+    const debugProxy = isDebugged ? this.#deps.debugProxy : undefined
+    const debugTarget = debugProxy?.addHost()
     let readyChild: Child | undefined
     let isStopping = false
     const job: Job = {
       source: launch,
+      debugProxy,
       controller: new AbortController(),
       logs: this.#collectorFor(launch, name),
       memoryMb,
-      request: (load) => ({ kind: 'host', ...load, ...network, ...assignment, name, hasMetrics }),
+      request: (load) => ({ kind: 'host', ...load, ...network, ...assignment, name, hasMetrics, isDebugged }),
       onMessage: (message, child) => {
         // A host may also stop by itself, after reading its plan.
         if (message.kind === 'load') isStopping ||= message.load.isDraining
@@ -147,11 +156,13 @@ export class NodeProcesses implements Processes {
           this.#readyHosts.add(child)
           void child.exited.then(() => this.#readyHosts.delete(child))
           job.logs.note('info', `the host started release ${launch.release} as process ${child.pid}`)
+          if (message.inspectorPort !== null) debugTarget?.onReady(message.inspectorPort)
           events.onReady(message.httpAddress, message.proxyKey)
         }
       },
     }
     const exited = this.#run(job).catch((error: unknown) => `could not be started: ${messageOf(error)}`)
+    void exited.then(() => debugTarget?.onExit())
     void exited.then((reason) => events.onExit(reason, { isCausedByInput: readyChild?.isInputAtFault === true }))
     this.#track(job, exited, (reason) =>
       isStopping && reason === EXITED_NORMALLY
@@ -182,7 +193,7 @@ export class NodeProcesses implements Processes {
   }
 
   /** Runs a job's process, and resolves with the reason of its exit. Rejects if the release could not be prepared. */
-  async #run({ source, logs, memoryMb, controller: { signal }, request, onMessage }: Job): Promise<string> {
+  async #run({ source, logs, memoryMb, controller: { signal }, debugProxy, request, onMessage }: Job): Promise<string> {
     const { env, secrets } = await environmentOf(this.#deps, source)
     if (signal.aborted || this.#isClosed) return String(signal.reason ?? 'the runner stopped')
     logs.setSecrets(secrets)
@@ -198,6 +209,7 @@ export class NodeProcesses implements Processes {
       memoryMb,
       heartbeatTimeoutMs: this.#timeouts.heartbeatMs,
       logs,
+      mayBePaused: () => debugProxy?.isAttached === true,
       onMessage: (message) => onMessage(message, child),
     })
     return logs.mask(await child.exited).toWellFormed()
@@ -215,4 +227,9 @@ export class NodeProcesses implements Processes {
     const { clock, logs } = this.#deps
     return new LogCollector({ clock, source: { host, release }, store: (lines) => logs.append(app, lines) })
   }
+}
+
+/** A debugger needs a host to attach to, and a second host would take over the work of one that is paused. */
+function withOneHost({ manifest, ...rest }: LoadedRelease): LoadedRelease {
+  return { ...rest, manifest: { ...manifest, settings: { ...manifest.settings, minHosts: 1, maxHosts: 1 } } }
 }

@@ -41,6 +41,8 @@ export interface HostRequest extends LoadRequest {
   /** Names the host in logs, metrics and lists. */
   readonly name: string
   readonly hasMetrics: boolean
+  /** Whether the host opens its inspector, and reports that port when it is ready. */
+  readonly isDebugged: boolean
 }
 
 /** A child gets exactly one `inspect` or `host` message. */
@@ -58,7 +60,12 @@ export type FromChild =
   /** The bundle has loaded, and open runs are being replayed. */
   | ({ readonly kind: 'replaying' } & LoadedRelease)
   | ({ readonly kind: 'manifest' } & LoadedRelease)
-  | { readonly kind: 'ready'; readonly httpAddress: string | null; readonly proxyKey: string }
+  | {
+      readonly kind: 'ready'
+      readonly httpAddress: string | null
+      readonly proxyKey: string
+      readonly inspectorPort: number | null
+    }
   /** Also serves as the heartbeat. */
   | { readonly kind: 'load'; readonly load: HostLoad }
   /** Answers `scrape`, in the Prometheus text format. */

@@ -19,11 +19,13 @@ import { formatAddress, isLoopback } from '../../../../common/process/addresses.
 import { compileEarly } from '../../../../common/process/compile-early.js'
 import { PlanFollower } from '../../../deploy/assignment.js'
 import { type FromChild, type HostRequest, WATCHDOG_FD } from '../protocol.js'
+import { enableDebugging } from './debugging.js'
 import { HttpTraffic } from './http-traffic.js'
 import { runOnStop } from './on-stop.js'
 import { writeRecord } from './output.js'
 import { UndeclaredKeys } from './permissions.js'
 import { loadRelease } from './release.js'
+import { loggedStackOf } from './stack.js'
 
 const REPORT_INTERVAL_MS = 1_000
 /** A deploy waits to hear that the old host takes no new work. */
@@ -41,6 +43,7 @@ export async function runHost(
   metrics?: HostMetrics,
 ): Promise<void> {
   const { tasks, listen, advertise, insecure, env, generation, requestGraceMs } = request
+  const inspectorPort = request.isDebugged ? enableDebugging() : null
   const undeclaredKeys = new UndeclaredKeys((message) => writeRecord('warn', message))
   if (env.NODE_ENV === 'development') sdkObservers.onCall = (body) => undeclaredKeys.observe(body)
   const [db, release] = await Promise.all([connect(), loadRelease(request.file)])
@@ -78,7 +81,7 @@ export async function runHost(
   )
   const traffic = gateway && new HttpTraffic(gateway.server)
   const httpAddress = app.url && formatAddress({ host: advertise, port: Number(new URL(app.url).port) })
-  send({ kind: 'ready', httpAddress, proxyKey })
+  send({ kind: 'ready', httpAddress, proxyKey, inspectorPort })
   compileEarly()
 
   let previous = performance.eventLoopUtilization()
@@ -126,7 +129,7 @@ function hostLogger(send: Send): Logger {
 
 /** Holdfast's own lines quote their error, whereas those of `ctx.log` may have it only in the field. */
 function errorSuffix(error: unknown, line: string): string {
-  if (error instanceof Error && !(error instanceof HoldfastError)) return `\n${error.stack}`
+  if (error instanceof Error && !(error instanceof HoldfastError)) return `\n${loggedStackOf(error)}`
   const text = error === undefined ? '' : ownTextOf(error)
   return String(line).includes(text) ? '' : `: ${text}`
 }

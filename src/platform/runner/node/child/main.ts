@@ -9,14 +9,13 @@ import { maskSecrets, setMaskedTexts } from '../../../../app/model/entity/maskin
 import { currentHandlerScope } from '../../../../app/process/async-context.js'
 import { handlesOneInput, reportInput } from '../../../../app/process/input-report.js'
 import { markReleaseProcess } from '../../../../app/process/release-process.js'
-import { packageRoot } from '../../../../common/process/package.js'
-import { serverRoot } from '../../../../common/process/server-package.js'
 import { type FromChild, TEXT_LENGTH_MAX, type ToChild, WATCHDOG_FD } from '../protocol.js'
 import { runHost } from './host.js'
 import { LazyHostMetrics } from './lazy-metrics.js'
 import { captureConsole } from './output.js'
 import { MissingPermissionsError } from './permissions.js'
 import { inspectRelease } from './release.js'
+import { appStackOf } from './stack.js'
 
 const send = (message: FromChild) => void process.send!(message)
 let metrics: LazyHostMetrics | undefined
@@ -63,12 +62,10 @@ async function run(request: Exclude<ToChild, { kind: 'stop' | 'scrape' }>): Prom
 /** Formats an error with only the stack frames of the app. */
 function describeError(error: unknown): string {
   if (!(error instanceof Error)) return maskSecrets(inspect(error)).slice(0, TEXT_LENGTH_MAX)
-  const [, missing] = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(error.message) ?? []
+  const [, missing] = /^Cannot find (?:package|module) '((?:@[^'/]+\/)?[^'./][^'/]*)/.exec(error.message) ?? []
   if (missing !== undefined) {
-    return `the package ${missing} is not in the release; add it to the dependencies in package.json, and install it`
+    const advice = `install it, and if your code does not import it, write !node_modules/${missing} in .holdfastignore`
+    return `the package ${missing} is not in the release; ${advice}`
   }
-  const places = ['node:', `${packageRoot()}/dist/src/`, `${serverRoot}/dist/src/`, `${serverRoot}/dist/holdfast/`]
-  const isInternal = (line: string) => /^\s+at /.test(line) && places.some((place) => line.includes(place))
-  const lines = (error.stack ?? error.message).split('\n').filter((line) => !isInternal(line))
-  return maskSecrets(lines.join('\n')).slice(0, TEXT_LENGTH_MAX)
+  return maskSecrets(appStackOf(error)).slice(0, TEXT_LENGTH_MAX)
 }

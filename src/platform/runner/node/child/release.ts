@@ -6,6 +6,7 @@ import { isRunnable } from '../../../../app/model/entity/definition.js'
 import { messageOf } from '../../../../app/model/entity/outcome.js'
 import { observeTaskDefinitions, tasksIn } from '../../../../app/model/workflow/task.js'
 import { isAppConfig, parseConfig } from '../../../../app/process/define-app.js'
+import { importApp } from '../../../../app/process/import-app.js'
 import { openTracer } from '../../../../app/process/monitoring/opentelemetry.js'
 import { connect } from '../../../../client/index.js'
 import { sdkObservers } from '../../../../client/observers.js'
@@ -25,7 +26,7 @@ const NO_VISITORS =
 export async function loadRelease(file: string) {
   const tables = new Set<string>()
   sdkObservers.onTableDefined = (name) => tables.add(name)
-  const module: Record<string, unknown> = await import(pathToFileURL(file).href)
+  const module = await importApp(pathToFileURL(file).href)
   if (!Object.values(module).some(isRunnable)) {
     const example = "export const greet = fn('greet', (ctx, name) => …)"
     throw new HoldfastError('INVALID_ARGUMENT', `the file exports nothing to run; write, for example, ${example}`)

@@ -1,0 +1,137 @@
+// Edits and debugs an app under a real `holdfast dev`. Each test continues where the previous one ended.
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { choosePorts } from '../../cli/dev/ports.js'
+import { type App, createApp } from '../../src/app/index.js'
+import { readHome, registerApp } from '../../src/app/runtime/routing/home.js'
+import { connect, type Holdfast } from '../../src/client/index.js'
+import { deployKeys } from '../../src/common/base/app-keys.js'
+import { ProjectFolder } from '../support/project-folder.js'
+import { WAIT } from '../support/wait.js'
+import { CliProcess } from './cli-process.js'
+import { attachDebugger } from './debugger-client.js'
+import { CliHarness } from './harness.js'
+
+/** Longer than a runner waits for a heartbeat, and than a node keeps a silent connection. */
+const PAUSE_MS = 55_000
+
+const source = (version: string) => `import { entity, fn } from 'holdfast/app'
+type Answer = { version: string; pid: number; attempt: number }
+export const work = fn('work', { timeout: '5s' }, async (ctx): Promise<Answer> => {
+  const { attempt } = ctx
+  await ctx.db.get('key')
+  return { version: '${version}', pid: process.pid, attempt }
+})
+export const Alarm = entity('alarm', { initialState: () => ({}), events: {} }, {
+  commands: {
+    arm: (ctx) => ctx.setTimer('ring', 1),
+    version() {
+      return '${version}'
+    },
+  },
+  timers: { ring() { throw new Error('no bell') } },
+})`
+const LINES = { task: 3, command: 11 }
+
+const project = new ProjectFolder()
+const file = join(project.path, 'app.ts')
+let dev: CliProcess
+let endpoint: string
+let db: Holdfast
+let app: App
+
+async function start(flags: string): Promise<void> {
+  dev = new CliProcess(`dev ${flags} --app shop --nodes 1`.split(' '), { cwd: project.path })
+  expect((await dev.until(/is active|error: .*/))[0]).toBe('is active')
+  endpoint = /-e (127\.0\.0\.1:\d+)/.exec(dev.out)![1]!
+  db = await connect({ endpoints: [endpoint] })
+  app = await createApp(db, { name: 'shop', timeout: '2m' })
+}
+
+async function stop(): Promise<void> {
+  await app.close()
+  await db.close()
+  await dev.stop('SIGINT')
+}
+
+const call = async (command: string) =>
+  (
+    await new CliHarness(connect).run(
+      `entity call alarm/a ${command} --app shop -e ${endpoint} --timeout 1m`.split(' '),
+    )
+  ).out
+const breakAt = (line: number) => attachDebugger(/can attach to shop at (\S+)/.exec(dev.out)![1]!, { file, line })
+
+beforeAll(async () => {
+  project.write('package.json', '{"name":"shop","type":"module"}')
+  project.write('app.ts', source('first'))
+  await start('app.ts --port 0 --inspect=0')
+})
+afterAll(async () => {
+  await stop()
+  project.remove()
+})
+
+it('a long pause in a task costs neither the host nor the attempt', async () => {
+  const before = await app.invoke('work', null)
+  const session = await breakAt(LINES.task)
+  const result = app.invoke('work', null)
+  await session.paused
+  await sleep(PAUSE_MS)
+  await session.send('Debugger.disable')
+  expect(await result).toEqual(before)
+  session.detach()
+}, 120_000)
+
+it('a save at a breakpoint lets the command finish, and replaces the host', async () => {
+  const session = await breakAt(LINES.command)
+  const result = call('version')
+  await session.paused
+  // The watchdog would have killed the host by then.
+  await sleep(4_000)
+  project.write('app.ts', source('second'))
+  await dev.until(/release 2 of shop is active/)
+  expect(await result).toMatch(/first|second/)
+  expect((await dev.until(/the host (stopped|ended)/))[1]).toBe('stopped')
+})
+
+it('the same breakpoint works at the same address after a reload', async () => {
+  const session = await breakAt(LINES.command)
+  const result = call('version')
+  await session.paused
+  session.detach()
+  expect(await result).toContain('second')
+})
+
+it("a failing timer shows only the app's frames, and only once", async () => {
+  await call('arm')
+  await dev.until(/(?:(?:WARN|ERROR) [^\n]*no bell.*){2}/s)
+  expect(dev.out.match(/^ +at .*/gm)).toEqual([expect.stringContaining(`${file}:15`)])
+})
+
+it('a change of port pauses only the apps that came from another cluster', async () => {
+  await registerApp(db, 'restored')
+  await db.put(deployKeys.home('restored'), { cluster: 'production' }, { codec: 'msgpack' })
+  await stop()
+  // Another process may use a port next to the free one.
+  await vi.waitFor(async () => start(`app.ts --port ${(await choosePorts({ nodes: 1, port: 0 }))[0]!.port}`), WAIT)
+  expect((await readHome(db, 'shop')).pause).toBeNull()
+  expect((await readHome(db, 'restored')).pause).toEqual({ reason: 'copy', from: 'production' })
+  expect(await app.invoke('work', null)).toMatchObject({ version: 'second' })
+})
+
+it.each([
+  ['a.cjs', "module.exports = { run: fn('run', { isolated: true }, () => 'ran') }"],
+  ['b.cjs', "exports.__esModule = true\nexports.run = fn('run', () => 'ran')\nexports.default = defineApp({})"],
+  ['c.cts', "export = { run: fn('run', (): string => 'ran') }"],
+])('the CommonJS entry %s runs', async (name, code) => {
+  const entry = project.write(name, `const { defineApp, fn } = require('holdfast/app')\n${code}`)
+  const argv = `deploy ${entry} --app ${name} --min-healthy-time 0 -e ${endpoint}`.split(' ')
+  expect(await new CliHarness(connect).run(argv)).toMatchObject({
+    exit: 0,
+    err: expect.not.stringMatching(/error|warning/),
+  })
+  const deployed = await createApp(db, { name })
+  expect(await deployed.invoke('run', null).finally(() => deployed.close())).toBe('ran')
+})
