@@ -3,7 +3,7 @@ import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
 import { sendStream, streamModeOf } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { callerHandle, prepareCommand, prepareView } from './operations.js'
-import { idempotencyKeyOf, lastEventId, parseArguments, wantsStream } from './request.js'
+import { idempotencyKeyOf, parseArguments, wantsStream } from './request.js'
 import type { Route, RouteContext } from './route.js'
 
 export function entityRoutes(definition: EntityDefinition, { commands = [], views = [] }: Exposure): Route[] {
@@ -62,9 +62,9 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
     exchange.admit()
     return exchange.sendJson(200, valueToJson(value))
   }
-  const from = lastEventId(exchange.request)
   // Query first, so that an error gets its HTTP status.
   await handle.query(...view)
-  const options = { view, from, signal: exchange.signal, visitor: exchange.ticket.visitor, repeatsOnResume: true }
+  // The first value is linearizable, so Last-Event-ID is not needed. After a restore it may even lie in the future.
+  const options = { view, signal: exchange.signal, visitor: exchange.ticket.visitor }
   await sendStream(exchange, { updates: handle.watch(options), mode, access, action })
 }

@@ -121,9 +121,3 @@ export function scopedKey(key: string, caller: string | null): string {
 export function wantsStream({ method, headers }: Request): boolean {
   return method === 'GET' && headers.get('accept')?.includes('text/event-stream') === true
 }
-
-export function lastEventId({ headers }: Request): number | undefined {
-  const text = headers.get('last-event-id') ?? ''
-  if (!/^\d{0,15}$/.test(text)) throw invalidArgument('Last-Event-ID', text, 'the id of an event of this stream')
-  return text === '' ? undefined : Number(text)
-}

@@ -239,7 +239,6 @@ describe('commands and views over HTTP', () => {
     [400, 'GET /box/%zz/value'],
     [400, 'GET /box/bad/echo?args=["%ff"]'],
     [400, 'GET /box/bad/value?mode=events', { headers: STREAM }],
-    [400, 'GET /box/bad/value', { headers: { ...STREAM, 'last-event-id': 'x' } }],
     [400, 'GET /box/bad/value', { headers: { from: 'box/other' } }],
     [403, SET, { headers: { from: 'banned' } }],
     [403, SET, { headers: { origin: 'http://127.0.0.1:1' } }],
@@ -284,6 +283,12 @@ describe('server-sent events', () => {
   it('begin with the current value if nothing was missed, because a deploy may have changed the view', async () => {
     await app.entity(Box, 'current').set('a')
     const events = await listen('/box/current/value', { 'last-event-id': '1' })
+    expect(await events(1)).toEqual([['1', 'a']])
+  })
+
+  it('resume from a revision that a restore of the cluster has lost', async () => {
+    await app.entity(Box, 'restored').set('a')
+    const events = await listen('/box/restored/value', { 'last-event-id': '9' })
     expect(await events(1)).toEqual([['1', 'a']])
   })
 

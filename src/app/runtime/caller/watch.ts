@@ -13,11 +13,6 @@ import type { ViewPoller, ViewWatchOptions } from './view-poller.js'
 export interface AnyWatchOptions extends EntityWatchOptions, Pick<ViewWatchOptions, 'visitor'> {
   readonly view?: readonly [string, ...unknown[]]
   readonly mode?: 'values' | 'patches' | 'events'
-  /**
-   * With `from`, yields the view's current value even if there is no later revision. Server-sent events need this,
-   * because a deploy ends their stream, and the code of the view may have changed before it is resumed.
-   */
-  readonly repeatsOnResume?: boolean
 }
 
 export interface WatchContext extends PollContext {
@@ -69,7 +64,7 @@ async function* watchView(
   watcher: Watcher,
   options: AnyWatchOptions & Pick<ViewWatchOptions, 'view'>,
 ) {
-  const { view, mode, from, signal, visitor, repeatsOnResume } = options
+  const { view, mode, from, signal, visitor } = options
   let received: Versioned | undefined
   let yielded: Versioned | undefined
   for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, visitor, signal })) {
@@ -77,7 +72,7 @@ async function* watchView(
       // A new feed repeats the last revision, because its host may run other code for the view.
       const isKnown: boolean =
         received === undefined
-          ? revision === from && !repeatsOnResume
+          ? revision === from
           : revision === received.revision && isEqualValue(received.value, value)
       received = { revision, value }
       if (isKnown) continue
@@ -98,7 +93,6 @@ function expectWatchOptions(options: AnyWatchOptions): void {
     view: 'an array or undefined',
     mode: 'a string or undefined',
     visitor: 'an array or undefined',
-    repeatsOnResume: 'true or false or undefined',
     from: 'a whole number or undefined',
     signal: 'an AbortSignal or undefined',
   })
