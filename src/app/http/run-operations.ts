@@ -50,7 +50,7 @@ interface Signal extends Message {
  */
 export async function prepareStart(
   context: OperationContext,
-  { workflow, priority, labels: labelsHook, reuseId: policy }: ExposedWorkflow,
+  { workflow, priority, labels: labelsHook, reuseId: policy = 'never' }: ExposedWorkflow,
   request: Change & { readonly body: unknown; readonly signalName: string | undefined },
 ): Promise<{ id: string; start(): Promise<Run> }> {
   const { access } = context
@@ -60,11 +60,13 @@ export async function prepareStart(
   const input = await parse(access, 'the input', workflow.runSchemas.input, given)
   const id = request.id || generatedRunId(caller, key?.text ?? shared.newRunId())
   const signalAction = message && (await prepareSignal(access, workflow, id, message))
-  // A generated id comes up again only in a repeat of the same request.
+  // A generated id comes up again only in a repeat of the same request. With any policy, the handle of a chosen id stays
+  // with its run, so a retry that outlives that run cannot wait for the result of another caller's.
   const reuseId = request.id === '' ? undefined : policy
   const signal = message && { ...message, idempotencyKey: key?.text }
   const options = { fairnessKey: caller ?? undefined, priority, owner: caller, reuseId, signal }
-  const run = handleFor(context, { workflow, reuseId }, { id, key })
+  // Only the key tells a retry from a new start once the run has been deleted or replaced.
+  const run = (context.app.getRun(workflow.type, id) as RunHandle).withCallKey(key)
   access.claimRun(id)
   return {
     id,

@@ -1,9 +1,11 @@
 import { createHash } from 'node:crypto'
 import type { Holdfast } from '../../../client/types.js'
+import { INTERNAL_CALLER } from '../../model/entity/definition.js'
 import type { Call, EntityMachine } from '../../model/entity/machine.js'
 import type { Outcome } from '../../model/entity/outcome.js'
 import { type Commit, type EntityKey, keys, NO_VALUE, type RowKey, type RowWrite } from '../../model/entity/rows.js'
 import { decodeArguments, encode } from '../../model/entity/values.js'
+import type { RunOptions } from '../../model/workflow/types.js'
 import { IDEMPOTENT_CALL_PREFIX, RECORDED_CALL_PREFIX } from '../base/messages.js'
 import { withHashedId } from './erasure/tombstones.js'
 
@@ -58,9 +60,9 @@ export async function readRecord(db: Holdfast, entity: EntityKey, callId: string
 }
 
 /** Hashes the arguments of a call with an idempotency key. Other calls need no hash, because their ids are generated. */
-export function argsHashOf({ id, args }: Call): string | undefined {
-  if (!id.startsWith(IDEMPOTENT_CALL_PREFIX)) return undefined
-  return createHash('sha256').update(canonical(args)).digest('base64').slice(0, HASH_LENGTH)
+export function argsHashOf(call: Call): string | undefined {
+  if (!call.id.startsWith(IDEMPOTENT_CALL_PREFIX)) return undefined
+  return createHash('sha256').update(canonical(call)).digest('base64').slice(0, HASH_LENGTH)
 }
 
 /** Returns the outcome of the earlier call if `call` is a retry of it, and otherwise an error. */
@@ -72,13 +74,20 @@ export function repeatedOutcome(call: Call, { outcome, argsHash }: EarlierCall):
 }
 
 /** Ignores the order of properties, which the JSON libraries of some languages do not keep between attempts. */
-function canonical(args: Uint8Array): Uint8Array {
+function canonical({ name, caller, args }: Call): Uint8Array {
   try {
-    return encode(withSortedProperties(decodeArguments(args)))
+    const values = decodeArguments(args)
+    const isStart = caller === INTERNAL_CALLER && name === 'start'
+    return encode(withSortedProperties(isStart ? clientPartOfStart(values) : values))
   } catch {
     // Malformed arguments must fail only their own command.
     return args
   }
+}
+
+/** The server adds the other options, such as labels, and may choose different ones for a retry. */
+function clientPartOfStart([input, options]: readonly unknown[]): unknown[] {
+  return [input, (options as RunOptions | undefined)?.signal]
 }
 
 function withSortedProperties(value: unknown): unknown {

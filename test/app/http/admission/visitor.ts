@@ -141,11 +141,11 @@ class RawSocket {
     })
   }
 
-  async ask(op: string, { args = '[]', ...target }: Partial<Target>): Promise<Answer> {
+  async ask(op: string, { args = '[]', ...target }: Partial<Target & { key: string }>): Promise<Answer> {
     const greeting = await this.#greeting
     if (greeting.code !== 'OK') return greeting
     if (this.#socket.readyState !== WebSocket.OPEN) return CLOSED
-    const fields = JSON.stringify({ n: this.#waiters.length, op, ...target, key: `${randomUUID()}@${this.#serverMs}` })
+    const fields = JSON.stringify({ n: this.#waiters.length, op, key: `${randomUUID()}@${this.#serverMs}`, ...target })
     this.#write(`${fields.slice(0, -1)},"body":${args}}\n`)
     return this.#nextAnswer()
   }
