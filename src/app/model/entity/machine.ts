@@ -7,6 +7,7 @@ import { type EntityDefinition, handlerOf, type Listing, timerHandlerOf } from '
 import { applyDelta } from './delta/format.js'
 import { isEqualValue } from './equality.js'
 import { applyBackfills } from './fields.js'
+import type { IndexSpec } from './indexes/definition.js'
 import { EntryCache } from './indexes/entries.js'
 import { protectBuiltIns } from './isolation/built-ins.js'
 import { type ReducerCost, reduce } from './isolation/draft.js'
@@ -163,6 +164,8 @@ export class EntityMachine {
   listing: Listing | null = null
   /** The shard's `erasedRuns` as of the current call. */
   erasedRuns = NO_USES
+  /** See `ShardIndexes.inService`. Null unless the machine runs on its shard's owner. */
+  shardIndexes: { readonly inService: readonly IndexSpec[] } | null = null
   /** The rows that the current step has written with `Sender.write`. */
   readonly extraRows: RowWrite[] = []
   /** The state is held as objects (`#state`), in encoded form (`#packed`), or both. */
@@ -678,10 +681,12 @@ export class EntityMachine {
     if (this.exists && definition.indexes.length > 0) this.indexEntries.tolerateUnfit(definition.indexes)
   }
 
-  /** Only the indexes that this code declares can fail a step. */
+  /** Only the indexes that this code declares, and those that are in service, can fail a step. */
   #expectIndexable(): void {
     const { indexes } = this.definition
     if (indexes.length > 0) this.indexEntries.expectFit(indexes)
+    const inService = this.shardIndexes?.inService ?? []
+    if (inService.length > 0) this.indexEntries.expectAllFit(inService)
   }
 
   /** The next step writes a snapshot, so that a backfill is applied once, and later deltas find its field. */

@@ -62,7 +62,7 @@ import type { Invocation } from '../base/ports.js'
 import { withTraceparent } from '../base/tracing.js'
 import { Backpressure, isFull, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'
-import { cpuAccountsOf } from './cpu-quotas.js'
+import { cpuAccountsOf, NO_ACCOUNTS } from './cpu-quotas.js'
 import { DeadLetterRepairs } from './dead-letters.js'
 import { readTombstoneMs, tombstoneRows } from './erasure/tombstones.js'
 import type { FailureIndex } from './failures.js'
@@ -219,8 +219,12 @@ export class Activation implements ActiveEntity {
 
   /** Whether the entity can be evicted. It cannot while it has uncommitted rows, which the next load would miss. */
   get isIdle(): boolean {
-    if (this.#waiting !== null || this.#searches !== null || this.isWatched || (this.#outbox?.inFlight ?? 0) > 0)
-      return false
+    return !this.isWatched && this.isSettled
+  }
+
+  /** Whether the entity has no work in progress. It may have watchers. */
+  get isSettled(): boolean {
+    if (this.#waiting !== null || this.#searches !== null || (this.#outbox?.inFlight ?? 0) > 0) return false
     if (this.#deadLetters?.isIdle === false || !this.#entries.isCommitted) return false
     if (this.#machine === null) return true
     return this.#machine.revision === this.committed && this.#machine.pending.present.size === 0
@@ -441,7 +445,7 @@ export class Activation implements ActiveEntity {
   }
 
   /**
-   * Erases an idle entity. `rowKeys` are those of its log, journal and output. Calls that arrive meanwhile wait, and
+   * Erases a settled entity. `rowKeys` are those of its log, journal and output. Calls that arrive meanwhile wait, and
    * then see a new entity. `log` describes a run that cannot be loaded.
    */
   erase(rowKeys: readonly RowKey[], trace: ErasureTrace, log: ErasedLog = this.#machine!): void {
@@ -463,7 +467,13 @@ export class Activation implements ActiveEntity {
     this.#recent = null
     this.#lastTimerRevision = 0
     this.#waiting = []
-    this.shard.commits.afterCommit(() => (this.#waiting!.length === 0 ? this.shard.evict(this, timeMs) : this.#load()))
+    // The revision is 0 again until the next log begins.
+    this.#events?.onPurged()
+    this.#live?.onDeleted(0)
+    this.shard.commits.afterCommit(() => {
+      if (this.#waiting!.length > 0 || this.isWatched) this.#load()
+      else this.shard.evict(this, timeMs)
+    })
   }
 
   #countErasedRun(): void {
@@ -685,7 +695,9 @@ export class Activation implements ActiveEntity {
     const { definition, host } = this.shard
     if (tail !== null)
       expectLoadable(definition, this.key, tail, host.router.directory.entityTypes.get(definition.type))
-    return this.runUserCode(() => new EntityMachine(definition, this.key, tail, host.ports.limits))
+    const machine = this.runUserCode(() => new EntityMachine(definition, this.key, tail, host.ports.limits))
+    machine.shardIndexes = this.shard.indexes
+    return machine
   }
 
   /**
@@ -934,7 +946,7 @@ export class Activation implements ActiveEntity {
     this.#backpressure?.refusedCalls.delete(call.id)
     if (call.receipt === 'keep' && !isExpired) step.rows.push(receiptRow(this.key, call.id, outcome))
     if (hasRecord(call)) step.rows.push(...recordRows(machine, step.commit, outcome))
-    this.#record(machine, step)
+    this.#record(machine, step, accounts)
     if (span) this.shard.commits.afterCommit(() => span.end({ 'holdfast.outcome': result }, failure?.message))
     if (failure !== null && failure.code !== 'INVALID_ARGUMENT') this.#logError(failure)
     if (machine.isStale) this.#reload()
@@ -1046,7 +1058,7 @@ export class Activation implements ActiveEntity {
     this.#reload()
   }
 
-  #record(machine: EntityMachine, step: Step): void {
+  #record(machine: EntityMachine, step: Step, author = NO_ACCOUNTS): void {
     const { shard } = this
     const { revision, commit, deadLetter } = step
     if (commit.sends !== undefined) this.#backpressure ??= new Backpressure()
@@ -1062,7 +1074,7 @@ export class Activation implements ActiveEntity {
       if (shard.definition.warningOf !== undefined) this.#logWarnings(step)
     })
     this.#events?.record(step)
-    this.#views?.record(machine, step)
+    this.#views?.record(machine, step, author)
     if (commit.deleted) this.#live?.onDeleted(revision)
     this.#live?.followPresence()
     if (!machine.isStale) shard.driver?.onChange(this, step)

@@ -2,24 +2,38 @@ import type { Outcome } from '../../model/entity/outcome.js'
 import { type ClientScope, limitMessage, type Visitor } from '../../model/entity/visitor.js'
 import type { AppPorts } from '../base/ports.js'
 
-/** A burst may use the quota of this much time. */
-const BURST_MS = 10_000
-const NO_ACCOUNTS: readonly CpuAccount[] = []
+/**
+ * A burst may use the quota of this much time. Others decide how often a watched view runs, so watches stop early, and
+ * leave the rest to the client's own requests.
+ */
+const BURST_MS = { request: 10_000, watch: 5_000 }
+export const NO_ACCOUNTS: readonly CpuAccount[] = []
 
 export interface CpuAccount {
   readonly scope: ClientScope
   readonly key: string
   readonly msPerSecond: number
+  readonly burstMs: number
 }
 
 /** Returns who pays for a request, narrowest first. The app's own code pays nothing. */
-export function cpuAccountsOf(caller: string | null, visitor: Visitor | null | undefined): readonly CpuAccount[] {
+export function cpuAccountsOf(
+  caller: string | null,
+  visitor: Visitor | null | undefined,
+  use: keyof typeof BURST_MS = 'request',
+): readonly CpuAccount[] {
   if (!visitor) return NO_ACCOUNTS
   const [network, clientMsPerSecond, networkMsPerSecond] = visitor
-  const scope = caller === null ? 'anonymous' : 'caller'
-  const accounts: CpuAccount[] = [
-    { scope, key: `${scope} ${caller ?? network}`, msPerSecond: clientMsPerSecond },
-    { scope: 'address', key: `address ${network}`, msPerSecond: networkMsPerSecond },
+  const accountOf = (scope: ClientScope, name: string, msPerSecond: number): CpuAccount => ({
+    scope,
+    // The rate comes with the request. Were it not in the key, a tiny one could put any client in debt for years.
+    key: `${scope} ${msPerSecond} ${name}`,
+    msPerSecond,
+    burstMs: BURST_MS[use],
+  })
+  const accounts = [
+    accountOf(caller === null ? 'anonymous' : 'caller', caller ?? network, clientMsPerSecond),
+    accountOf('address', network, networkMsPerSecond),
   ]
   return accounts.filter(({ msPerSecond }) => Number.isFinite(msPerSecond))
 }
@@ -77,6 +91,6 @@ export class CpuQuotas {
   #firstExhausted(accounts: readonly CpuAccount[]): CpuAccount | undefined {
     if (accounts.length === 0) return undefined
     const nowMs = this.#ports.clock.monotonicMs()
-    return accounts.find(({ key }) => (this.#refilledMs.get(key) ?? nowMs) - nowMs > BURST_MS)
+    return accounts.find(({ key, burstMs }) => (this.#refilledMs.get(key) ?? nowMs) - nowMs > burstMs)
   }
 }

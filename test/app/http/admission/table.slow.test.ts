@@ -55,6 +55,7 @@ const Sheet = entity(
     views: {
       row: ({ edits }, row: unknown) => edits + visit(row),
       mine: { perCaller: ({ caller }) => caller },
+      slow: ({ edits }) => edits + visit('slow'),
       large: () => 'x'.repeat(50_000),
     },
   },
@@ -70,7 +71,7 @@ const COMMANDS: TransportName[] = ['a POST', "a socket's call"]
 const VIEWS = ALL.filter((name) => !COMMANDS.includes(name))
 const WATCHES = ALL.filter((name) => /stream|watch/.test(name))
 const CONNECTIONS: TransportName[] = ALL.filter((name) => !/GET|POST/.test(name))
-const PARTS = { commands: ['write'], views: ['row', 'mine', 'large'] } as const
+const PARTS = { commands: ['write', 'edit'], views: ['row', 'mine', 'slow', 'large'] } as const
 const [OFFICE, HOME] = ['192.0.2.1', '192.0.2.2']
 const OK = { code: 'OK' }
 
@@ -249,6 +250,38 @@ describe('the limit cpuMsPerSecond', () => {
       expect(slowVisits).toBeLessThan(10)
     },
   )
+
+  it('serves the commands of a caller whose watch the changes of others have made expensive', async () => {
+    const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 15 } } })
+    const { address, ann } = newOffice()
+    await TRANSPORTS["a socket's watch"](visitor(ann, address), {
+      type: 'sheet',
+      id: ann,
+      name: 'row',
+      args: '["slow"]',
+    })
+    await Promise.all(Array.from({ length: 20 }, () => app.entity(Sheet, ann).edit()))
+    expect(await attempt('a POST', visitor(ann, address))).toMatchObject(OK)
+  })
+
+  it('charges a command for the shared views that it makes run', async () => {
+    const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 5 } } })
+    const { address, eve, ann } = newOffice()
+    const sheet = { type: 'sheet', id: eve }
+    await TRANSPORTS["a socket's watch"](visitor(ann, address), { ...sheet, name: 'slow' })
+    for (let edits = 0; edits < 12; edits++)
+      await TRANSPORTS['a POST'](visitor(eve, address), { ...sheet, name: 'edit' })
+    expect(slowVisits).toBeGreaterThan(1)
+    expect(slowVisits).toBeLessThan(8)
+  })
+
+  it('charges a watcher for the first value of a shared view', async () => {
+    const { visitor } = await startGateway({ clientLimits: { perCaller } })
+    const { address, eve } = newOffice()
+    for (const n of [1, 2, 3])
+      await TRANSPORTS["a socket's watch"](visitor(eve, address), { type: 'sheet', id: `${eve} ${n}`, name: 'slow' })
+    expect(slowVisits).toBe(1)
+  })
 
   it('keeps up the watchers who share the feed of a throttled caller', async () => {
     const { visitor } = await startGateway({ clientLimits: { perCaller } })

@@ -1,5 +1,8 @@
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { appLimits } from '../../../../src/app/model/entity/limits.js'
+import { NO_ARGUMENTS } from '../../../../src/app/model/entity/values.js'
 import { CpuQuotas, cpuAccountsOf } from '../../../../src/app/runtime/owner/cpu-quotas.js'
+import { CallerGuard } from '../../../../src/app/runtime/routing/caller-guard.js'
 import { realClock } from '../../../../src/client/real-ports.js'
 
 const EVE = cpuAccountsOf('eve', ['office', 100, 400])
@@ -11,8 +14,8 @@ function newHost() {
     clock: { ...realClock, monotonicMs: () => time.nowMs },
     userCode: { runEntity: run, runHandler: run, cpuTimeMs: () => time.cpuMs },
   })
-  const work = ({ elapsedMs, cpuMs }: { elapsedMs: number; cpuMs: number }) =>
-    quotas.meter(EVE, () => {
+  const work = ({ elapsedMs, cpuMs }: { elapsedMs: number; cpuMs: number }, accounts = EVE) =>
+    quotas.meter(accounts, () => {
       time.nowMs += elapsedMs
       time.cpuMs += cpuMs
     })
@@ -36,4 +39,21 @@ it.each([
   const { quotas, work } = newHost()
   work(cost)
   expect(quotas.isExhausted(EVE)).toBe(false)
+})
+
+it('a request that claims a tiny quota for a caller does not lock that caller out', () => {
+  const { quotas, work } = newHost()
+  work({ elapsedMs: 1, cpuMs: 1 }, cpuAccountsOf('eve', ['office', 1e-9, 1e-9]))
+  expect(quotas.isExhausted(EVE)).toBe(false)
+})
+
+it('a command keeps its quotas if its server lacks the permission host', () => {
+  const server = { user: 'web', requireApp() {}, identity: { permissions: () => ({ allowsApp: () => false }) } }
+  const directory = { app: 'shop', entityTypes: new Map([['cart', { category: 'entity' }]]), nowMs: () => 1 }
+  const guard = new CallerGuard(server as never, directory as never, appLimits)
+  const visitor = ['office', 100, 400] as const
+  const calls = [{ id: '1', issuedAt: 1, name: 'add', caller: 'eve', args: NO_ARGUMENTS, visitor }]
+  const serve = vi.fn()
+  guard.authorizeAndServe({ op: 'calls', type: 'cart', id: 'a', calls }, 1, () => {}, serve)
+  expect(serve.mock.lastCall?.[0]).toMatchObject({ calls: [{ visitor }] })
 })

@@ -1,5 +1,4 @@
 /** Computes the index entries of one entity's state. */
-import { formatArgument } from '../../../../common/base/arguments.js'
 import { HoldfastError } from '../../../../common/base/errors.js'
 import { hasMissingValue, keyValues } from '../../../../common/base/index-keys.js'
 import { encodeTuple } from '../../../../common/base/tuple.js'
@@ -68,6 +67,11 @@ export class EntryCache {
     this.#unfit = specs.filter((_, at) => results[at] instanceof HoldfastError)
   }
 
+  /** Throws unless the state fits all the indexes together. */
+  expectAllFit(specs: readonly IndexSpec[]): void {
+    for (const result of this.entriesOf(specs)) if (result instanceof HoldfastError) throw result
+  }
+
   /** Throws if the state has stopped fitting one of the indexes. */
   expectFit(specs: readonly IndexSpec[]): void {
     for (const [at, result] of this.entriesOf(specs).entries())
@@ -95,9 +99,11 @@ function distinctValues({ on }: IndexSpec, state: unknown): Map<string, unknown[
   const byKey = new Map<string, unknown[]>()
   for (const values of valuesAt(state, on)) {
     if (hasMissingValue(values)) continue
-    const key = encodeTuple(keyValues(on, values))
+    // The values are nested as in the stored key, whose depth is limited. The slice drops the brackets again.
+    const key = encodeTuple([keyValues(on, values)]).slice(1, -1)
     if (key.length > KEY_BYTES_MAX) {
-      const problem = `the values ${formatArgument(values)} of ${on.join(', ')} take ${key.length} bytes`
+      // Clients see this message, so it quotes nothing of the state.
+      const problem = `the values of ${on.join(', ')} take ${key.length} bytes`
       throw new HoldfastError('TOO_LARGE', `${problem}; expected at most ${KEY_BYTES_MAX}: index a prefix or a hash`)
     }
     byKey.set(key, values)

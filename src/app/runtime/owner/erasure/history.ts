@@ -112,15 +112,15 @@ async function eraseCopies(shard: CleanedShard, key: EntityKey): Promise<void> {
   if (machine.exists) write(shard, [activation.runUserCode(() => renewedOriginRow(machine, stored))])
 }
 
-/** Removes the rows that still have the id of a deleted entity. If it is watched, that is left to retention. */
+/** Removes the rows that still have the id of a deleted entity. */
 async function purge(shard: CleanedShard, key: EntityKey, revision: number): Promise<Obstacle | null> {
   // Records outlive the log that retention has purged.
   if (revision === 0 && (await eraseRecords(shard, key, shard.fence.recordVersion)) === 0) return null
   const entries = await findRetentionEntries(shard, key.id)
   const activation = await shard.load(key.id)
   const machine = activation.requireMachine()
-  if (machine.exists || activation.isWatched) return null
-  if (machine.revision !== revision || !activation.isIdle || shard.phase !== 'owned') return IN_USE
+  if (machine.exists) return null
+  if (machine.revision !== revision || !activation.isSettled || shard.phase !== 'owned') return IN_USE
   if (revision > 0) activation.erase([keys.snapshot(key, revision), keys.commit(key, revision)], 'tombstone')
   for (const entry of entries) write(shard, [sharedDelete(entry)])
   return null

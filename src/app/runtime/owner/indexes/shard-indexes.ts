@@ -51,10 +51,15 @@ export function indexingCodeOf({ ports, router }: HostServices, definition: Enti
 export class ShardIndexes {
   /** For each index, the entity with the lowest id that has lost its entries since the builder last cleared this. */
   readonly blockers = new Map<number, Blocker>()
+  /**
+   * The indexes that are complete in this shard, and that a running host of this version declares. A step that does not fit
+   * them fails on every host, so no caller can take them out of service during a deploy (decision 0135).
+   */
+  inService: readonly IndexSpec[] = []
   readonly #shard: ShardServices
   readonly #onWork: () => void
   #catalog = EMPTY_CATALOG
-  /** The indexes whose entries this code can compute. Its own come first, so that no other uses up an entity's limits. */
+  /** The indexes whose entries this code can compute. If an entity exceeds its limits, the last ones give way. */
   #computable: { readonly index: RegisteredIndex; readonly spec: IndexSpec }[] = []
 
   /** `onWork` is called when there may be something new to build. */
@@ -99,11 +104,12 @@ export class ShardIndexes {
     const { definition, host, commits } = this.#shard
     const catalog = this.#latestCatalog
     assert(!this.isCatalogOutdated, "a shard's indexes must be in the registry")
-    if (isEqualValue(catalog, this.#catalog)) return
+    if (isEqualValue(catalog, this.#catalog)) return this.#rankIndexes()
     expectIndexFormat(definition.type, catalog)
     this.#catalog = catalog
     this.#computable = computableIndexes(definition, catalog)
     this.save(withCatalog(withCode(this.progress, indexingCodeOf(host, definition)), catalog))
+    this.#rankIndexes()
     const { dropping } = this.progress
     commits.afterCommit(() => {
       this.save({ ...this.progress, dropping: this.progress.dropping.filter((id) => !dropping.includes(id)) })
@@ -115,6 +121,7 @@ export class ShardIndexes {
     const { fence, commits, phase } = this.#shard
     if (phase === 'ended' || isEqualValue(progress, fence.summary.indexes)) return
     fence.summary.indexes = progress
+    this.#rankIndexes()
     commits.add([])
   }
 
@@ -152,6 +159,21 @@ export class ShardIndexes {
     this.#noteMigration()
     for (const { id, from } of this.progress.builds)
       if (!stored.has(id) && compareIds(from, blocker.id) <= 0) this.#invalidate(id, blocker)
+  }
+
+  /** Puts the indexes in service first, and then the others that this code declares. */
+  #rankIndexes(): void {
+    if (this.isEmpty && this.inService.length === 0) return
+    const { definition, host } = this.#shard
+    const hosted = [...host.router.directory.hosts.values()]
+      .flatMap(({ entityTypes }) => entityTypes)
+      .filter(({ type, schemaVersion }) => type === definition.type && schemaVersion === definition.schemaVersion)
+      .flatMap(({ indexes = [] }) => indexes)
+    const declared = definition.indexes.flatMap((own) => this.#computable.filter(({ spec }) => spec === own))
+    const wanted = new Set([...declared, ...this.#computable.filter(({ spec }) => hosted.includes(signatureOf(spec)))])
+    const inService = [...wanted].filter(({ index }) => this.progress.ready.includes(index.id))
+    this.#computable = [...new Set([...inService, ...wanted, ...this.#computable])]
+    this.inService = inService.map(({ spec }) => spec)
   }
 
   #compute(machine: EntityMachine) {

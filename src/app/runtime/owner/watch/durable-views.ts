@@ -4,6 +4,7 @@ import type { EntityMachine, Step } from '../../../model/entity/machine.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
 import { type EntityKey, entityName } from '../../../model/entity/rows.js'
 import type { Respond, WatchRequest } from '../../base/messages.js'
+import type { CpuAccount } from '../cpu-quotas.js'
 import type { ActiveEntity } from '../services.js'
 import type { ViewFeed } from './view-feed.js'
 import { failureStep, type PollRules, ViewWatchers } from './view-watchers.js'
@@ -39,11 +40,11 @@ export class DurableViews {
     this.watchers.poll(request, rules, respond)
   }
 
-  record(machine: EntityMachine, { commit }: Step): void {
+  record(machine: EntityMachine, { commit }: Step, author: readonly CpuAccount[]): void {
     if (commit.events === undefined && !commit.rebuilt) return
     const { feeds } = this.watchers
     const count = feeds.size
-    feeds.updateAll((feed) => this.#evaluate(machine, feed))
+    feeds.updateAll(author, (feed) => this.#evaluate(machine, feed))
     this.#hasDroppedFeeds ||= feeds.size < count
   }
 

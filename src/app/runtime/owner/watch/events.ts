@@ -77,6 +77,11 @@ export class EventWatchers {
     this.#dropWhile(() => true)
   }
 
+  onPurged(): void {
+    this.clear()
+    this.#from = 0
+  }
+
   /** Replies to expired polls, and returns whether anybody still watches. For `retained`, see `FeedTable.sweep`. */
   sweep(nowMs: number, retained: { bytes: number }): boolean {
     if (this.#polls.length > 0) this.#usedMs = nowMs

@@ -1,6 +1,6 @@
 import { normalizeInvocation, type ViewDefinition, type ViewInvocation } from '../../../model/entity/view.js'
 import { LONG_POLL_MS, type ViewCursor } from '../../base/messages.js'
-import { type CpuAccount, cpuAccountsOf } from '../cpu-quotas.js'
+import { type CpuAccount, cpuAccountsOf, NO_ACCOUNTS } from '../cpu-quotas.js'
 import type { ShardServices } from '../services.js'
 import { type Payer, payersOf } from './feed-budget.js'
 import { ViewFeed } from './view-feed.js'
@@ -13,7 +13,7 @@ interface Entry {
   readonly isAnonymous: boolean
   /** Empty for a shared view without arguments, because no client can multiply those. */
   readonly payers: readonly Payer[]
-  /** Who pays for running the view. Empty in the same case. */
+  /** Who pays for running the view after its first value. Empty in the same case. */
   readonly accounts: readonly CpuAccount[]
   /** The monotonic time of the first sweep after the feed's last use. Infinity if it was used since the last sweep. */
   usedMs: number
@@ -53,13 +53,15 @@ export class FeedTable {
     }
     const isAnonymous = visitor !== null && caller === null && hasArguments(invocation)
     const payers = hasArguments(invocation) || invocation.caller !== null ? payersOf(cursor) : []
-    const accounts = payers.length > 0 ? cpuAccountsOf(caller, visitor) : []
-    if (!this.#hasRoom(payers, isAnonymous) || this.#isThrottled({ accounts })) return null
+    const isFree = payers.length === 0
+    const creator = cpuAccountsOf(caller, visitor, isFree ? 'request' : 'watch')
+    const accounts = isFree ? NO_ACCOUNTS : creator
+    if (!this.#hasRoom(payers, isAnonymous) || this.#isThrottled({ accounts: creator })) return null
     const { memory, ports, cpuQuotas } = this.#shard.host
     const onResized = (growth: number) => this.#onResized(key, feed, growth)
     const feed: ViewFeed = new ViewFeed(this.#shard.newFeedName(), invocation, ports.limits, {
       onResized,
-      meter: (evaluate) => cpuQuotas.meter(accounts, evaluate),
+      meter: (evaluate) => cpuQuotas.meter(feed.recordedPosition === -1 ? creator : accounts, evaluate),
     })
     this.#entries.set(key, { feed, isAnonymous, payers, accounts, usedMs: Number.POSITIVE_INFINITY })
     this.#anonymous += Number(isAnonymous)
@@ -67,11 +69,15 @@ export class FeedTable {
     return feed
   }
 
-  /** Updates each feed, or drops it if its creator has no CPU time left. Another watcher may then create it again. */
-  updateAll(update: (feed: ViewFeed) => void): void {
+  /**
+   * Updates each feed, or drops it if its creator has no CPU time left. Another watcher may then create it again. The
+   * `author` of the change pays for the shared views without arguments.
+   */
+  updateAll(author: readonly CpuAccount[], update: (feed: ViewFeed) => void): void {
     for (const [key, entry] of this.#entries) {
       if (this.#isThrottled(entry)) this.#drop(key, entry)
-      else update(entry.feed)
+      else if (entry.payers.length > 0) update(entry.feed)
+      else this.#shard.host.cpuQuotas.meter(author, () => update(entry.feed))
     }
   }
 

@@ -130,7 +130,7 @@ export class ViewWatchers {
   }
 
   #refusal([caller, , , visitor]: ViewCursor): ViewStep {
-    const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor))
+    const throttled = this.#entity.shard.host.cpuQuotas.maybeRefuse(cpuAccountsOf(caller, visitor, 'watch'))
     if (throttled !== null) return { position: 0, outcome: encode(throttled) }
     const problem = `${entityName(this.#entity.key)} is watched with too many different views, arguments and callers, or their values are too large`
     return failureStep({
