@@ -102,6 +102,8 @@ export interface StoredShardSummary {
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
   readonly expireAfterMs?: number
+  /** See `needsRetentionBackfill`. */
+  readonly lacksRetentionEntries?: true
   /** The total number of changes that the shard has ever had. See `isChange`. */
   readonly changes?: number
   /** The number of runs with each status and each tag. */
@@ -122,6 +124,8 @@ export interface ShardRecord extends StoredShardSummary {
   readonly sequence: number
   /** The highest definition version that has claimed the shard. See `Router.minVersionOf`. */
   readonly schemaVersion: number
+  /** It is 0 once hosts of Holdfast 0.3 are fenced out (decision 0136). */
+  readonly overrunConsumers?: unknown
 }
 
 export type StoredEvent = readonly [name: string, data?: unknown]

@@ -54,6 +54,8 @@ export class ShardSummary {
   expireAfterMs: number
   failures: StoredShardSummary['failures']
   indexes: StoredShardSummary['indexes']
+  /** The claim sets this. See `needsRetentionBackfill`. */
+  lacksRetentionEntries = false
   #changes: number
   #batches = 0
   /** The indexes that were ready as of the last batch. */
@@ -104,6 +106,7 @@ export class ShardSummary {
       ...(this.erasedRuns !== NO_USES && { erasedRuns: this.erasedRuns }),
       ...(this.tombstonedAt > erasedAt && { tombstonedAt: this.tombstonedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
+      ...(this.lacksRetentionEntries && { lacksRetentionEntries: true as const }),
       ...(this.failures && { failures: this.failures }),
     }
     if (this.#counts.size + this.#buffered.size === 0) return common

@@ -2,6 +2,7 @@ import { backoffMs } from '../../../common/base/backoff.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { hasIndexWork } from '../../model/entity/indexes/progress.js'
 import { messageOf } from '../../model/entity/outcome.js'
+import { needsRetentionBackfill } from '../../model/entity/retention.js'
 import { type ShardKey, type ShardRecord, shardNumber } from '../../model/entity/rows.js'
 import { type HostRequest, type Respond, unavailable } from '../base/messages.js'
 import type { AppPorts } from '../base/ports.js'
@@ -299,7 +300,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     }
     if (!isMine() || slot.incoming !== null || slot.idleAtSequence === record.sequence) return
     for await (const _ of scanTimerIndex(this, slot.key, 1)) return void (isMine() && this.#ensureClaimed(slot))
-    if (needsExpiryBackfill(slot.definition, record) || (await hasExpiredCommits(this, slot.definition, slot.key)))
+    const needsBackfill = needsExpiryBackfill(slot.definition, record) || needsRetentionBackfill(category, record)
+    if (needsBackfill || (await hasExpiredCommits(this, slot.definition, slot.key)))
       return void (isMine() && this.#ensureClaimed(slot))
     slot.idleAtSequence = record.sequence
   }

@@ -1,6 +1,7 @@
 import type { BatchOperation, Entry } from '../../../client/types.js'
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { EntityDefinition } from '../../model/entity/definition.js'
+import type { EntityCategory, EntityDefinition } from '../../model/entity/definition.js'
+import { needsRetentionBackfill } from '../../model/entity/retention.js'
 import { keys, type RowWrite, type ShardKey, type ShardRecord } from '../../model/entity/rows.js'
 import { ShardSummary } from '../../model/entity/shard-summary.js'
 import { encode } from '../../model/entity/values.js'
@@ -41,7 +42,7 @@ export class Fence {
   summary: ShardSummary
   readonly #ports: AppPorts
   readonly #shard: ShardKey
-  readonly #excludesOldHosts: boolean
+  readonly #category: EntityCategory
   #schemaVersion: number
   readonly #isWanted = () => !this.hasEnded
   #sequence = 0
@@ -53,8 +54,7 @@ export class Fence {
     this.#ports = ports
     this.#shard = shard
     this.claimId = claimId
-    // The version of runs protects their shards already, and only an old host can finish an old run.
-    this.#excludesOldHosts = category !== 'workflow'
+    this.#category = category
     this.#schemaVersion = schemaVersion
   }
 
@@ -78,6 +78,7 @@ export class Fence {
       this.#sequence = found?.value.sequence ?? 0
       this.#recordVersion = found?.version ?? 0
       this.summary = new ShardSummary(this.#shard, found?.value)
+      this.summary.lacksRetentionEntries = needsRetentionBackfill(this.#category, found?.value)
       const conflict = await this.#tryCommit([])
       if (conflict === null) return
       found = conflict
@@ -109,7 +110,8 @@ export class Fence {
       sequence: ++this.#sequence,
       schemaVersion: this.#schemaVersion,
       ...this.summary.stored,
-      ...(this.#excludesOldHosts && UNREADABLE_BY_0_3),
+      // The version of runs protects their shards already, and only an old host can finish an old run.
+      ...(this.#category !== 'workflow' && UNREADABLE_BY_0_3),
     }
     const recordKey = keys.shardRecord(this.#shard)
     // The record is the first write, so its range decides a batch that spans ranges, and is never locked by one.

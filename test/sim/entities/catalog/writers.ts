@@ -5,7 +5,7 @@ import type { World } from '../world.js'
 import { ITEM, ITEMS, type Item, randomEdit, randomItem } from './model.js'
 
 export const CALL_TIMEOUT_MS = 2_000
-/** A host that declares an index on the bidders refuses this edit. Any other accepts it. */
+/** A host refuses this edit if it declares an index on the bidders, or if such an index is in service. */
 const UNFIT_EDIT = { bids: [{ user: { name: 'ann' } }] }
 
 /** Calls the commands of items. Each call has a token, which is its number, and which its commit records. */
