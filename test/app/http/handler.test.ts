@@ -383,7 +383,7 @@ describe('runs', () => {
     const { id } = await start('ann')
     expect(await start('ann')).toEqual({ id })
     expect(await start('bob')).toEqual({ id: expect.not.stringContaining(id) })
-    expect(await start('ann', 2)).toMatchObject({ code: 'ALREADY_STARTED' })
+    expect(await start('ann', 2)).toMatchObject({ code: 'INVALID_ARGUMENT' })
   })
 
   it.each([
