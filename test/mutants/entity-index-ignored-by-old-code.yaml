@@ -1,8 +1,8 @@
 breaks: an owner that cannot compute entries makes their index incomplete
 standsFor: entries that go stale during a rollback
 killedBy:
-  test: test/sim/entities/catalog
-  title: indexes and consumers match the model in the first seeds
+  test: test/app/runtime/indexes/releases
+  title: a lower version makes an index incomplete, and its own release completes it again
 edits:
   - file: src/app/runtime/owner/indexes/shard-indexes.ts
     text: |-
