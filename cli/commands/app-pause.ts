@@ -12,6 +12,9 @@ import type { ClusterOptions } from '../input/arguments.js'
 import { table } from '../output/tables.js'
 import { writeLine, writeResult } from '../output/terminal.js'
 
+const SHARED_KEYS = `Equal work gets the same idempotency keys and ctx.uuid() values as in the original. If that is still
+in use, give this copy its own accounts with providers, or they may skip the original's requests.`
+
 export function pauseCommand(context: Context): Command {
   return clusterCommand('pause', {
     summary: 'keep an app from starting any work, while you inspect or repair it',
@@ -76,6 +79,7 @@ function describePreview(app: string, { pause, due, inheritedSecrets }: ResumePr
     `${app} is paused: ${causeOfPause(pause)}.`,
     rows.length === 0 ? 'It has no pending work.' : table(['NAME', 'PENDING', 'COUNT'], rows).trimEnd(),
   ]
+  if (pause.reason === 'copy' || pause.reason === 'unrecorded') parts.push(SHARED_KEYS)
   if (inheritedSecrets.length > 0) {
     const advice = `To replace one, run \`holdfast env set ${app} NAME --secret\`.`
     parts.push(`Once resumed, it gets these secrets of the original: ${inheritedSecrets.join(', ')}.\n${advice}`)

@@ -46,6 +46,7 @@ docs/guides/backup.md has a runbook.`,
     .option('--entities <type[/prefix]>', 'select the entities whose id has this prefix', repeated)
     .option('--exclude <name>', 'leave out one item, named as --dry-run prints it', repeated)
     .option('--overwrite', 'also replace what exists with another value, losing the later changes', false)
+    .option('--include-erased', 'also restore entities whose history was erased, or may have been', false)
     .addOption(dueTimersOption())
     .option('--dry-run', 'print what would happen, and change nothing', false)
     .addOption(appOption())

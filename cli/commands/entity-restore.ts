@@ -43,7 +43,7 @@ A host must be running. If the type's retention has passed, use "holdfast backup
         const { app: appName, shards } = (await findTypes(db, flags, 'entity', type))[0]!
         const tail = await readEarlierTail(db, { shard: [appName, type, shardNumber(id, shards)], id }, revision)
         await warnOfConsumers(context.terminal, db, { app: appName, type })
-        const options = { overwrite: revision !== undefined, dueTimers, dryRun }
+        const options = { overwrite: revision !== undefined, includeErased: false, dueTimers, dryRun }
         const outcome = await withApp(db, appName, flags, (app) => entityRestorerOf(app)({ type, id }, tail, options))
         if (outcome.status === 'conflict')
           throw new HoldfastError('CONDITION_FAILED', `${type}/${id} was not restored: ${outcome.reason}`)

@@ -10,6 +10,8 @@ import { oneLine, table } from '../output/tables.js'
 import { writeResult } from '../output/terminal.js'
 
 const HEADINGS = ['START', 'END', 'MAY BE MISSING']
+const STOP_HOSTS =
+  'Before a recovery, stop all runners and hosts, or they may repeat work before their apps are paused.'
 const NO_REPLICA_WARNING =
   '\nSpans without a surviving replica would start empty. First check that `holdfast node list` shows every running node: a decommissioned node may not know them all.'
 
@@ -71,13 +73,14 @@ function formatPlan({ lost, spans }: RecoveryPlan): string {
       : `No response from ${formatNodes(lost)}. If one of them can be started with its data, do that instead.\n` +
         `If they are permanently lost, make sure that they stay off, then run: holdfast recovery apply --lost ${lost.join(',')}`
   const warning = spans.some(({ source }) => source === null) ? NO_REPLICA_WARNING : ''
-  return `${spansTable(spans)}\nNothing was changed. ${advice}${warning}`
+  return `${spansTable(spans)}\nNothing was changed. ${STOP_HOSTS}\n${advice}${warning}`
 }
 
 function formatApplied({ spans }: RecoveryPlan): string {
   return `${spansTable(spans)}
 Recovered: every range is available. These spans have a single replica until they are replicated again, so add nodes now.
 Check the settings with \`holdfast placement status\`, and restart the hosts of your apps.
+All apps are paused. \`holdfast app resume APP\` shows what is due, and whether hosts ran during the recovery.
 Transactions across ranges may be partly applied, and cannot be listed: rebuild the indexes of tables.
 \`holdfast recovery history\` shows again which writes may be missing.`
 }

@@ -37,9 +37,8 @@ export async function warnOfConsumers(
 ): Promise<void> {
   for (const [name, { source }] of (await readRegistry(db, app)).entityTypes) {
     if (source !== type) continue
-    terminal.note(
-      `the consumer ${name} gets no events for a restored ${type}, and its state only if it has withState\n`,
-    )
+    const problem = `the consumer ${name} gets no events for a restored ${type}`
+    terminal.note(`warning: ${problem}; unless it has withState, correct what it has derived from them yourself\n`)
   }
 }
 

@@ -11,6 +11,8 @@ import type { Selectors } from './selectors.js'
 import type { ItemOutcome, RestoreItem, RestoreOptions, Selection } from './types.js'
 
 const CONCURRENCY = 32
+const ERASED_KEYS =
+  'keys, rows and values that were deleted on purpose come back too; --exclude those of users who were erased since\n'
 /** These errors concern only one item, and have changed nothing. Any other error ends the restore. */
 const ITEM_ERRORS: readonly ErrorCode[] = [
   'COMMAND_FAILED',
@@ -51,6 +53,7 @@ export async function restoreData(restore: DataRestore): Promise<void> {
       `the entities are in the apps ${appName} and ${otherApp}; restore one app at a time`,
     )
   for (const each of entities) await warnOfConsumers(restore.terminal, db, each)
+  if (selectors.keys.length > 0) restore.terminal.note(ERASED_KEYS)
 
   const keys = new KeyRestorer(db, extract)
   await extract.load([...selectors.keys.map(({ span }) => span), ...entities.map(registrationKeyOf).map(keySpan)])

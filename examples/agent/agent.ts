@@ -32,7 +32,9 @@ export const turn = workflow('turn', schemas, async (ctx, { user, messages }: Tu
     if (reply.calls.length === 0) break
     for (const call of reply.calls) {
       const mayRun = !needsApproval(call) || (await askApproval(call))
-      const text = mayRun ? await ctx.step(call.tool, (step) => tools[call.tool](call.input, step)) : 'Not approved.'
+      const text = mayRun
+        ? await ctx.step(call.tool, { subject: call.input }, (step) => tools[call.tool](call.input, step))
+        : 'Not approved.'
       // The model gets the whole result, which can be megabytes. The conversation keeps its beginning.
       messages.push({ role: 'tool', callId: call.id, text })
       await conversation.add({ role: 'tool', callId: call.id, text: text.slice(0, 200).toWellFormed() })

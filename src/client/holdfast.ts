@@ -30,6 +30,7 @@ import { ElectionClient } from './locks/election.js'
 import type { Election, Lock, LockOptions } from './locks/types.js'
 import { checkOptions, ONE_QUERY } from './options.js'
 import { pauseRecoveredApps } from './recovery/pause-apps.js'
+import type { FinishedRecovery } from './recovery/recovery.js'
 import type { RecoveryPlan, RecoveryReport } from './recovery/types.js'
 import { countRows } from './scans/count.js'
 import { deleteRange } from './scans/delete-range.js'
@@ -160,7 +161,7 @@ class ClusterClient implements ClusterApi {
   async recover(target: { lost: readonly number[] }, options: CallOptions = {}): Promise<RecoveryPlan> {
     checkOptions('call', options)
     expectOptions(target, { lost: 'an array' })
-    const pauseApps = (beforeMs: number) => pauseRecoveredApps(this.#db, beforeMs, options)
+    const pauseApps = (recovery: FinishedRecovery) => pauseRecoveredApps(this.#db, recovery, options)
     return this.#core.recovery(options).apply(target.lost as readonly NodeId[], pauseApps)
   }
 

@@ -180,7 +180,7 @@ describe('the backup of a TLS cluster', () => {
 
     it('keeps its apps paused until they are resumed', async () => {
       expect(await succeeds('app', 'list', ...asRoot())).toMatch(/^shop +paused/m)
-      await succeeds('app', 'resume', 'shop', '--yes', ...asRoot())
+      expect(await succeeds('app', 'resume', 'shop', '--yes', ...asRoot())).toContain('same idempotency keys')
       expect(await succeeds('app', 'list', ...asRoot())).toMatch(/^shop +no host/m)
     })
   })

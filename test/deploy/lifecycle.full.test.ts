@@ -349,7 +349,7 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
     let before: unknown
     let steps: Section
 
-    it('is gone, also after a dry run that asks for --overwrite', async () => {
+    it('is gone, also after a dry run that asks for --include-erased', async () => {
       await acme.signUp()
       await acme.buy('cart-1')
       await acme.fillCart()
@@ -364,14 +364,14 @@ describe.skipIf(!canRun)('the life of the shop (needs root, buildah, debootstrap
       await operator.run(shopReadme(acme).block('erase-customer'))
       await operator.run(steps.block('backup list'))
       const plan = await operator.run(steps.block('--dry-run'), { exit: 1 })
-      expect(plan).toMatch(/erased.*--overwrite.*dry run: 2 restored.* 2 in conflict/s)
+      expect(plan).toMatch(/erased.*--include-erased.*dry run: 2 restored.* 2 in conflict/s)
       await expect(acme.logIn()).rejects.toThrow('status 401')
     })
 
     it("comes back with its login, orders, cart and credit, and undoes nobody's later order", async () => {
       await cy.buy('meanwhile')
       const other = await cy.overview()
-      await operator.run(steps.block('app check', { '--at': '--overwrite --at' }))
+      await operator.run(steps.block('app check', { '--at': '--include-erased --at' }))
       await acme.logIn()
       expect([await acme.overview(), await cy.overview()]).toEqual([before, other])
     })

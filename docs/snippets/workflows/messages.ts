@@ -2,12 +2,13 @@ import { RejectedError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 
 export const log: string[] = []
+const payBack = (order: string, _idempotencyKey: string) => log.push(`refund ${order}`)
 
 export const refunds = workflow('refunds', async (ctx, orders: string[]) => {
   for (const order of orders) {
     ctx.publish('pending', order)
     const isApproved = await ctx.waitForSignal<boolean>('verdict', { question: order })
-    if (isApproved) await ctx.step(`refund ${order}`, () => log.push(`refund ${order}`))
+    if (isApproved) await ctx.step('refund', { subject: order }, (step) => payBack(order, step.idempotencyKey))
   }
 })
 

@@ -3,7 +3,8 @@ import { type App, RejectedError, RetryAfter, workflow } from 'holdfast/app'
 
 /** Stands for other systems. Tests replace its method. */
 export const api = {
-  post: async (request: string, _options?: { signal: AbortSignal }): Promise<string> => request,
+  post: async (request: string, _options?: { signal: AbortSignal; idempotencyKey?: string }): Promise<string> =>
+    request,
 }
 
 export const claim = workflow('claim', async (ctx, id: string) => {
@@ -12,13 +13,13 @@ export const claim = workflow('claim', async (ctx, id: string) => {
     () => ctx.waitForSignal('reject').then(() => 'rejected'),
     () => ctx.sleep('deadline', '3d').then(() => 'expired'),
   )
-  if (verdict === 'approved') await ctx.step('pay', () => api.post(`pay ${id}`))
+  if (verdict === 'approved') await ctx.step('pay', { subject: id }, (step) => api.post(`pay ${id}`, step))
   return verdict
 })
 
 export const subscription = workflow('subscription', async (ctx, customer: string) => {
   while (!ctx.shouldContinueAsNew) {
-    await ctx.step('bill', () => api.post(`bill ${customer}`))
+    await ctx.step('bill', { subject: customer }, (step) => api.post(`bill ${customer}`, step))
     if (await ctx.waitForSignal('unsubscribe', { timeout: '30d' })) return
   }
   return ctx.continueAsNew(customer)
@@ -67,11 +68,11 @@ export const signature = workflow('signature', async (ctx) => {
 })
 
 export const payment = workflow('payment', async (ctx) => {
-  const authorized = ctx.step('authorize', () => api.post('authorize'))
+  const authorized = ctx.step('authorize', (step) => api.post('authorize', step))
   ctx.onUpdate('authorization', () => authorized)
   await authorized
   await ctx.sleep('settlement', '1d')
-  return ctx.step('capture', () => api.post('capture'))
+  return ctx.step('capture', { subject: ctx.runId }, (step) => api.post('capture', step))
 })
 
 export const licences = workflow('licences', async (ctx, initiallyFree: number) => {

@@ -110,7 +110,8 @@ export interface ExposeWorkflowOptions<
   Published extends string = string,
 > extends ExposeOptions {
   /**
-   * What clients may do with runs.
+   * What clients may do with runs. In an app with `authenticate`, `list`, `override`, `complete` and `restart` need
+   * `authorize`.
    * @defaultValue `['start', 'result']`
    */
   readonly operations?: readonly Operation[] | undefined
@@ -258,6 +259,17 @@ function expectWorkflowExposure(definition: EntityDefinition, options: ExposeWor
         throw invalidArgument(`a name in ${kind}`, name, `one that ${definition.type} declares: ${declared.join(', ')}`)
     }
   }
+}
+
+/** With these, a visitor could see everybody's runs, or declare the payment step of their own run completed. */
+const OPERATOR_OPERATIONS: readonly RunOperation[] = ['list', 'override', 'complete', 'restart']
+
+/** Visitors need no permission of the cluster, so only a hook can keep them from acting as operators. */
+export function expectSafeForVisitors({ definition, operations = [], authorize }: Exposure): void {
+  const operation = operations.find((each) => OPERATOR_OPERATIONS.includes(each))
+  if (operation === undefined || authorize !== undefined) return
+  const expected = `a function that decides who may use the operation ${operation}, which every visitor could otherwise`
+  throw invalidArgument(`the option authorize of ${definitionOf(definition).type}`, authorize, expected)
 }
 
 function expectLiveExposure(definition: EntityDefinition, live: Exposure['live'] = {}): void {

@@ -20,7 +20,7 @@ import { entityRoutes } from './entity-routes.js'
 import { HttpError, notFound, toErrorResponse, toKnownError } from './errors.js'
 import { failStream } from './event-stream.js'
 import { Exchange, type ServiceState } from './exchange.js'
-import type { Exposure } from './expose.js'
+import { type Exposure, expectSafeForVisitors } from './expose.js'
 import type { GatewayGuard } from './guard.js'
 import type { HookDeps } from './hooks.js'
 import { gatewayLimits } from './limits.js'
@@ -108,7 +108,10 @@ export class HttpService {
       nowMs: () => deps.app.nowMs(),
       logError: (error) => deps.logger.log('error', `an HTTP request failed: ${messageOf(error)}`, { error }),
     }
-    this.routes = [...expose.flatMap(routesOf), ...(options.openapi ? [this.#openApiRoute()] : [])]
+    this.routes = [
+      ...expose.flatMap((each, at) => routesOf(each, at, options)),
+      ...(options.openapi ? [this.#openApiRoute()] : []),
+    ]
     for (const route of this.routes) {
       // With two routes for one request, the `authorize` of one of them would be ignored.
       if (this.#router.match(route.method, route.path)[0].length > 0)
@@ -305,9 +308,10 @@ export function checkHttpOptions(options: HttpHandlerOptions): void {
   void new HttpService({ limits: gatewayLimits, logger: silentLogger } as HttpDeps, options)
 }
 
-function routesOf(exposure: Exposure, at: number): Route[] {
+function routesOf(exposure: Exposure, at: number, { authenticate }: HttpHandlerOptions): Route[] {
   if (exposure?.definition === undefined) throw invalidArgument(`expose[${at}]`, exposure, 'the result of expose()')
   if (isListExposure(exposure)) return [{ ...listRoute(exposure.list), authorize: exposure.authorize }]
+  if (authenticate !== undefined) expectSafeForVisitors(exposure)
   const definition = definitionOf(exposure.definition)
   const routes =
     definition.category === 'workflow'

@@ -1,18 +1,31 @@
-import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
+import { appKeys, deployKeys, type HomeRow } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import type { Version } from '../../common/base/ids.js'
 import { versionMs } from '../../common/base/version.js'
 import type { CallOptions, Holdfast } from '../types.js'
+import type { FinishedRecovery } from './recovery.js'
 
 /**
  * Pauses the apps of a recovered cluster, which may have forgotten that work was done. It keeps its id, so the apps
- * cannot notice that by themselves. Apps that were created or resumed at or after `beforeMs` are left alone.
+ * cannot notice that by themselves. Apps that were created or resumed at or after `atMs` are left alone.
+ *
+ * The flag can be written only once the ranges serve, so a host that was not stopped may be faster. To repeat work, it must
+ * claim a shard, which writes the app's epoch and then reads the flag. This does the reverse, so one of them notices.
  */
-export async function pauseRecoveredApps(db: Holdfast, beforeMs: number, call: CallOptions): Promise<void> {
+export async function pauseRecoveredApps(
+  db: Holdfast,
+  { atMs, losses }: FinishedRecovery,
+  call: CallOptions,
+): Promise<void> {
+  const lastSurviving = losses.reduce((latest, { after }) => Math.max(latest, after), 0)
   try {
     for await (const { key, value, version } of db.scan<HomeRow>({ ...call, prefix: deployKeys.home() })) {
-      if (versionMs(version as Version) >= beforeMs) continue
-      await db.put(key, { ...value, pausedBy: 'recovery' } satisfies HomeRow, { ...call, codec: 'msgpack' })
+      if (versionMs(version as Version) >= atMs) continue
+      const pause = (pausedBy: HomeRow['pausedBy']) =>
+        db.put(key, { ...value, pausedBy }, { ...call, codec: 'msgpack' })
+      await pause('recovery')
+      const epoch = await db.getEntry(appKeys.epoch((key as readonly unknown[]).at(-1) as string), call)
+      if (value.pausedBy === undefined && (epoch?.version ?? 0) > lastSurviving) await pause('recovery under load')
     }
   } catch (cause) {
     if (!(cause instanceof HoldfastError)) throw cause

@@ -20,6 +20,8 @@ const STALLED_MS = 60_000
  */
 const STEPS_PER_COMMAND = 64
 
+export type FinishedRecovery = Pick<RecoveryRecord, 'atMs' | 'losses'>
+
 export interface RecoveryCoordinatorDeps {
   readonly clock: Clock
   status(): Promise<ClusterStatus>
@@ -76,13 +78,16 @@ export class RecoveryCoordinator {
    * be lost and fences off the lost nodes, so that the survivors reject them. Even if the recovery is then interrupted,
    * the data loss is documented, and a returning node cannot revive a range that is being replaced.
    */
-  async apply(lost: readonly NodeId[], pauseApps: (beforeMs: number) => Promise<void>): Promise<RecoveryPlan> {
+  async apply(
+    lost: readonly NodeId[],
+    pauseApps: (recovery: FinishedRecovery) => Promise<void>,
+  ): Promise<RecoveryPlan> {
     const { clock, send } = this.#deps
     const first = await this.#stableView(lost)
     if (first.plan.losses.length === 0) {
       // An earlier call may have been interrupted between its last step and pausing the apps.
-      const earlierMs = recoveryRecordsIn(first.inventories).map(({ atMs }) => atMs)
-      if (earlierMs.length > 0) await pauseApps(Math.max(...earlierMs))
+      const [latest] = recoveryRecordsIn(first.inventories).toSorted((a, b) => b.atMs - a.atMs)
+      if (latest !== undefined) await pauseApps(latest)
       throw new HoldfastError(
         'FAILED_PRECONDITION',
         'there is nothing to recover: every range has a majority of its replicas',
@@ -108,7 +113,7 @@ export class RecoveryCoordinator {
       // Steps run only in a pass whose inventories show that every survivor has the record.
       if (lacking.length === 0) await Promise.all(inventories.map(({ node }) => this.#executeSteps(node, plan)))
     }
-    await pauseApps(Number.POSITIVE_INFINITY)
+    await pauseApps({ atMs: Number.POSITIVE_INFINITY, losses: worst })
     return publicPlan({ ...first, plan: { ...first.plan, losses: worst } })
   }
 

@@ -20,9 +20,10 @@ export const APP_ROWS_SPAN = {
   end: storedKey(KEYSPACES.tuple, `${PREFIX}\xff`),
 }
 
-/** The key of an app in the list of apps. src/app/model/entity/rows.ts describes this row and all others. */
+/** The keys of an app that lower layers need. src/app/model/entity/rows.ts describes these rows and all others. */
 export const appKeys = {
   apps: (...app: [string] | []): readonly TupleElement[] => [[APP_KEY_TAG], ...app],
+  epoch: (app: string): readonly TupleElement[] => [[APP_KEY_TAG, app], 'epoch'],
 }
 
 /** Says where an app may run. Anywhere else, or without this row, it is paused. */
@@ -30,7 +31,9 @@ export interface HomeRow {
   /** The id of the cluster on which the app was created, or last resumed. */
   readonly cluster: string
   /** Set while the app is paused on that cluster too. */
-  readonly pausedBy?: 'operator' | 'recovery'
+  readonly pausedBy?: 'operator' | 'recovery' | 'recovery under load'
+  /** The cluster time at which the app was last resumed after a restore, a copy or a recovery. */
+  readonly restoredAtMs?: number
   /** Deployed hosts of earlier generations were started without the inherited secrets, and stay paused. */
   readonly firstGeneration?: number
 }

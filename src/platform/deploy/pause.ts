@@ -1,6 +1,6 @@
 /** Pauses and resumes an app, whether it is deployed or has self-managed hosts (decision 0144). */
 
-import { type Pause, readHome } from '../../app/runtime/routing/home.js'
+import { mayRepeatWork, type Pause, readHome } from '../../app/runtime/routing/home.js'
 import { type DueWork, readDueWork } from '../../app/runtime/storage/inspect/due-work.js'
 import { readHosts } from '../../app/runtime/storage/inspect/lists.js'
 import { clusterIdOf } from '../../client/cluster-id.js'
@@ -52,22 +52,25 @@ export async function previewResume(context: DeployContext): Promise<ResumePrevi
 export async function resumeApp(context: DeployContext): Promise<string[]> {
   const { db, app } = context
   const cluster = await clusterIdOf(db)
-  const { home = { cluster: '' } } = await readHome(db, app)
+  const { home = { cluster: '' }, pause } = await readHome(db, app)
+  const resumed: HomeRow = mayRepeatWork(pause)
+    ? { cluster, restoredAtMs: await readClusterTime(context) }
+    : { cluster }
   const isDeployedCopy = home.cluster !== cluster && (await hasDeployment(context))
-  if (isDeployedCopy) return resumeDeployedCopy(context, cluster)
+  if (isDeployedCopy) return resumeDeployedCopy(context, resumed)
   const { pausedBy: _, ...rest }: HomeRow = home
-  await writeHome(context, { ...rest, cluster })
+  await writeHome(context, { ...rest, ...resumed })
   await waitForHosts(context, { isPaused: false })
   return []
 }
 
 /** The present hosts lack the inherited secrets, so they stay paused, and a new generation replaces them. */
-async function resumeDeployedCopy(context: DeployContext, cluster: string): Promise<string[]> {
+async function resumeDeployedCopy(context: DeployContext, home: HomeRow): Promise<string[]> {
   const spec = await updateSpec(
     context,
     ({ generation }) => ({ generation: generation + 1 }),
     ({ generation }) => [
-      { put: deployKeys.home(context.app), value: { cluster, firstGeneration: generation } satisfies HomeRow },
+      { put: deployKeys.home(context.app), value: { ...home, firstGeneration: generation } satisfies HomeRow },
     ],
   )
   // The app is resumed even if its release does not start, as one of Holdfast 0.3 cannot.

@@ -67,6 +67,7 @@ function versionFor({ restorable, newest, timeline }: BackupCatalog, point: Rest
       'cannot restore: the full backup is missing. Check the location with `holdfast backup verify`',
     )
   if (point === null) return newest
+  if ('ms' in point) expectUnambiguous(timeline, point.ms)
   // One millisecond covers many versions. Pick the highest restorable version from `lowest` to `highest`.
   const lowest = 'ms' in point ? nextVersion(timeline.versionAt(point.ms - 1)) : point.version
   const highest = 'ms' in point ? timeline.versionAt(point.ms) : lowest
@@ -78,6 +79,14 @@ function versionFor({ restorable, newest, timeline }: BackupCatalog, point: Rest
     'NOT_FOUND',
     `${requested} is not covered by any backup; nearest restorable times: ${nearest.map((each) => timeline.format(each)).join(' and ')}`,
   )
+}
+
+function expectUnambiguous(timeline: BackupCatalog['timeline'], ms: number): void {
+  const disputed = timeline.disputedVersionAt(ms)
+  if (disputed === null) return
+  const problem = `${new Date(ms).toISOString()} is ambiguous, because the clocks went back after the oldest backup`
+  const advice = `if they were ahead then, pass --at ${disputed}; if they were behind later, pass --at ${timeline.versionAt(ms)}`
+  throw new HoldfastError('FAILED_PRECONDITION', `${problem}; ${advice}`)
 }
 
 export interface RestoreTarget {

@@ -14,6 +14,8 @@ interface Checkpoint {
  */
 export class BackupTimeline {
   readonly #checkpoints: Checkpoint[] = []
+  /** The recorded times that contradict the oldest backup. Nothing shows which of the two clocks was wrong. */
+  readonly #disputed: Checkpoint[] = []
 
   /** `ends` has the last version of each backup, in ascending order. `wallTimes` has the times that some recorded. */
   constructor(ends: readonly Version[], wallTimes: ReadonlyMap<Version, number>) {
@@ -25,7 +27,10 @@ export class BackupTimeline {
         continue
       }
       const firstContradicted = trustedMs.findLastIndex((each) => each <= ms) + 1
-      if (!followsJump(trustedMs, firstContradicted, { version, ms })) continue
+      if (!followsJump(trustedMs, firstContradicted, { version, ms })) {
+        if (firstContradicted === 0) this.#disputed.push({ version, ms })
+        continue
+      }
       trustedMs.length = firstContradicted
       this.#checkpoints.push({ version, ms })
     }
@@ -39,6 +44,12 @@ export class BackupTimeline {
 
   format(version: Version): string {
     return new Date(this.timeOf(version)).toISOString()
+  }
+
+  /** The version that this time would select if the oldest backup had a wrong clock, or null if that makes no difference. */
+  disputedVersionAt(ms: number): Version | null {
+    const disputed = this.#disputed.findLast((each) => each.ms <= ms)
+    return disputed !== undefined && disputed.version > this.versionAt(ms) ? disputed.version : null
   }
 
   /** The highest version that is known to contain no write after this millisecond. */

@@ -400,7 +400,9 @@ describe('runs', () => {
 
   describe('that are stuck', () => {
     async function startStuckRun() {
-      const request = clientOf({ expose: [expose(broken, { operations: ['list', 'graph', 'history', 'complete'] })] })
+      const request = clientOf({
+        expose: [expose(broken, { operations: ['list', 'graph', 'history', 'complete'], authorize: () => true })],
+      })
       const run = await app.start(broken)
       await expect(run.result()).rejects.toThrow('STUCK')
       return { request, run, path: `/-/runs/broken/${run.id}` }

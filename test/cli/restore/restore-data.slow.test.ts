@@ -2,6 +2,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { type EntityTypeRow, keys } from '../../../src/app/model/entity/rows.js'
 import { connect } from '../../../src/client/index.js'
 import { HoldfastError } from '../../../src/common/base/errors.js'
 import { WAIT } from '../../support/wait.js'
@@ -182,4 +183,15 @@ describe('a mistake restores nothing:', () => {
     expect((await restore('--prefix ["settings","typo"]', option)).err).toContain(advice)
     expect(await shop.db.count({ prefix: ['settings', 'typo'] })).toBe(0)
   })
+})
+
+it('warns in a dry run of erased keys, and of consumers that get no events', async () => {
+  await loseTenant('warned')
+  const key = keys.entityTypes('shop', 'totals')
+  const consumer: EntityTypeRow = { category: 'consumer', source: 'cart', shards: 1, schemaVersion: 1, members: [] }
+  await shop.db.put(key, consumer, { codec: 'msgpack' })
+  const { err } = await restore(selectorsOf('warned'), '--dry-run')
+  await shop.db.delete(key)
+  expect(err).toContain('those of users who were erased')
+  expect(err).toContain('the consumer totals gets no events')
 })

@@ -199,7 +199,13 @@ function hostRows(): Row[] {
     resume: [['resume', 'repair', {}]],
     delete: [['delete an entity', 'repair', { revision: 0 }]],
     rebuild: [['rebuild an entity', 'repair', { from: null, dryRun: true }]],
-    restore: [['restore an entity', 'repair', { image: args, overwrite: false, dueTimers: 'refuse', dryRun: true }]],
+    restore: [
+      [
+        'restore an entity',
+        'repair',
+        { image: args, overwrite: false, includeErased: false, dueTimers: 'refuse', dryRun: true },
+      ],
+    ],
     resend: [['resend a dead letter', 'repair', { revision: 1, position: 0 }]],
     discard: [['discard a dead letter', 'repair', { revision: 1, position: 0 }]],
     discardMessages: [['discard waiting messages', 'repair', { receiverType: 'a', receiverId: null, revision: 1 }]],

@@ -115,7 +115,7 @@ export class Code {
     const bank = this.#bank
     const { charge, refund, stock, pool } = bank
     const options = { ...RETRIES, ...(request.isLimited && { limit: pool }) }
-    const inline = () => ctx.step(name, options, (step) => bank.handle(step, request))
+    const inline = () => ctx.step(name, { ...options, subject: name }, (step) => bank.handle(step, request))
     switch (request.type) {
       case 'step':
         return inline().compensate((undo) => undo.run(refund))

@@ -98,3 +98,17 @@ it('a clock that is briefly a day behind does not backdate earlier backups', () 
   const timeline = new BackupTimeline(hourly, new Map([[last, versionMs(last) - DAY_MS]]))
   expect(hourly.map((version) => timeline.timeOf(version))).toEqual(hourly.map(versionMs))
 })
+
+it('a time is refused, with its version, if the oldest backup was taken while the clocks were ahead', async () => {
+  const { cluster, backups, put, snapshot } = await startCluster({ nodes: 1 })
+  const correct = cluster.nodes[0]!.jumpClock(DAY_MS)
+  await cluster.runFor(11_000)
+  await put(1, 'order')
+  await snapshot(true)
+  correct?.()
+  await cluster.runFor(5_000)
+  await put(2, 'order')
+  const { backup } = await snapshot()
+  const ms = EPOCH_MS + Math.floor(cluster.nowMs) + 3_000
+  await expect(planRestore(backups.store.snapshotRepository(), { ms })).rejects.toThrow(`pass --at ${backup.to};`)
+})

@@ -58,7 +58,7 @@ export interface EntityDefinition {
   /** A host takes these from the type's registration. They exist only in a cluster of `holdfast dev`. */
   readonly backfills?: readonly Backfill[]
   readonly indexes: readonly IndexSpec[]
-  /** See `EntityTypeRow.salt`, from which a host takes it. */
+  /** For a workflow, the row `keys.salt`. It keeps idempotency keys apart from those of other clusters. */
   readonly salt?: string
   /** For a workflow, returns `RunState.generation`. */
   readonly generationOf?: (state: unknown) => number | undefined

@@ -14,8 +14,10 @@ export interface EntityImage extends Pick<Snapshot, 'schemaVersion' | 'state' | 
 }
 
 export interface RestoreRules {
-  /** Whether to replace an entity that exists, or to bring back one that was erased. */
+  /** Whether to replace an entity that exists. */
   readonly overwrite: boolean
+  /** Whether to bring back a state that was erased on request, or may have been. */
+  readonly includeErased: boolean
   /** What to do with timers whose time has passed. They may have fired already, which only an operator can know. */
   readonly dueTimers: 'refuse' | 'fire' | 'drop'
 }
@@ -49,13 +51,17 @@ export function tailOfImage({ source, schemaVersion, backfilled, state }: Entity
 export interface RestoreTarget extends Pick<EntityMachine, 'exists' | 'state' | 'pending' | 'lastRestore'> {
   /** The commits up to this time were erased on request. It is 0 if none were, or once their tombstone has expired. */
   readonly tombstoneMs: number
+  /** The revision of the oldest commit that its log still has, or Infinity. */
+  readonly oldestRevision: number
+  /** See `StoredShardSummary.historyErasedAt`. */
+  readonly historyErasedAt: number
 }
 
 /** Decides what restoring an image does to an entity. Both states must have been migrated. */
 export function decideRestore(
   target: RestoreTarget,
   image: EntityImage,
-  { overwrite, dueTimers }: RestoreRules,
+  { overwrite, includeErased, dueTimers }: RestoreRules,
   nowMs: number,
 ): RestoreOutcome {
   const { exists, lastRestore } = target
@@ -67,8 +73,8 @@ export function decideRestore(
     const advice = `to undo that too, use \`holdfast entity restore\` with --revision ${lastRestore.revision}`
     return { status: 'conflict', reason: `it was already restored to this state, and has changed since; ${advice}` }
   }
-  if (image.source.timeMs <= target.tombstoneMs && !overwrite)
-    return { status: 'conflict', reason: 'it has been erased; exclude it, or pass --overwrite if that was the mistake' }
+  const erasure = includeErased ? null : describeErasure(target, image.source)
+  if (erasure !== null) return { status: 'conflict', reason: `${erasure}; exclude it, or pass --include-erased` }
   if (exists && !overwrite)
     return { status: 'conflict', reason: 'it exists with a different state; --overwrite replaces that' }
   const [due] = image.timers.find(([, dueMs]) => dueMs <= nowMs) ?? []
@@ -77,6 +83,13 @@ export function decideRestore(
     return { status: 'conflict', reason: `its timer ${due} is due, and may have fired already; ${advice}` }
   }
   return { status: exists ? 'overwritten' : 'restored' }
+}
+
+/** Returns null if the state is known not to have been erased. */
+function describeErasure(target: RestoreTarget, { revision, timeMs }: RestoreSource): string | null {
+  if (timeMs <= target.tombstoneMs) return 'it has been erased'
+  if (revision >= target.oldestRevision || timeMs > target.historyErasedAt) return null
+  return 'it may have been erased, because its log no longer has this state, and its type has had an erasure since'
 }
 
 function hasSameTimers({ pending }: RestoreTarget, { timers }: EntityImage): boolean {

@@ -15,6 +15,7 @@
  * | `[S, ['retention'], ms, id, callId]` | null: the idempotency record of this call will expire |
  * | `[S, ['retention'], ms, hashedId, null]` | null: this tombstone will expire |
  * | `[S, ['tombstones'], hashedId, ms]` | null: a log whose last commit had this time was erased before its retention |
+ * | `[S, ['erasedRuns'], hashedId]` | null: a run with this id was erased since `frozenRuns` was set |
  * | `[S, ['idempotency'], id, callId]` | `EarlierCall`: the outcome of a call whose idempotency key has no time |
  * | `[S, ['suspended'], id]` | null: index of suspended entities |
  * | `[S, ['failures'], id]` | `EntityFailure[]`, while the entity cannot make progress |
@@ -50,6 +51,7 @@
  * | `[A, 'hostsChanged']` | null: rewritten with every change to `hostedIndexes`, `hostedTypes` or `hosts` |
  * | `[A, 'incarnation']` | `IncarnationRow`, whose version fences the hosts of a deleted app |
  * | `[A, 'origins', consumer, source, partitions, partition]` | a consumer's start offset, unless it is the earliest |
+ * | `[['$app', app, null, 'salts'], workflow]` | a random text that never changes; callers can read `A`, but not this |
  * | `[['$app', app, null, 'values', workflow, …]]` | the bucket for the large values of the workflow's runs |
  * | `[['$app'], app]` | null: index of apps |
  *
@@ -98,6 +100,10 @@ export interface StoredShardSummary {
   readonly tombstonedAt?: number
   /** Counts the ids of erased runs, so that a later run with such an id gets other idempotency keys. */
   readonly erasedRuns?: UseCounts
+  /** `erasedRuns` as of a recent restore. It is 'expired' while its rows are being deleted. See frozen-counts.ts. */
+  readonly frozenRuns?: UseCounts | 'expired' | undefined
+  /** When the history of any entity was last erased on request. Unlike a tombstone, this never expires. */
+  readonly historyErasedAt?: number
   /** The highest revision of any entity whose log has been purged. New logs start above it. */
   readonly purgedRevision?: number
   /** Every entity of the shard has an expiry timer of at most this duration. If omitted, some may have none. */
@@ -373,8 +379,6 @@ export interface EntityTypeRow {
   readonly migrations?: readonly number[]
   /** The same for `live.migrations`. */
   readonly liveMigrations?: readonly number[]
-  /** For a workflow, a random text that never changes. It keeps idempotency keys apart from those of other clusters. */
-  readonly salt?: string
 }
 
 /** A row to put, with its encoded value, or to delete (null). */
@@ -389,6 +393,7 @@ export type ShardIndex =
   | 'all'
   | 'deadLetters'
   | 'entries'
+  | 'erasedRuns'
   | 'failures'
   | 'idempotency'
   | 'intents'
@@ -418,10 +423,10 @@ export const keys = {
   hosts: (app: string, ...name: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hosts', ...name],
   heartbeat: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'heartbeats', name],
   largeValues: (app: string, workflow: string): RowKey => [[APP_KEY_TAG, app, null, 'values', workflow]],
+  salt: (app: string, workflow: string): RowKey => [[APP_KEY_TAG, app, null, 'salts'], workflow],
   blockedJobs: (app: string): RowKey => [[APP_KEY_TAG, app], 'blockedJobs'],
   blockingHandlers: (app: string, ...rest: string[]): RowKey => [[APP_KEY_TAG, app], 'blockingHandlers', ...rest],
   deletedConsumer: (app: string, name: string): RowKey => [[APP_KEY_TAG, app], 'deletedConsumers', name],
-  epoch: (app: string): RowKey => [[APP_KEY_TAG, app], 'epoch'],
   incarnation: (app: string): RowKey => [[APP_KEY_TAG, app], 'incarnation'],
   registryChanged: (app: string): RowKey => [[APP_KEY_TAG, app], 'hostsChanged'],
   entityTypes: (app: string, ...type: [string] | []): RowKey => [[APP_KEY_TAG, app], 'hostedTypes', ...type],

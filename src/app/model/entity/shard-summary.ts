@@ -51,6 +51,8 @@ export class ShardSummary {
   tombstonedAt: number
   purgedRevision: number
   erasedRuns: UseCounts
+  frozenRuns: StoredShardSummary['frozenRuns']
+  historyErasedAt: number
   expireAfterMs: number
   failures: StoredShardSummary['failures']
   indexes: StoredShardSummary['indexes']
@@ -72,6 +74,8 @@ export class ShardSummary {
       changes = 0,
       erasedAt = 0,
       erasedRuns = NO_USES,
+      frozenRuns,
+      historyErasedAt = 0,
       tombstonedAt = 0,
       purgedRevision = 0,
       expireAfterMs = Number.POSITIVE_INFINITY,
@@ -84,6 +88,8 @@ export class ShardSummary {
     this.lastCommitAt = lastCommitAt
     this.erasedAt = erasedAt
     this.erasedRuns = erasedRuns
+    this.frozenRuns = frozenRuns
+    this.historyErasedAt = historyErasedAt
     this.tombstonedAt = tombstonedAt
     this.purgedRevision = purgedRevision
     this.expireAfterMs = expireAfterMs
@@ -104,6 +110,8 @@ export class ShardSummary {
       ...(this.indexes && { indexes: this.indexes }),
       ...(erasedAt > 0 && { erasedAt, purgedRevision }),
       ...(this.erasedRuns !== NO_USES && { erasedRuns: this.erasedRuns }),
+      ...(this.frozenRuns && { frozenRuns: this.frozenRuns }),
+      ...(this.historyErasedAt > 0 && { historyErasedAt: this.historyErasedAt }),
       ...(this.tombstonedAt > erasedAt && { tombstonedAt: this.tombstonedAt, purgedRevision }),
       ...(Number.isFinite(expireAfterMs) && { expireAfterMs }),
       ...(this.lacksRetentionEntries && { lacksRetentionEntries: true as const }),

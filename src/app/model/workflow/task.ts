@@ -130,6 +130,8 @@ export interface TaskDefinition {
   readonly inlineBytesMax?: number
   /** Where the function has asked for an inline step. Its body sees the `AsyncLocalStorage` values of that place. */
   readonly asyncContext?: AsyncContext
+  /** Set for an inline step whose idempotency key may not survive a restore. It is called when the body reads the key. */
+  readonly onUnstableKey?: () => void
 }
 
 /** The part of Node's `AsyncResource` that restores the values of all `AsyncLocalStorage`s. */

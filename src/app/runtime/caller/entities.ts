@@ -40,10 +40,10 @@ export type EntityRestorer = (
 ) => Promise<RestoreOutcome>
 
 export function entityRestorer(context: AppContext): EntityRestorer {
-  return async ({ type, id }, tail, { overwrite, dueTimers, dryRun }) => {
+  return async ({ type, id }, tail, { overwrite, includeErased, dueTimers, dryRun }) => {
     await requireEntityType(context, 'entity', type)
     const image = encodeChecked('the state', imageOf(tail), context.limits)
-    const request = { op: 'restore', type, id, image, overwrite, dueTimers, dryRun } as const
+    const request = { op: 'restore', type, id, image, overwrite, includeErased, dueTimers, dryRun } as const
     if (dryRun) return (await context.requests.query(request, context.timeoutMs).promise) as RestoreOutcome
     return (await requestRepair(context, request, `${type}/${id} may have been restored`)) as RestoreOutcome
   }

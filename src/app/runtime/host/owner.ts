@@ -287,7 +287,8 @@ export class ShardOwner implements LocalHost, ShardHost {
     const { category } = slot.definition
     const isDriven = category === 'consumer' || (category === 'limiter' ? record : record?.counts) !== undefined
     // A new owner may have the code that ends a failure, and finds that out by trying.
-    const hasWork = isDriven || record?.failures !== undefined || this.#hasIndexWork(slot, record)
+    const hasWork =
+      isDriven || record?.failures !== undefined || record?.frozenRuns !== undefined || this.#hasIndexWork(slot, record)
     if (hasWork && slot.shard === null) return void (isMine() && this.#ensureClaimed(slot))
     if (record === undefined) return
     this.router.raiseMinVersion(type, index, record.schemaVersion)

@@ -1,5 +1,4 @@
 import { HoldfastError } from '../../../common/base/errors.js'
-import type { Random } from '../../../common/base/ports.js'
 import { isConsumer } from '../../model/consumer/consumer.js'
 import type { EntityDefinition } from '../../model/entity/definition.js'
 import { applicableBackfills, diffFields, fieldName, listFields, namesOf } from '../../model/entity/fields.js'
@@ -8,12 +7,12 @@ import { requireLiveMigrations } from '../../model/entity/live/migrations.js'
 import { type EntityTypeRow, keys } from '../../model/entity/rows.js'
 import { cloneValue, expectSynchronous } from '../../model/entity/values.js'
 import { scheduler } from '../../model/schedule/scheduler.js'
-import { digest } from '../../model/workflow/digest.js'
 import type { AppPorts } from '../base/ports.js'
 import { registryChange } from '../routing/registry.js'
 import { purgeDeletedConsumer } from '../storage/consumers/deletion.js'
 import { expectSameOrigin, writeOrigins } from '../storage/consumers/source.js'
 import { entityIds, type StoredEntityType } from '../storage/inspect/lists.js'
+import { ensureSalt } from './salt.js'
 
 /**
  * Checks a definition against the stored `EntityTypeRow`, and updates the row if the definition's version,
@@ -31,7 +30,10 @@ export async function registerEntityType(
   const { category, type, shards, schemaVersion } = definition
   const key = keys.entityTypes(app, type)
   const current = entityTypeRow(definition)
-  const entry = await ports.db.getEntry<EntityTypeRow>(key)
+  const [entry, salt] = await Promise.all([
+    ports.db.getEntry<EntityTypeRow>(key),
+    category === 'workflow' ? ensureSalt(ports, app, type) : undefined,
+  ])
   if (entry === undefined) await purgeDeletedConsumer(ports.db, app, type)
   const stored = entry?.value ?? { ...current, schemaVersion: 0 }
   if (stored.category !== category || stored.source !== current.source) {
@@ -68,15 +70,13 @@ export async function registerEntityType(
   let hosted = requireLiveMigrations(definition, liveMigrations)
   if (source) hosted = { ...hosted, ...source }
   if (backfills) hosted = { ...hosted, backfills: applicableBackfills(backfills, current.fields ?? []) }
-  const salt = category === 'workflow' ? (stored.salt ?? newSalt(ports.random)) : undefined
   if (salt) hosted = { ...hosted, salt }
   const hasNewMigration =
     migrations.length > (stored.migrations?.length ?? 0) || liveMigrations.length > (stored.liveMigrations?.length ?? 0)
-  if (!isNewer && !hasNewMigration && salt === stored.salt) return hosted
+  if (!isNewer && !hasNewMigration) return hosted
   const row: EntityTypeRow = {
     ...(isNewer ? current : stored),
     ...(backfills && { backfills }),
-    ...(salt && { salt }),
     ...(liveMigrations.length > 0 && { liveMigrations }),
     ...(migrations.length > 0 && { migrations }),
   }
@@ -94,11 +94,6 @@ export async function registerEntityType(
     if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
     return registerEntityType(ports, app, definition)
   }
-}
-
-/** Each draw has at least 32 random bits. */
-function newSalt(random: Random): string {
-  return digest(random.next(), random.next(), random.next(), random.next())
 }
 
 /**

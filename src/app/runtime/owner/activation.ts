@@ -64,6 +64,7 @@ import { Backpressure, isFull, outboxFull } from './backpressure.js'
 import { startCommandSpan } from './command-span.js'
 import { cpuAccountsOf, NO_ACCOUNTS } from './cpu-quotas.js'
 import { DeadLetterRepairs } from './dead-letters.js'
+import { countErasedRun, frozenCountsOf, wasErasedSinceFreeze } from './erasure/frozen-counts.js'
 import { readTombstoneMs, tombstoneRows } from './erasure/tombstones.js'
 import type { FailureIndex } from './failures.js'
 import { FencedError } from './fence.js'
@@ -198,6 +199,8 @@ export class Activation implements ActiveEntity {
   #pausedUntilMs = 0
   /** The result of `readTombstoneMs`. Null until a call has needed it. */
   #tombstoneMs: number | null = null
+  /** The result of `wasErasedSinceFreeze`. Null until a call has needed it. */
+  #isErasedSinceFreeze: boolean | null = null
   #sweepsInSearch = 0
   #lastTimerRevision = 0
 
@@ -455,6 +458,7 @@ export class Activation implements ActiveEntity {
     if (pending.wakeAt !== null) rows.push({ key: keys.index(shard, 'timers', pending.wakeAt, id), value: null })
     if (this.#quarantine !== null || this.#machine === null) rows.push(...suspensionRows(this.key, null))
     if (trace === 'tombstone') rows.push(...tombstoneRows(this.key, timeMs))
+    if (this.shard.definition.category === 'workflow') rows.push(...this.#countErasedRun(timeMs))
     this.shard.failures.onProgress(id, null)
     const stats = this.shard.commits.add(rows, listing && { id: this.key.id, before: listing, after: null })
     // The log of a run always starts at revision 1, because runs have no consumers, and their message ids have a time.
@@ -462,7 +466,6 @@ export class Activation implements ActiveEntity {
     if (trace === 'tombstone') stats.tombstonedAt = Math.max(stats.tombstonedAt, timeMs)
     else stats.erasedAt = Math.max(stats.erasedAt, timeMs)
     this.#tombstoneMs = timeMs
-    if (this.shard.definition.category === 'workflow') this.#countErasedRun()
     this.#machine = null
     this.#recent = null
     this.#lastTimerRevision = 0
@@ -476,12 +479,16 @@ export class Activation implements ActiveEntity {
     })
   }
 
-  #countErasedRun(): void {
+  #countErasedRun(lastCommitMs: number): RowWrite[] {
     const { definition, fence } = this.shard
     // A run that cannot be loaded may belong to the current generation.
     const generation =
       this.#machine === null ? fence.summary.erasedRuns.generation : definition.generationOf?.(this.#machine.state)
-    if (generation !== undefined) fence.summary.onRunErased(this.key.id, generation)
+    if (generation === undefined) return []
+    const expiresAtMs = lastCommitMs + definition.retentionMs
+    const rows = countErasedRun(this.shard, { id: this.key.id, generation, expiresAtMs })
+    this.#isErasedSinceFreeze = rows.length > 0
+    return rows
   }
 
   /** Periodic maintenance, called every `recentCallsMs`. */
@@ -853,6 +860,7 @@ export class Activation implements ActiveEntity {
     const { tombstonedAt } = this.shard.fence.summary
     if (this.#tombstoneMs === null && calls.some((call) => mayPrecedeLog(machine, call, tombstonedAt)))
       return this.#readTombstone(request)
+    if (this.#isErasedSinceFreeze === null && frozenCountsOf(this.shard)) return this.#readErasedSinceFreeze(request)
     const deferral = calls[0] && this.shard.driver?.deferralOf?.(machine, calls[0])
     if (deferral) return this.shard.confirmOwnership(() => respond(deferral))
     if (this.shard.driver?.maybeHold?.(this, request, () => this.#resume(request))) return
@@ -915,6 +923,16 @@ export class Activation implements ActiveEntity {
     })
   }
 
+  #readErasedSinceFreeze(request: CallBatch): void {
+    this.shard.read(() => wasErasedSinceFreeze(this.shard, this.key.id), {
+      done: (isErased) => {
+        this.#isErasedSinceFreeze ??= isErased
+        this.#resume(request)
+      },
+      failed: (error) => request.respond(failureOf(error)),
+    })
+  }
+
   #run(machine: EntityMachine, call: Call, nowMs: number, isExpired: boolean, gate?: SendGate): Uint8Array {
     if (call.receipt === 'release') {
       this.shard.commits.add([receiptRow(this.key, String(decodeArguments(call.args)[0]), null)])
@@ -925,7 +943,8 @@ export class Activation implements ActiveEntity {
     const throttled = cpuQuotas.maybeRefuse(accounts)
     // This is not committed, so that a retry with the same idempotency key can succeed.
     if (throttled !== null) return encode(throttled)
-    machine.erasedRuns = this.shard.fence.summary.erasedRuns
+    const frozen = this.#isErasedSinceFreeze === false ? frozenCountsOf(this.shard) : undefined
+    machine.erasedRuns = frozen ?? this.shard.fence.summary.erasedRuns
     const handler = `the command ${call.name}`
     const timeLimit = this.timeLimitOf(handler)
     const invocation = { handler, input: call.args, timeLimit }

@@ -42,6 +42,8 @@ export class OwnershipChecker {
     const writes = [...this.#directory.whileAppExists, { put: this.#epochKey, value: null }]
     const put = (tries: number) => this.#ports.db.batch(writes, { codec: 'msgpack', ...growingTimeout(tries) })
     await retryTransient(this.#ports, () => !this.isClosed, put)
+    // A change of the pause ends the claim. `pauseRecoveredApps` relies on this read following the write.
+    await retryTransient(this.#ports, () => !this.isClosed, this.#directory.pause.refresh)
   })
 
   /**

@@ -6,7 +6,7 @@ import { type EntityMachine, type LogTail, type Step, withoutState } from '../..
 import { decideRestore, type EntityImage, type RestoreOutcome, tailOfImage } from '../../model/entity/restore.js'
 import type { EntityKey } from '../../model/entity/rows.js'
 import { decode } from '../../model/entity/values.js'
-import { readEntity } from '../base/log.js'
+import { readEntity, rowsOldestFirst } from '../base/log.js'
 import type { RestoreRequest } from '../base/messages.js'
 import { readTombstoneMs } from './erasure/tombstones.js'
 import type { ShardServices } from './services.js'
@@ -23,11 +23,21 @@ export interface RestoreDeps {
 export interface CurrentLog {
   readonly tail: LogTail | null
   readonly tombstoneMs: number
+  readonly oldestRevision: number
 }
 
 export async function readCurrentLog(db: Holdfast, entity: EntityKey): Promise<CurrentLog> {
-  const [{ tail }, tombstoneMs] = await Promise.all([readEntity(db, entity), readTombstoneMs(db, entity)])
-  return { tail, tombstoneMs }
+  const [{ tail }, tombstoneMs, oldestRevision] = await Promise.all([
+    readEntity(db, entity),
+    readTombstoneMs(db, entity),
+    readOldestRevision(db, entity),
+  ])
+  return { tail, tombstoneMs, oldestRevision }
+}
+
+async function readOldestRevision(db: Holdfast, entity: EntityKey): Promise<number> {
+  for await (const { revision } of rowsOldestFirst(db, entity, { limit: 1 })) return revision
+  return Number.POSITIVE_INFINITY
 }
 
 const isImage = objectOf({
@@ -45,7 +55,7 @@ const isImage = objectOf({
  */
 export function restoreImage(
   deps: RestoreDeps,
-  { tail, tombstoneMs }: CurrentLog,
+  { tail, tombstoneMs, oldestRevision }: CurrentLog,
   request: RestoreRequest,
 ): RestoreOutcome {
   const { shard } = deps
@@ -61,7 +71,16 @@ export function restoreImage(
 
   const nowMs = shard.nowMs()
   const { exists, pending, lastRestore } = machine
-  const target = { exists, pending, lastRestore, tombstoneMs, state: stateOf(deps, tail) }
+  const { historyErasedAt } = shard.fence.summary
+  const target = {
+    exists,
+    pending,
+    lastRestore,
+    tombstoneMs,
+    oldestRevision,
+    historyErasedAt,
+    state: stateOf(deps, tail),
+  }
   const outcome = decideRestore(target, image, request, nowMs)
   if (outcome.status === 'conflict' || outcome.status === 'unchanged') return outcome
 

@@ -117,6 +117,7 @@ const hasFieldsOfRequest = byOp(
     restore: {
       image: isValue,
       overwrite: isFlag,
+      includeErased: isFlag,
       dueTimers: anyOf(exactly('refuse'), exactly('fire'), exactly('drop')),
       dryRun: isFlag,
     },

@@ -49,6 +49,11 @@ async function appExists(db: Holdfast, app: string): Promise<boolean> {
   return (await readRegistry(db, app)).entityTypes.size > 0
 }
 
+/** Whether the app may have forgotten work that it has done. */
+export function mayRepeatWork(pause: Pause | null): boolean {
+  return pause !== null && pause.reason !== 'operator'
+}
+
 export function causeOfPause(pause: Pause): string {
   switch (pause.reason) {
     case 'copy':
@@ -57,6 +62,8 @@ export function causeOfPause(pause: Pause): string {
       return 'it may be a copy, because its data names no cluster, as after an upgrade from Holdfast 0.3'
     case 'recovery':
       return 'the cluster was recovered from a lost majority, and may have forgotten finished work'
+    case 'recovery under load':
+      return 'the cluster was recovered from a lost majority while hosts were running, which may already have repeated finished work'
     case 'operator':
       return 'an operator has paused it'
   }

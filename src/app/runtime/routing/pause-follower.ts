@@ -1,10 +1,12 @@
 import type { AppPorts } from '../base/ports.js'
 import { coalesced } from '../base/timing.js'
-import { describePause, readHome } from './home.js'
+import { describePause, mayRepeatWork, readHome } from './home.js'
 
 /** This process's view of whether its app is paused. */
 export class PauseFollower {
   isPaused = false
+  /** See `HomeRow.restoredAtMs`. It is Infinity until a restored app is resumed, and -Infinity if it never was restored. */
+  restoredAtMs = Number.NEGATIVE_INFINITY
   readonly #ports: AppPorts
   readonly #app: string
   readonly #listeners = new Set<() => void>()
@@ -28,6 +30,9 @@ export class PauseFollower {
   readonly refresh = coalesced(async () => {
     const { db, logger, generation = Number.POSITIVE_INFINITY } = this.#ports
     const { home, pause } = await readHome(db, this.#app)
+    this.restoredAtMs = mayRepeatWork(pause)
+      ? Number.POSITIVE_INFINITY
+      : (home?.restoredAtMs ?? Number.NEGATIVE_INFINITY)
     const isPaused = pause !== null || generation < (home?.firstGeneration ?? 0)
     if (isPaused === this.isPaused) return
     this.isPaused = isPaused

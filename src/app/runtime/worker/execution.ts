@@ -188,7 +188,7 @@ export class JobExecution implements WorkerJob {
     const span = this.#startSpan()
     let value: unknown
     try {
-      const context = new Context(this.#host, this)
+      const context = new Context(this.#host, this, this.#task.onUnstableKey)
       // Resolve inside the span, because a lazy thenable such as a query builder starts its work in `then`.
       const call = () => Promise.resolve(this.#callHandler(context, args, isolation))
       value = await callHandler(this.#host.ports, this.#scope, span ? () => span.run(call) : call)
@@ -510,9 +510,18 @@ function keysOf({ keys }: Job): StepKeys {
 }
 
 class Context implements TaskContext {
+  /** An own property, unlike a getter of the class, so that a spread of the context has the key too. */
+  static readonly #WATCHED_KEY: PropertyDescriptor = {
+    enumerable: true,
+    get(this: Context) {
+      this.#onUnstableKey?.()
+      return keysOf(this.#execution.job).own
+    },
+  }
+
   readonly workflow: string
   readonly runId: string
-  readonly idempotencyKey: string
+  declare readonly idempotencyKey: string
   readonly attempt: number
   readonly compensates: string | undefined
   readonly lastProgress: unknown
@@ -520,13 +529,20 @@ class Context implements TaskContext {
   readonly app: App
   readonly #logger: Logger
   readonly #execution: JobExecution
+  readonly #onUnstableKey: TaskDefinition['onUnstableKey']
 
-  constructor({ client, ports }: ExecutionHost, execution: JobExecution) {
+  constructor(
+    { client, ports }: ExecutionHost,
+    execution: JobExecution,
+    onUnstableKey: TaskDefinition['onUnstableKey'],
+  ) {
     const { type, id, attempt, progress } = execution.job
     const keys = keysOf(execution.job)
     this.workflow = type
     this.runId = id
-    this.idempotencyKey = keys.own
+    if (onUnstableKey === undefined) this.idempotencyKey = keys.own
+    else Object.defineProperty(this, 'idempotencyKey', Context.#WATCHED_KEY)
+    this.#onUnstableKey = onUnstableKey
     this.compensates = keys.compensates
     this.lastProgress = progress && decodeArguments(progress)[0]
     this.attempt = attempt

@@ -23,7 +23,7 @@ const page = (path: string, form?: Record<string, string>) =>
 
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  const exposed = [payments, expose(payment, { operations: ['list'] })]
+  const exposed = [payments, expose(payment, { operations: ['list'], authorize: () => true })]
   app = await openApp(cluster, { ...GATEWAY, modules: [payment], expose: exposed })
   webConsole = await startConsole({ db: cluster.db, open: (name) => createApp(cluster.db, { name }) }, '127.0.0.1:0')
 })

@@ -38,7 +38,7 @@ export const tab = workflow(
 )
 
 export const TAB_PARTS = {
-  operations: ['start', 'result', 'cancel', 'restart'],
+  operations: ['start', 'result', 'cancel'],
   signals: ['tip', 'approve', 'close'],
   updates: ['add', 'reach', 'crash'],
   published: ['total', 'answers', 'unset'],

@@ -18,7 +18,7 @@ import { cliDriver, consoleDriver, type Driver, httpDriver, sdkDriver, socketDri
 import { TAB_PARTS, tab, tabConfig } from './tab.js'
 
 const GATEWAY = {
-  ...tabConfig,
+  expose: [...tabConfig.expose, expose(tab, { operations: ['restart'], authorize: ({ isOwner }) => isOwner === true })],
   http: '127.0.0.1:0',
   authenticate: ({ headers }: Request) => headers.get('authorization')?.slice('Bearer '.length) ?? 'ann',
 }

@@ -15,7 +15,7 @@ function tailOf({ cluster }: Fixture, revision?: number, type = 'list') {
 async function save(fixture: Fixture, revision?: number, type = 'list') {
   const tail = await tailOf(fixture, revision, type)
   return (rules: Partial<RestoreRules> = {}) => {
-    const options = { overwrite: false, dueTimers: 'refuse', dryRun: false, ...rules } as const
+    const options = { overwrite: false, includeErased: false, dueTimers: 'refuse', dryRun: false, ...rules } as const
     return entityRestorerOf(fixture.app)({ type, id: 'a' }, structuredClone(tail), options)
   }
 }
@@ -124,13 +124,39 @@ describe('a restored entity', () => {
   )
 })
 
-it('an erased entity comes back only with overwrite', () =>
-  withList(async (fixture) => {
-    const restore = await deleteAndSave(fixture)
-    await fixture.app.eraseHistory(List, 'a')
-    expect(await restore()).toMatchObject({ reason: expect.stringContaining('has been erased') })
-    expect(await restore({ overwrite: true })).toEqual({ status: 'restored' })
-  }))
+describe('an erased state', () => {
+  const STEPS = {
+    change: (fixture: Fixture) => listOf(fixture).add('nuts'),
+    delete: ({ app }: Fixture) => app.deleteEntity(List, 'a'),
+    erase: ({ app }: Fixture) => app.eraseHistory(List, 'a'),
+    expire: ({ cluster }: Fixture) => cluster.skip('1h'),
+  }
+
+  it.each([
+    [['delete', 'erase']],
+    [['change', 'erase']],
+    [['delete', 'erase', 'expire']],
+    [['delete', 'expire', 'erase']],
+    [['delete', 'erase', 'expire', 'change']],
+  ] as const)('comes back only with includeErased after %j', (steps) =>
+    withList(async (fixture) => {
+      const restore = await save(fixture, 2)
+      for (const step of steps) await STEPS[step](fixture)
+      await fixture.hosts[0]!.crash()
+      await fixture.hosts[0]!.restart()
+      expect(await restore({ overwrite: true })).toMatchObject({ reason: expect.stringContaining('been erased') })
+      expect((await restore({ overwrite: true, includeErased: true })).status).toMatch(/restored|overwritten/)
+    }),
+  )
+
+  it('of another entity is no obstacle', () =>
+    withList(async (fixture) => {
+      const restore = await deleteAndSave(fixture)
+      await fixture.app.entity(List, 'b').add('tea')
+      await fixture.app.eraseHistory(List, 'b')
+      expect(await restore()).toEqual({ status: 'restored' })
+    }))
+})
 
 it.each(['changed', 'deleted'])('the indexes follow the restore of a %s entity', (damage) => {
   const Ticket = entity(

@@ -44,7 +44,7 @@ sweep(it).each<[string, ((fixture: Fixture) => Promise<unknown>)[], string[]]>([
     const late = watchNames(fixture)
     const shown = () => Promise.all([early(), late()])
     expect(await shown()).toEqual([expected, expected])
-    const rules = { overwrite: true, dueTimers: 'drop', dryRun: false } as const
+    const rules = { overwrite: true, includeErased: true, dueTimers: 'drop', dryRun: false } as const
     await entityRestorerOf(app)({ type: 'book', id: MARKER }, tail!, rules)
     expect(await shown()).toEqual([['a'], ['a']])
     await book.forget('a')

@@ -148,7 +148,7 @@ describe('the entries follow', () => {
           1,
         )
         await app.entity(Auction, 'a1').edit({ price: 5 })
-        const rules = { overwrite: true, dueTimers: 'refuse', dryRun: false } as const
+        const rules = { overwrite: true, includeErased: false, dueTimers: 'refuse', dryRun: false } as const
         await entityRestorerOf(app)({ type: 'auction', id: 'a1' }, tail, rules)
       },
       ['a0=0', 'a1=1'],

@@ -48,7 +48,7 @@ describe('continueAsNew', () => {
         .call(Wallet, 'ann')
         .add(1)
         .compensate((undo) => undo.call(Wallet, 'ann').add(-1))
-      void ctx.step('note', ({ idempotencyKey }) => void seen.add(idempotencyKey))
+      void ctx.step('note', { subject: 'same' }, ({ idempotencyKey }) => void seen.add(idempotencyKey))
       return ctx.continueAsNew(round + 1)
     })
     return withHost([rounds, Wallet], async ({ app }) => {

@@ -154,7 +154,7 @@ describe('an inline step', () => {
     const keys: string[] = []
     const flaky = workflow('flaky', async (ctx) => {
       for (const _ of upTo(2)) {
-        await ctx.step('call', { backoff: { initial: 10 } }, ({ attempt, idempotencyKey }) => {
+        await ctx.step('call', { subject: 'same', backoff: { initial: 10 } }, ({ attempt, idempotencyKey }) => {
           keys.push(idempotencyKey)
           if (attempt === 1) throw new Error('not yet')
         })

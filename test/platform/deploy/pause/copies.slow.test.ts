@@ -1,7 +1,9 @@
 // Every way of copying an app against every kind of work. fork.full.test.ts copies real data directories.
 import { describe, expect, it } from 'vitest'
 import { keys } from '../../../../src/app/model/entity/rows.js'
+import { HoldfastClient } from '../../../../src/client/holdfast.js'
 import { deployKeys } from '../../../../src/common/base/app-keys.js'
+import type { NodeId } from '../../../../src/common/base/ids.js'
 import { deleteDeployedApp } from '../../../../src/platform/deploy/delete-app.js'
 import { updateEnv } from '../../../../src/platform/deploy/operations.js'
 import { pauseApp, previewResume, resumeApp } from '../../../../src/platform/deploy/pause.js'
@@ -92,6 +94,24 @@ describe.each(HOSTINGS)('a %s app', (hosting) => {
       expect(site.provider.calls.filter(({ key }) => key !== 'live')).toEqual([])
     }, RUN_MS_MAX)
   })
+})
+
+it('a recovery says so if a host has taken up work before it could pause the app', async () => {
+  const hosting = HOSTINGS.find((each) => each !== 'deployed')!
+  const site = await startOriginal(hosting, 3)
+  site.killApp()
+  for (const node of site.cluster.nodes.slice(1)) node.kill()
+  await site.cluster.runFor(10_000)
+  await site.cluster.run(async () => {
+    const interrupted = async () => {}
+    await HoldfastClient.coreOf(site.db)!
+      .recovery({})
+      .apply([2, 3] as NodeId[], interrupted)
+    await site.startHosting(hosting)
+    await site.until('the host works', () => site.provider.work.length > 0)
+    await expect(site.db.cluster.recover({ lost: [2, 3] })).rejects.toThrow('nothing to recover')
+    expect(await previewResume(site.context())).toMatchObject({ pause: { reason: 'recovery under load' } })
+  }, RUN_MS_MAX)
 })
 
 describe('a deployed copy', () => {

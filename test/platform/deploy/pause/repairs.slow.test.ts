@@ -30,7 +30,12 @@ async function deleteParent(app: App): Promise<void> {
 async function deleteAndRestoreCart(app: App, { db }: Site): Promise<unknown> {
   const { tail } = await readTail(db, { shard: [APP, 'cart', 0], id: 'a' })
   await app.deleteEntity('cart', 'a')
-  return entityRestorerOf(app)({ type: 'cart', id: 'a' }, tail!, { overwrite: false, dueTimers: 'fire', dryRun: false })
+  return entityRestorerOf(app)({ type: 'cart', id: 'a' }, tail!, {
+    overwrite: false,
+    includeErased: false,
+    dueTimers: 'fire',
+    dryRun: false,
+  })
 }
 
 const REPAIRS: [repair: string, prevented: string, apply: (app: App) => Promise<unknown>][] = [

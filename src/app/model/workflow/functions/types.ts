@@ -45,8 +45,10 @@ export interface StepOptions extends Omit<TaskOptions, 'version' | 'concurrency'
    * and this text, and is the same whenever the step is repeated after a restore. Within a run, a second step with the same
    * name and subject still gets a key of its own.
    *
-   * @defaultValue everything that the function has received so far, so a repeated step gets a new key if an earlier
-   * result or signal is different, or comes in another order
+   * A step that reads its key needs a subject, unless it is the first thing that its run does. Without one, the run is stuck
+   * in development and tests, and gets a warning in production.
+   *
+   * @defaultValue everything that the function has received so far
    * @example
    * ```ts
    * const pay = workflow('pay', (ctx, invoice: string) =>
@@ -145,8 +147,8 @@ export interface WorkflowContext<
   random(): number
   /**
    * Like `crypto.randomUUID()`, but a replay gets the same id. It costs no step, and cannot be called inside one.
-   * After a restore it is the same too, if the function has received the same. Whoever can read the app's rows or a backup
-   * can therefore predict it, so make secrets in a step.
+   * After a restore it is the same too, if the function has received the same. Whoever can inspect the app or use a copy
+   * of it can therefore predict it, so make secrets in a step.
    *
    * @example
    * ```ts

@@ -39,7 +39,10 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   if (await hasRowsUpTo(shard, keys.index(shard.key, 'deadLetters', id), upTo))
     return `it has dead letters; resend or discard them, see: holdfast dead-letter list ${type} --app ${shard.key[0]}`
   await eraseOrphanedReceipts(shard, key)
-  if (latest === 0) return (await findConsumerObstacle(shard, id, { upTo, version: 0 })) ?? purge(shard, key, latest)
+  if (latest === 0) {
+    await recordErasure(shard)
+    return (await findConsumerObstacle(shard, id, { upTo, version: 0 })) ?? purge(shard, key, latest)
+  }
 
   const revision = (await shard.fetch(() => findSnapshot(shard, key, upTo))) ?? (await writeSnapshot(shard, id))
   const last = await shard.fetch(() => shard.host.ports.db.getEntry<Commit>(keys.commit(key, revision)))
@@ -47,11 +50,19 @@ export async function eraseHistory(shard: CleanedShard, id: string, requested: n
   const obstacle = await findConsumerObstacle(shard, id, { upTo, version: last.value.erased ? 0 : last.version })
   if (obstacle !== null) return obstacle
 
+  await recordErasure(shard)
   await eraseRecords(shard, key, last.version)
   await redactCommit(shard, key, { revision, callsMax: REMEMBERED_CALLS_MAX })
   if (revision > 1) await eraseLog(shard, key, revision - 1)
   await eraseCopies(shard, key)
   return exists ? null : purge(shard, key, revision)
+}
+
+/** Backups still hold the history, even if the log has expired, and a partial restore must not bring it back unasked. */
+function recordErasure(shard: CleanedShard): Promise<void> {
+  shard.fence.summary.historyErasedAt = shard.nowMs()
+  if (shard.phase === 'owned') shard.commits.add([])
+  return shard.commits.flushed()
 }
 
 /** `prefix` is followed by a revision in the keys. */

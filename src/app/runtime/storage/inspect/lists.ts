@@ -31,7 +31,7 @@ export async function readEntityTypes(
   apps: readonly string[],
 ): Promise<(StoredEntityType & EntityTypeRow)[]> {
   const ofApp = async (app: string) =>
-    [...(await readRegistry(db, app)).entityTypes].map(([type, { salt: _, ...row }]) => ({ app, type, ...row }))
+    [...(await readRegistry(db, app)).entityTypes].map(([type, row]) => ({ app, type, ...row }))
   return (await Promise.all(apps.map(ofApp))).flat()
 }
 

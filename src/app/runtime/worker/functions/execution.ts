@@ -64,6 +64,8 @@ export interface FunctionCall {
   readonly workflow: string
   readonly runId: string
   readonly input: unknown
+  /** Whether the input comes from `ctx.continueAsNew`. */
+  readonly isContinued?: boolean
   /** Whether an uncaught `StepFailedError` fails the run. */
   readonly failsOnUncaught: boolean
   readonly logger: Logger
@@ -125,6 +127,8 @@ export class Execution implements ContextTarget {
   readonly #stepErrors = new Map<unknown, string>()
   readonly #watcher: NondeterminismWatcher | null
   readonly #variables: CapturedVariables | null
+  /** The first step of a round that reads an unstable key causes a warning, which the next live turn records. */
+  #keyWarning: { readonly message: string; isRecorded: boolean } | null = null
   /** Null until the current turn draws a value. */
   #random: TurnRandom | null = null
   #stepCount = 0
@@ -139,6 +143,7 @@ export class Execution implements ContextTarget {
   constructor(call: FunctionCall) {
     this.#call = call
     this.runId = call.runId
+    this.causes.mayHistoryDiffer = call.isContinued === true
     this.handlers = new Handlers(this, call.schemas)
     this.publications = new Publications(call.schemas)
     this.outgoing = new OutgoingValues(call.valueScope ?? [])
@@ -235,7 +240,7 @@ export class Execution implements ContextTarget {
     const isRefused = compensated === undefined && this.#maybeRefuse(name, scope)
     if (compensated === undefined) {
       this.#countStep()
-      this.#open.add({ name, spec, scope, promise, body, isCancelled: isRefused })
+      this.#open.add({ name, spec, scope, promise, body: body && this.#withKeyCheck(body), isCancelled: isRefused })
     }
     if (body !== undefined && this.#recorded === null) this.#variables?.watch(name, body.handler)
     this.#actions.steps.push({
@@ -301,6 +306,29 @@ export class Execution implements ContextTarget {
       )
     this.#continuation = this.#endingWith('continued', 'the input', input)
     return this.#continuation
+  }
+
+  #withKeyCheck(body: StepBody): StepBody {
+    if (body.subject !== undefined || !this.causes.mayHistoryDiffer) return body
+    return { onUnstableKey: () => this.#onUnstableKey(body.id), ...body }
+  }
+
+  /** Production only warns, because the key is right until a restore, and a stuck payment would do more harm. */
+  #onUnstableKey(step: string): void {
+    const problem = `the step ${step} reads its idempotencyKey, which changes if an earlier result or signal differs after a restore`
+    const message = `${problem}; say what the step is for, as in ctx.step('${step}', { subject: orderId }, …)`
+    if (this.#call.checksDeterminism) {
+      this.#misuse(message)
+      throw invalid(message)
+    }
+    this.#keyWarning ??= { message, isRecorded: false }
+  }
+
+  #maybeRecordKeyWarning(): void {
+    const warning = this.#keyWarning
+    if (warning === null || warning.isRecorded || this.#recorded !== null) return
+    warning.isRecorded = true
+    this.#record('warnings', warning.message)
   }
 
   #causeOf(spec: NodeSpec, step: { name: string; baseName: string; subject: string | undefined }): string {
@@ -438,6 +466,7 @@ export class Execution implements ContextTarget {
     this.bytes += bytes
     if (open === undefined) return
     this.causes.onOutcome(outcome, open.promise.soleReaction)
+    this.#maybeRecordKeyWarning()
     const problem = this.#variables?.takeProblem(step)
     if (problem && cancelled === undefined) this.log.warn(problem)
     // A wait that has timed out has no bytes.

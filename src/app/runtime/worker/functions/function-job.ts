@@ -183,6 +183,7 @@ export class FunctionJob implements WorkerJob {
       failsOnUncaught,
       logger: ports.logger,
       schemas: this.#task.runSchemas,
+      isContinued: round > 0,
       checksDeterminism: ports.checksReplay,
       valueScope: valueScopeOf(this.job),
     }

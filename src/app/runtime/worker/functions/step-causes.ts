@@ -14,6 +14,8 @@ export type DeliveredOutcome = JournalOutcome & Pick<ReadyOutcome, 'encoded'>
 export class StepCauses {
   /** See `roundCauseOf`. Only live turns depend on it, because the run has stored the causes of the others. */
   round = ''
+  /** Whether the function has received anything but the run's own input, and so may see something else after a restore. */
+  mayHistoryDiffer = false
   readonly #uses = new Map<string, number>()
   #history = ''
   /** The hashes of the latest outcomes, if all went straight into one `Promise.all`, which hides their order. */
@@ -40,6 +42,7 @@ export class StepCauses {
 
   /** `reaction` is the step's `soleReaction`. */
   onOutcome(outcome: DeliveredOutcome, reaction: Reaction | undefined): void {
+    this.mayHistoryDiffer = true
     const ownReaction = outcome.error === undefined && outcome.cancelled === undefined ? reaction : undefined
     if (!shareOneJoin(this.#lastReaction, ownReaction)) this.#endJoin()
     this.#lastReaction = ownReaction

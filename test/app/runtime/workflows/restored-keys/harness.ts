@@ -69,8 +69,9 @@ export const shards = 1
 export const charge = task('charge', (ctx, what: string) => provide(ctx.idempotencyKey, what))
 export const pay = workflow('pay', { shards }, (ctx, what: string) => ctx.step('charge', charging(what)))
 
+/** It is a production host, because one in development refuses the keys of most steps without a subject. */
 export function addHost(name: string, modules: readonly object[]): Promise<SimHost> {
-  return world.hosts.add('host', { name, modules: [charge, pay, ...modules], limits: LIMITS })
+  return world.hosts.add('host', { name, modules: [charge, pay, ...modules], limits: LIMITS, checkReplay: false })
 }
 
 export async function runWithRestore({ modules, before, lost, after = lost }: RestoreCase) {

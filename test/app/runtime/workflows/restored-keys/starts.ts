@@ -293,11 +293,18 @@ export const REPEATED_STARTS: RestoreCase[] = [
     charged: ['a', 'b'],
     ignored: ['a'],
   },
-  {
-    title: 'a run in a shard whose other runs have expired since',
+  ...[5, MANY].map((others) => ({
+    title: `a run in a shard in which ${others} other runs have expired since`,
     modules: [brief],
     lost: invoke('brief', 'a'),
-    after: inTurn(expireOthers(5), invoke('brief', 'a')),
+    after: inTurn(expireOthers(others), invoke('brief', 'a')),
+    charged: ['a'],
+  })),
+  {
+    title: 'a run in a shard from which many others have been deleted since',
+    modules: [workflow('flow', { shards }, async (ctx, what: string) => what && ctx.run(charge, what))],
+    lost: invoke('flow', 'a'),
+    after: inTurn(...upTo(MANY).map((n) => invokeAndDelete('flow', '', `other-${n}`)), invoke('flow', 'a')),
     charged: ['a'],
   },
 ]
@@ -324,6 +331,13 @@ export const DIFFERENT_STARTS: RestoreCase[] = [
     before: inTurn(invoke('brief', 'a'), expireOthers(others), invoke('brief', 'a'), expireOthers(others)),
     lost: wait(0),
     after: invoke('brief', 'a'),
+    charged: ['a', 'a', 'a'],
+  })),
+  ...[0, MANY].map((others) => ({
+    title: `one id and input that expire after a restore, with ${others} other runs`,
+    modules: [brief],
+    lost: wait(0),
+    after: inTurn(...upTo(3).flatMap(() => [expireOthers(others), invoke('brief', 'a')])),
     charged: ['a', 'a', 'a'],
   })),
   {

@@ -159,7 +159,7 @@ pattern(
 pattern('nexus-messaging: a run updates another run', async ({ app, host, requests }) => {
   const main = workflow('main', async (ctx) => {
     await ctx.send(licences, 'office').start(1)
-    await ctx.step('assign', async ({ app, idempotencyKey, attempt }) => {
+    await ctx.step('assign', { subject: 'ann' }, async ({ app, idempotencyKey, attempt }) => {
       await app.getRun(licences, 'office').update('assign', 'ann', { idempotencyKey })
       if (attempt === 1) throw new Error('the answer was lost')
     })

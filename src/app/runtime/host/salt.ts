@@ -1,0 +1,28 @@
+import { HoldfastError } from '../../../common/base/errors.js'
+import { keys } from '../../model/entity/rows.js'
+import { digest } from '../../model/workflow/digest.js'
+import type { AppPorts } from '../base/ports.js'
+
+/**
+ * Returns the salt of a workflow, which its first host draws. Whoever knows it can predict `ctx.uuid()`, so it is not part
+ * of the registry, which every caller reads.
+ */
+export async function ensureSalt(
+  ports: Pick<AppPorts, 'db' | 'random'>,
+  app: string,
+  workflow: string,
+): Promise<string> {
+  const { db, random } = ports
+  const key = keys.salt(app, workflow)
+  const stored = await db.get<string>(key)
+  if (stored !== undefined) return stored
+  // Each draw has at least 32 random bits.
+  const salt = digest(random.next(), random.next(), random.next(), random.next())
+  try {
+    await db.put(key, salt, { codec: 'msgpack', ifAbsent: true })
+    return salt
+  } catch (error) {
+    if (!(error instanceof HoldfastError) || error.code !== 'CONDITION_FAILED') throw error
+    return ensureSalt(ports, app, workflow)
+  }
+}
