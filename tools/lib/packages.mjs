@@ -1,5 +1,5 @@
 // The two packages that are built from this source tree (decision 0075). A module is named by its path without an
-// extension. `programs` are the modules that run as a process or worker thread, and so are not found through imports.
+// extension. `programs` are the modules that are loaded by their path, as by a worker thread, and so are not found through imports.
 
 export const SDK = {
   name: 'holdfast',
@@ -16,7 +16,7 @@ export const SDK = {
     './langgraph': 'src/adapters/langgraph/index',
     './rate-limiter-flexible': 'src/adapters/rate-limiter-flexible',
   },
-  programs: ['src/app/process/subprocess/main', 'src/app/process/watchdog-worker'],
+  programs: ['src/app/process/monitoring/server', 'src/app/process/subprocess/main', 'src/app/process/watchdog-worker'],
   files: ['proto/holdfast', 'src/app/raw.d.ts', 'src/browser/server-only.js'],
   /** A build for browsers fails if it reaches one of these. */
   serverOnly: ['.', './app', './tables'],

@@ -16,6 +16,7 @@ import {
   parseDialAddress,
 } from '../../common/process/addresses.js'
 import { NodeLogger } from '../../common/process/node-logger.js'
+import { hostModuleUrl } from '../../common/process/package.js'
 import { gatewayAddress, HttpGateway } from '../http/gateway.js'
 import { GatewayGuard } from '../http/guard.js'
 import { createHandler, type HttpHandler } from '../http/handler.js'
@@ -361,9 +362,10 @@ function ignoreDenial(error: HoldfastError): void {
   if (error.code !== 'PERMISSION_DENIED') throw error
 }
 
-/** Programs without metrics need not install or load prom-client. */
-function loadMonitoring() {
-  return import('./monitoring/server.js').catch((cause: unknown) => {
+/** Programs without metrics need not install, bundle or load prom-client. */
+function loadMonitoring(): Promise<typeof import('./monitoring/server.js')> {
+  const { href } = hostModuleUrl('app/process/monitoring/server')
+  return import(/* webpackIgnore: true */ /* @vite-ignore */ href).catch((cause: unknown) => {
     throw new HoldfastError('INVALID_ARGUMENT', 'metrics needs a package: npm install prom-client', { cause })
   })
 }

@@ -1,10 +1,9 @@
 import { randomUUID } from 'node:crypto'
 import inspector from 'node:inspector'
-import { join } from 'node:path'
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import type { ConnectOptions } from '../../client/types.js'
 import type { Logger } from '../../common/base/ports.js'
-import { packageRoot } from '../../common/process/package.js'
+import { hostModuleUrl } from '../../common/process/package.js'
 import type { EntityKey } from '../model/entity/rows.js'
 import type { HandlerScope, Invocation } from '../runtime/base/ports.js'
 
@@ -78,10 +77,9 @@ export class WatchdogThread {
       wasDebuggedAtStart: isInspectorOpen(),
     }
     this.#entityTypes = data.entityTypes
-    this.#worker = new Worker(join(packageRoot(), 'dist/src/app/process/watchdog-worker.js'), {
-      workerData,
-      execArgv: [],
-    })
+    // Bundlers recognize an imported `Worker`, and fail unless they can resolve its file at build time.
+    const threads = process.getBuiltinModule('node:worker_threads')
+    this.#worker = new threads.Worker(hostModuleUrl('app/process/watchdog-worker'), { workerData, execArgv: [] })
     this.#worker.on('error', (error) => logger.log('error', `the watchdog has failed: ${error.message}`, { error }))
     this.#worker.unref()
     this.#pulseTimer = setInterval(() => Atomics.add(this.#pulse, 0, 1), PULSE_MS).unref()

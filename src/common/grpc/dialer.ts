@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'
-import grpc from '@grpc/grpc-js'
+import * as grpc from '@grpc/grpc-js'
 import { BoundedSet } from '../base/bounded.js'
 import { type CertificateSubject, type Certificates, hostMismatch } from '../security/certificates.js'
 import { channelOptions } from './methods.js'

@@ -1,5 +1,5 @@
 import net from 'node:net'
-import grpc from '@grpc/grpc-js'
+import * as grpc from '@grpc/grpc-js'
 import type { Logger } from '../base/ports.js'
 import { addressOf, destroySoon, type ListenerTls, TlsAcceptor } from '../security/acceptor.js'
 import { type Admit, authInterceptor } from './auth-interceptor.js'

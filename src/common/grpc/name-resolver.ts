@@ -1,7 +1,7 @@
 import type { LookupAddress } from 'node:dns'
 import dns from 'node:dns/promises'
 import { isIP } from 'node:net'
-import grpc from '@grpc/grpc-js'
+import * as grpc from '@grpc/grpc-js'
 
 const { registerResolver, splitHostPort, statusOrFromError, statusOrFromValue } = grpc.experimental
 

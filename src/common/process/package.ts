@@ -1,5 +1,5 @@
-import { createRequire } from 'node:module'
 import { dirname } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { HoldfastError } from '../base/errors.js'
 
 /**
@@ -10,7 +10,7 @@ import { HoldfastError } from '../base/errors.js'
 export function packageRoot(): string {
   try {
     // A CommonJS bundle has no import.meta.url. It can still make calls, so this must not run when the module loads.
-    return dirname(createRequire(import.meta.url).resolve('holdfast/package.json'))
+    return dirname(nodeRequire().resolve('holdfast/package.json'))
   } catch (cause) {
     const problem = 'a host runs files of the package holdfast, which this bundle cannot find'
     const advice = 'keep the package out of the bundle, as with --external:holdfast, and install it beside the bundle'
@@ -18,6 +18,19 @@ export function packageRoot(): string {
   }
 }
 
+/**
+ * Locates a compiled module that only hosts load, such as `'app/process/watchdog-worker'`. A bundler does not follow this
+ * reference, so a caller's bundle needs neither the module nor its packages. List the module in tools/lib/packages.mjs.
+ */
+export function hostModuleUrl(name: string): URL {
+  return pathToFileURL(`${packageRoot()}/dist/src/${name}.js`)
+}
+
+/** Bundlers recognize an imported `createRequire`, and make its `resolve` return their own module ids. */
+function nodeRequire(): NodeJS.Require {
+  return process.getBuiltinModule('node:module').createRequire(import.meta.url)
+}
+
 export function packageVersion(): string {
-  return (createRequire(import.meta.url)('holdfast/package.json') as { version: string }).version
+  return (nodeRequire()('holdfast/package.json') as { version: string }).version
 }

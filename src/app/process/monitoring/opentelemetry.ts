@@ -11,9 +11,7 @@ const TRACEPARENT = /^00-([\da-f]{32})-([\da-f]{16})-([\da-f]{2})$/
  * @throws HoldfastError `INVALID_ARGUMENT` if the optional peer dependency is not installed.
  */
 export async function openTracer(app: string, logger: Logger = silentLogger): Promise<Tracer> {
-  const api = await import('@opentelemetry/api').catch((cause: unknown) => {
-    throw new HoldfastError('INVALID_ARGUMENT', 'tracing needs a package: npm install @opentelemetry/api', { cause })
-  })
+  const api = await loadApi()
   const { context, trace, ROOT_CONTEXT } = api
   const tracer = trace.getTracer('holdfast')
   const format = (span: SpanContext | undefined) =>
@@ -46,9 +44,16 @@ export async function openTracer(app: string, logger: Logger = silentLogger): Pr
 
 /** Runs `action` with a span of another process as the active one. */
 export async function runInTrace<T>(traceparent: string, action: () => Promise<T>): Promise<T> {
-  const { context, trace, ROOT_CONTEXT } = await import('@opentelemetry/api')
+  const { context, trace, ROOT_CONTEXT } = await loadApi()
   const remote = parse(traceparent)
   return context.with(remote ? trace.setSpanContext(ROOT_CONTEXT, remote) : ROOT_CONTEXT, action)
+}
+
+/** The comment and the `catch` tell bundlers that the package may be missing. */
+function loadApi() {
+  return import(/* webpackIgnore: true */ '@opentelemetry/api').catch((cause: unknown) => {
+    throw new HoldfastError('INVALID_ARGUMENT', 'tracing needs a package: npm install @opentelemetry/api', { cause })
+  })
 }
 
 function parse(traceparent = ''): SpanContext | null {

@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
+import { fileURLToPath } from 'node:url'
 import pidusage from 'pidusage'
-import { packageRoot } from '../../../common/process/package.js'
+import { hostModuleUrl } from '../../../common/process/package.js'
 import { spawnNodeGroup } from '../process-group.js'
 import {
   decodeMessage,
@@ -33,7 +33,7 @@ export class Subprocess {
   #death: Error | null = null
 
   constructor(memoryMb: number) {
-    const main = join(packageRoot(), 'dist/src/app/process/subprocess/main.js')
+    const main = fileURLToPath(hostModuleUrl('app/process/subprocess/main'))
     // Without the first option, V8 lets garbage grow to four times the live data.
     const child = spawnNodeGroup(['--heap-growing-percent=100', ...loaderOptions(), main], process.env, ['pipe'])
     this.#process = child
