@@ -5,11 +5,14 @@
  */
 export { connect } from './connect.js'
 export { ClientError } from './errors.js'
+export { preloadView } from './preload.js'
 export type {
   ApiOf,
   Client,
   ClientOptions,
   ClientStatus,
+  Preloaded,
+  PreloadOptions,
   RemoteEntity,
   RemoteEntityMethods,
   RemoteLists,

@@ -110,6 +110,28 @@ export interface ViewState<Value> {
   readonly isStale: boolean
 }
 
+/** The options of {@link preloadView}. */
+export interface PreloadOptions {
+  /** Where this server reaches the app's routes, such as `'http://127.0.0.1:7800'`. */
+  readonly url: string | URL
+  /**
+   * The headers of the visitor's request, as `Headers` or as an object. The client's `token` is not sent.
+   * @defaultValue none, as from an anonymous visitor
+   */
+  readonly headers?:
+    | Iterable<readonly [string, string]>
+    | Readonly<Record<string, string | readonly string[] | undefined>>
+    | undefined
+}
+
+/** The result of {@link preloadView}. A server component can pass it to a client component. */
+export interface Preloaded<Value> {
+  /** Identifies the view and its arguments, so that the value is never shown for others. */
+  readonly key: string
+  /** The value of the view. That of a run is undefined until it is published. */
+  readonly value: Value
+}
+
 /** The options of {@link Watchable.watch}. */
 export interface RemoteWatchOptions {
   /**

@@ -9,7 +9,14 @@ export const LOADING: ViewState<never> = { value: undefined, error: undefined, i
 /** A view in the form that `useSyncExternalStore` takes. Two stores with the same owner and key are interchangeable. */
 export interface ViewStore {
   readonly owner: object
+  /** The fields of the watch's request, as JSON. */
   readonly key: string
-  subscribe(onChange: () => void): () => void
-  getSnapshot(): ViewState<unknown>
+  /** A watch that has no value or error yet takes the state `initial`. */
+  subscribe(onChange: () => void, initial: ViewState<unknown>): () => void
+  /** Returns undefined while nobody subscribes. */
+  getSnapshot(): ViewState<unknown> | undefined
+}
+
+export function storeOf(handle: object, view: unknown): ViewStore {
+  return (handle as { [STORE_OF](view: unknown): ViewStore })[STORE_OF](view)
 }

@@ -56,8 +56,8 @@ export class Views {
     return {
       owner: this,
       key,
-      subscribe: (onChange) => this.#subscribe(fields, onChange),
-      getSnapshot: () => this.#watches.get(key)?.state ?? LOADING,
+      subscribe: (onChange, initial) => this.#subscribe(fields, onChange, initial),
+      getSnapshot: () => this.#watches.get(key)?.state,
     }
   }
 
@@ -76,7 +76,7 @@ export class Views {
     }
   }
 
-  #subscribe(fields: RequestFields, onChange: Listener): () => void {
+  #subscribe(fields: RequestFields, onChange: Listener, initial: ViewState<unknown> = LOADING): () => void {
     const key = JSON.stringify(fields)
     const watch = this.#watches.get(key) ?? { fields, state: LOADING, listeners: new Set() }
     // A change may have been queued before the listener is removed.
@@ -85,6 +85,7 @@ export class Views {
     }
     if (!this.#watches.has(key)) this.#inputs.countWatch(fields, 1)
     this.#watches.set(key, watch)
+    if (watch.state === LOADING && initial.value !== undefined) setState(watch, initial)
     watch.listeners.add(listener)
     if (watch.stop === undefined) this.#start(watch)
     else notify(listener, { state: watch.state, isReset: true })

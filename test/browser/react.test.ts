@@ -3,7 +3,7 @@ import { flushSync } from 'react-dom'
 import { createRoot } from 'react-dom/client'
 import { renderToString } from 'react-dom/server'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { type Client, connect, type ViewState } from '../../src/browser/index.js'
+import { type Client, connect, type Preloaded, preloadView, type ViewState } from '../../src/browser/index.js'
 import type { ClientSocket } from '../../src/browser/ports.js'
 import type { RequestMessage, ServerMessage } from '../../src/browser/protocol.js'
 import { useView } from '../../src/browser/react.js'
@@ -33,6 +33,7 @@ class ScriptedSocket implements ClientSocket {
 }
 
 let client: Client
+let preloaded: Preloaded<unknown> | undefined
 let root: ReturnType<typeof createRoot>
 /** What each component has rendered last. */
 let states: ViewState<unknown>[]
@@ -42,7 +43,7 @@ const requests = () => socket()?.received.map(({ op, n, id }) => `${op} ${id ?? 
 const setValue = (n: number, value: unknown) => socket().answer({ op: 'update', n, body: [['=', value]] })
 
 function Probe({ id, at }: { id: string | null; at: number }): null {
-  states[at] = useView(id === null ? null : client.entity('room', id), ['scores', { top: 3 }])
+  states[at] = useView(id === null ? null : client.entity('room', id), ['scores', { top: 3 }], { preloaded })
   return null
 }
 
@@ -54,6 +55,7 @@ function render(...ids: (string | null)[]): void {
 beforeEach(() => {
   ScriptedSocket.opened = []
   states = []
+  preloaded = undefined
   client = connect('http://localhost', { WebSocket: ScriptedSocket })
   // Components that render nothing need only this much of a DOM.
   vi.stubGlobal('window', { HTMLIFrameElement: class {} })
@@ -127,5 +129,48 @@ describe('useView in strict mode', () => {
     await new Promise(setImmediate)
     expect(states).toEqual(Array(2).fill({ value: undefined, error: undefined, isStale: true }))
     expect(ScriptedSocket.opened).toEqual([])
+  })
+})
+
+describe('useView with a preloaded value', () => {
+  beforeEach(async () => {
+    vi.stubGlobal('fetch', async () => Response.json(6))
+    preloaded = await preloadView(client.entity('room', 'a'), ['scores', { top: 3 }], { url: 'http://localhost' })
+  })
+
+  it('renders it on the server, but not for the next visitor', () => {
+    renderToString(createElement(Probe, { id: 'a', at: 0 }))
+    preloaded = undefined
+    renderToString(createElement(Probe, { id: 'a', at: 1 }))
+    expect(states.map(({ value }) => value)).toEqual([6, undefined])
+  })
+
+  it('shows it only for its own id', () => {
+    render('a', 'b')
+    expect(states.map(({ value }) => value)).toEqual([6, undefined])
+  })
+
+  it('prefers the value of a running watch', async () => {
+    render('a')
+    await expect.poll(requests).toEqual(['watch a'])
+    setValue(1, 7)
+    render('a', 'a')
+    expect(states[1]).toMatchObject({ value: 7, isStale: false })
+  })
+
+  it.each([
+    ['keeps it after a transient error', { code: 'UNAVAILABLE', isRetryable: true }, 6],
+    ['drops it after a denial', { code: 'PERMISSION_DENIED' }, undefined],
+  ] as const)('%s', async (_, error, value) => {
+    render('a')
+    await expect.poll(requests).toEqual(['watch a'])
+    socket().answer({ op: 'error', n: 1, error: { ...error, message: '' } })
+    await expect.poll(() => states[0]!.error?.code).toBe(error.code)
+    expect(states[0]).toMatchObject({ value, isStale: true })
+  })
+
+  it('refuses a bare value', () => {
+    preloaded = { rows: [] } as never
+    expect(() => renderToString(createElement(Probe, { id: 'a', at: 0 }))).toThrow('the whole result')
   })
 })

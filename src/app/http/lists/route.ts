@@ -5,7 +5,7 @@ import { sendStream, streamModeOf } from '../event-stream.js'
 import { parseArguments, wantsStream } from '../request.js'
 import type { Route, RouteContext } from '../route.js'
 import type { ListDefinition } from './definition.js'
-import { prepareList } from './operations.js'
+import { prepareList, splitListArguments } from './operations.js'
 
 export function listRoute(list: ListDefinition): Route {
   const { type } = list.definition
@@ -29,8 +29,9 @@ export function listRoute(list: ListDefinition): Route {
 async function serveList(context: RouteContext, list: ListDefinition): Promise<void> {
   const { app, exchange, access, query } = context
   await access.admit()
-  const args = parseArguments('args', query.get('args') ?? '')
-  const { action, target, read } = await prepareList(context, list, { args, cursor: query.get('cursor') })
+  // A client without the schemas cannot tell the list's own arguments from a `{ cursor }` after them.
+  const { args, cursor } = splitListArguments(list, parseArguments('args', query.get('args') ?? ''))
+  const { action, target, read } = await prepareList(context, list, { args, cursor: query.get('cursor') ?? cursor })
   await access.authorize(action)
   const mode = streamModeOf(query)
   // A stream also reads first, so that an error gets its HTTP status.

@@ -1,0 +1,119 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { z } from 'zod'
+import {
+  createApp,
+  defineApp,
+  entity,
+  expose,
+  exposeList,
+  RejectedError,
+  type RunningApp,
+  workflow,
+} from '../../src/app/index.js'
+import { connect, preloadView } from '../../src/browser/index.js'
+import { type LocalCluster, startLocalCluster } from '../../src/testing/index.js'
+
+const ODD_ID = 'a/b?c#%é'
+const DATE = new Date(1_000)
+
+const Note = entity(
+  'note',
+  {
+    shards: 1,
+    initialState: () => ({ author: '' }),
+    events: { written: (state, author: string) => Object.assign(state, { author }) },
+    indexes: { mine: { on: ['author'] } },
+  },
+  {
+    schemas: { echo: [z.unknown()] },
+    commands: { write: (ctx, author: string) => ctx.emit('written', author) },
+    views: {
+      echo: (_, value: unknown) => value,
+      author({ author }) {
+        if (author === '') throw new RejectedError('EMPTY', DATE)
+        return author
+      },
+    },
+  },
+)
+const job = workflow('job', { shards: 1, published: { done: z.number(), never: z.number() } }, async (ctx) => {
+  ctx.publish('done', 7)
+})
+const config = defineApp({
+  authenticate: (request) => request.headers.get('cookie'),
+  expose: [
+    expose(Note, { views: ['echo', 'author'], authorize: ({ caller }) => caller === 'ann' }),
+    exposeList(Note, 'mine', { prefix: ({ caller }) => [caller], limit: 1 }),
+    expose(job, { published: ['done', 'never'], authorize: () => true }),
+  ],
+})
+const client = connect<typeof config>('/')
+const note = client.entity('note', ODD_ID)
+
+let cluster: LocalCluster
+let app: RunningApp
+const as = (cookie?: string) => ({ url: app.url!, headers: { cookie } })
+
+beforeAll(async () => {
+  cluster = await startLocalCluster({ nodes: 1 })
+  app = await createApp(cluster.db, {
+    name: 'notes',
+    modules: [{ Note, job }],
+    http: '127.0.0.1:0',
+    watchdogTimeout: 0,
+    ...config,
+  })
+  for (const id of [ODD_ID, 'b']) await app.entity(Note, id).write('ann')
+  await app.invoke(job, undefined, { id: 'a' })
+})
+
+afterAll(async () => {
+  await app.close()
+  await cluster.stop()
+})
+
+it.each<[string, () => Promise<{ value: unknown }>, unknown]>([
+  ['a view', () => preloadView(note, 'author', as('ann')), 'ann'],
+  [
+    'values that JSON lacks',
+    () => preloadView(note, ['echo', new Map([[1n, DATE]])], as('ann')),
+    new Map([[1n, DATE]]),
+  ],
+  ['a published value', () => preloadView(client.getRun('job', 'a'), 'done', as()), 7],
+  ['a value that is not published', () => preloadView(client.getRun('job', 'a'), 'never', as()), undefined],
+  ["only the visitor's rows", () => preloadView(client.lists('note'), 'mine', as('bob')), { rows: [], cursor: null }],
+])('preloads %s', async (_, preload, expected) => {
+  expect((await preload()).value).toEqual(expected)
+})
+
+it('preloads a later page of a list', async () => {
+  const { cursor } = (await preloadView(client.lists('note'), 'mine', as('ann'))).value
+  const { rows } = (await preloadView(client.lists('note'), ['mine', { cursor }], as('ann'))).value
+  expect(rows).toEqual([{ id: 'b', author: 'ann' }])
+})
+
+it.each([
+  ['accept', 'text/event-stream'],
+  ['origin', 'https://shop.example.com'],
+  ['transfer-encoding', 'chunked'],
+  ['connection', 'upgrade'],
+])("does not forward the page's header %s", async (name, value) => {
+  const headers = new Headers({ cookie: 'ann', [name]: value })
+  expect(await preloadView(note, 'author', { url: app.url!, headers })).toHaveProperty('value', 'ann')
+})
+
+it.each<[string, () => Promise<unknown>, object]>([
+  ['another visitor', () => preloadView(note, 'author', as('bob')), { code: 'PERMISSION_DENIED', isRejection: false }],
+  ['no login', () => preloadView(client.lists('note'), 'mine', as()), { code: 'UNAUTHENTICATED' }],
+  [
+    'a rejection',
+    () => preloadView(client.entity('note', 'new'), 'author', as('ann')),
+    { code: 'EMPTY', isRejection: true, details: DATE },
+  ],
+  ['the id ..', () => preloadView(client.entity('note', '..'), 'author', as('ann')), { code: 'INVALID_ARGUMENT' }],
+  ['a live view', () => preloadView(connect().entity('note', 'b').live, 'author', as()), { code: 'INVALID_ARGUMENT' }],
+  ['a relative URL', () => preloadView(note, 'author', { url: '/' }), { code: 'INVALID_ARGUMENT' }],
+  ['no server', () => preloadView(note, 'author', { url: 'http://127.0.0.1:2' }), { code: 'UNAVAILABLE' }],
+])('fails for %s', async (_, preload, expected) => {
+  await expect(preload()).rejects.toMatchObject(expected)
+})
