@@ -11,6 +11,7 @@ import { type Context, ignoreUnavailable } from '../context.js'
 import type { DevAppOptions } from '../dev/apps.js'
 import { DEFAULT_DEV_FOLDER, DevDirectory, type DevNode, type DevState } from '../dev/directory.js'
 import { followEvents } from '../dev/events.js'
+import { withFrontend } from '../dev/frontend.js'
 import { greeting } from '../dev/greeting.js'
 import { checkPortsFree, choosePorts } from '../dev/ports.js'
 import { isServing } from '../dev/status-changes.js'
@@ -38,6 +39,7 @@ interface DevOptions extends DevAppOptions {
   readonly dataDir: string
   readonly restart: boolean
   readonly reset?: true
+  readonly run?: string
 }
 
 export function devCommand(context: Context): Command {
@@ -54,12 +56,16 @@ but gets a new identity, so a copy of the directory can run beside the original.
 With a file, it also deploys that app whenever you save it, prints its logs, and serves its HTTP
 gateway on a port 400 higher. After a failed build, the previous release keeps running.
 
+The command of --run starts after the first deploy, with HOLDFAST_ENDPOINTS, HOLDFAST_APP and the
+gateway's HOLDFAST_URL in its environment. It and the cluster stop together.
+
 Stored entities get the new fields of their initialState without a migration. If a field is renamed
 or changes its type, you are asked whether to keep the entities, with that field starting from
 initialState, or to delete those of that type. Without a terminal, the change is refused.`,
     examples: [
       'holdfast dev',
       'holdfast dev app.ts --env-file .env',
+      'holdfast dev backend/app.ts --run "next dev"',
       'holdfast dev --nodes 5 --ranges 8 --reset',
       'holdfast dev --port 0 --data-dir /tmp/cluster',
     ],
@@ -86,6 +92,7 @@ initialState, or to delete those of that type. Without a terminal, the change is
     .argument('[file]', "the file that exports an app's definitions")
     .option('--app <name>', "the name of that app (default: the name of the file's folder)", appName)
     .option('--env-file <file>', 'environment variables of that app, as lines of NAME=VALUE')
+    .option('--run <command>', "a shell command to run beside that app, such as a web framework's server")
     .addOption(httpOption())
     .addOption(
       new Option('--inspect [port]', "let a debugger attach to that app's host, on 127.0.0.1")
@@ -130,11 +137,14 @@ async function runDev(options: DevOptions, context: Context): Promise<void> {
   }
 }
 
-async function checkOptions({ file, inspect, app, envFile }: DevAppOptions): Promise<void> {
+async function checkOptions({ file, run, inspect, app, envFile }: DevOptions): Promise<void> {
   if (envFile !== undefined) accessSync(envFile)
   if (file !== undefined) return expectAppFile(file)
-  if ((inspect ?? app ?? envFile) === undefined) return
-  throw new HoldfastError('INVALID_ARGUMENT', '--inspect, --app and --env-file need a file: `holdfast dev app.ts`')
+  if ((run ?? inspect ?? app ?? envFile) === undefined) return
+  throw new HoldfastError(
+    'INVALID_ARGUMENT',
+    '--run, --inspect, --app and --env-file need a file: `holdfast dev app.ts`',
+  )
 }
 
 interface ServeDeps {
@@ -226,7 +236,13 @@ async function serve(
     await context.terminal.write(
       greeting(status, state, { command: commandName(context), consoleUrl: consoleServer.url }),
     )
-    await Promise.all([apps.follow(stop), followEvents(status, { db, supervisor, ranges: state.ranges, log }, stop)])
+    const env = { ...context.terminal.env, ...apps.env, HOLDFAST_ENDPOINTS: endpoints.join() }
+    await withFrontend({ command: options.run, env, stop }, (until, startFrontend) =>
+      Promise.all([
+        apps.follow(until, startFrontend),
+        followEvents(status, { db, supervisor, ranges: state.ranges, log }, until),
+      ]),
+    )
   } finally {
     for (const close of closers) await close()
   }

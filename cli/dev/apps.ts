@@ -79,7 +79,9 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
     throw error
   })
   return {
-    async follow(stop: AbortSignal): Promise<void> {
+    /** Tells another program where the app in `file` is. */
+    env: { HOLDFAST_APP: app, HOLDFAST_URL: runner.urls.get(app) },
+    async follow(stop: AbortSignal, onDeployed: () => void): Promise<void> {
       for (const [name, url] of runner.urls) log(`${name} serves HTTP at ${url}`)
       if (debugAddress !== undefined) log(`a debugger can attach to ${app} at ${debugAddress}`)
       if (file === undefined) return log('a runner is ready for "holdfast deploy"')
@@ -87,7 +89,7 @@ export async function startDevApps({ db, secretsKeyFile, httpPort, input, log }:
       const logUntilStopped = (line: string) => {
         if (!stop.aborted) log(line)
       }
-      const stopDeploying = deployOnSave(deployment, { ...options, file }, { input, log: logUntilStopped })
+      const stopDeploying = deployOnSave(deployment, { ...options, file }, { input, log: logUntilStopped, onDeployed })
       await printLogs(deployment, log, stop).finally(stopDeploying)
     },
     close() {
@@ -107,7 +109,7 @@ function defaultAppName(file: string): string {
 function deployOnSave(
   deployment: DeployContext,
   { file, envFile, onConflict, inspect }: DevAppOptions & { file: string },
-  { input, log }: Pick<DevAppDeps, 'input' | 'log'>,
+  { input, log, onDeployed }: Pick<DevAppDeps, 'input' | 'log'> & { onDeployed(): void },
 ): () => void {
   const envNames = new Set<string>()
   const report = (error: Error) => log(`error: ${error.message}`)
@@ -128,6 +130,7 @@ function deployOnSave(
     if (!activated) return log('waiting for changes')
     for (const warning of activated.warnings) log(`warning: ${warning}`)
     log(describeActivation(deployment.app, activated))
+    onDeployed()
     const retried = await retryStuckFunctions(deployment, activated.manifest).catch(report)
     for (const run of retried || []) log(`retrying ${run} with the new code`)
   })
