@@ -5,6 +5,8 @@ export default tseslint.config(
   {
     ignores: ['dist/', '.holdfast/', 'site/', 'src/**/generated/', '.build-*/', 'node_modules/', '**/*.js', '**/*.mjs'],
   },
+  // This template has its own tsconfig.json, and packages that the checkout does not install.
+  { ignores: ['examples/auction/'] },
   {
     files: ['**/*.ts'],
     languageOptions: {

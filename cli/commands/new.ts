@@ -20,7 +20,7 @@ gets a copy of both packages in its folder vendor.`,
     examples: ['holdfast new my-app', 'holdfast new my-game --template game'],
     json: false,
   })
-    .argument('<folder>', 'a new or empty folder, whose name becomes the name of the app')
+    .argument('<folder>', 'a new or empty folder, whose name becomes the name of the project')
     .addOption(
       new Option('-t, --template <name>', 'the kind of project').choices(Object.keys(TEMPLATES)).default('minimal'),
     )
@@ -34,7 +34,7 @@ function nextSteps(path: string, template: TemplateName): string {
   const steps = [
     ...(path === '' ? [] : [`cd ${quoteForShell(path)}`]),
     'npm install',
-    'npm start     # then open http://127.0.0.1:7800',
+    `npm start     # then open http://127.0.0.1:${TEMPLATES[template].port}`,
     'npm test',
   ]
   return `Created ${path || 'a project'} from the template ${template}. Its README.md explains the code. Next:\n\n  ${steps.join('\n  ')}`

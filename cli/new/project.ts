@@ -57,20 +57,20 @@ function writeFiles(path: string, template: Template, packages: HoldfastPackages
     cpSync(join(example, name), join(path, name), { recursive: true })
 
   const read = (name: string) => readFileSync(join(example, name), 'utf8')
-  const { dependencies, overrides } = JSON.parse(read('package.json'))
+  const { dependencies, devDependencies, overrides } = JSON.parse(read('package.json'))
   const manifest = {
     name: basename(path),
     private: true,
     type: 'module',
     engines: { node: '>=20.19' },
-    scripts: { start: template.start, test: 'vitest run', typecheck: 'tsc' },
+    scripts: { ...template.scripts, test: 'vitest run', typecheck: 'tsc' },
     dependencies: { ...dependencies, holdfast: packages.sdk },
-    devDependencies: { ...DEV_DEPENDENCIES, 'holdfast-server': packages.server },
+    devDependencies: { ...DEV_DEPENDENCIES, ...devDependencies, 'holdfast-server': packages.server },
     overrides,
   }
   writeFileSync(join(path, 'package.json'), formatJson(manifest))
-  writeFileSync(join(path, 'tsconfig.json'), formatJson(TSCONFIG))
-  writeFileSync(join(path, '.gitignore'), GITIGNORE)
+  if (!existsSync(join(path, 'tsconfig.json'))) writeFileSync(join(path, 'tsconfig.json'), formatJson(TSCONFIG))
+  writeFileSync(join(path, '.gitignore'), [...GITIGNORE, ...template.generated, ''].join('\n'))
   writeFileSync(join(path, 'README.md'), projectReadme(read('README.md')))
 }
 

@@ -2,21 +2,47 @@
 export interface Template {
   readonly summary: string
   readonly folder: string
-  /** The project's `npm start`. That of the example itself builds and uses the checkout. */
-  readonly start: string
+  /** The file that exports the app's definitions. */
+  readonly entry: string
+  /** The port on which `npm start` serves the page. */
+  readonly port: number
+  /** The project's own scripts. Those of the example itself build and use the checkout. */
+  readonly scripts: { readonly start: string; readonly [name: string]: string }
+  /** What its tools generate, for .gitignore. */
+  readonly generated: readonly string[]
 }
 
-const DEV = 'holdfast dev app.ts'
+const DEFAULTS = { entry: 'app.ts', port: 7800, scripts: { start: 'holdfast dev app.ts' }, generated: [] }
+
+const besideAuction = (command: string) => `holdfast dev backend/app.ts --app auction --run '${command} -H 127.0.0.1'`
 
 export const TEMPLATES = {
-  minimal: { summary: 'one entity, a page and a test', folder: 'examples/minimal', start: DEV },
+  minimal: { ...DEFAULTS, summary: 'one entity, a page and a test', folder: 'examples/minimal' },
   agent: {
+    ...DEFAULTS,
     summary: 'an AI agent as a workflow function, with tools and approvals',
     folder: 'examples/agent',
-    start: DEV,
   },
-  game: { summary: 'a multiplayer game with matchmaking and a leaderboard', folder: 'examples/arena', start: DEV },
-  shop: { summary: 'a Fastify server with tables and a checkout saga', folder: 'examples/shop', start: 'tsx main.ts' },
+  game: { ...DEFAULTS, summary: 'a multiplayer game with matchmaking and a leaderboard', folder: 'examples/arena' },
+  shop: {
+    ...DEFAULTS,
+    summary: 'a Fastify server with tables and a checkout saga',
+    folder: 'examples/shop',
+    scripts: { start: 'tsx main.ts' },
+  },
+  next: {
+    summary: 'an auction site in Next.js, with live bids and lists, and a payment',
+    folder: 'examples/auction',
+    entry: 'backend/app.ts',
+    port: 3000,
+    scripts: {
+      start: besideAuction('next dev'),
+      dev: 'npm start --',
+      build: 'next build',
+      preview: besideAuction('next build && next start'),
+    },
+    generated: ['.next/', 'next-env.d.ts'],
+  },
 } satisfies Record<string, Template>
 
 export type TemplateName = keyof typeof TEMPLATES
@@ -24,6 +50,7 @@ export type TemplateName = keyof typeof TEMPLATES
 /** The tools of every project. The examples get them from the checkout. */
 export const DEV_DEPENDENCIES = { '@types/node': '^20.19.43', tsx: '^4.20.0', typescript: '~6.0', vitest: '~4.1' }
 
+/** For a template that has no tsconfig.json. */
 export const TSCONFIG = {
   compilerOptions: {
     target: 'es2023',
@@ -39,7 +66,7 @@ export const TSCONFIG = {
 }
 
 /** This is not a file of the templates, because npm leaves .gitignore out of a package. */
-export const GITIGNORE = 'node_modules/\n.holdfast/\n.env\n'
+export const GITIGNORE = ['node_modules/', '.holdfast/', '.env']
 
 /** Whether a file or folder of an example belongs in a project. Pictures only illustrate its README in the repository. */
 export function isTemplateEntry(name: string): boolean {

@@ -12,6 +12,7 @@ let parent: ProjectFolder
 let folder: string
 const published = async () => ({ sdk: '1.2.3', server: '1.2.3' })
 const read = (name: string) => readFileSync(join(folder, name), 'utf8')
+const files = () => readdirSync(folder, { recursive: true, encoding: 'utf8' })
 const runNew = (...args: string[]) => new CliHarness().run(['new', ...args])
 
 beforeEach(() => {
@@ -24,28 +25,30 @@ describe.each(Object.entries(TEMPLATES))('a project from the template %s', (_, t
   beforeEach(() => createProject(folder, template, published))
 
   it('declares exactly the packages that it imports, in the versions of the checkout', () => {
-    const sources = readdirSync(folder).filter((name) => name.endsWith('.ts'))
+    const sources = files().filter((name) => /\.tsx?$/.test(name))
     const imports = sources.flatMap((name) => [...read(name).matchAll(/ from '(?!\.|node:)((?:@[\w-]+\/)?[\w-]+)/g)])
     const { dependencies, devDependencies } = JSON.parse(read('package.json'))
     const imported = new Set(imports.map(([, name]) => name!).filter((name) => !(name in devDependencies)))
-    // Both Holdfast and the tracing SDK need this package as a peer.
-    const { '@opentelemetry/api': _peer, ...used } = dependencies
+    // The tracing SDK and Next.js need these packages as peers.
+    const { '@opentelemetry/api': _api, 'react-dom': _dom, ...used } = dependencies
     expect([...imported].sort()).toEqual(Object.keys(used).sort())
 
     const { tsx: _tsx, ...tools } = DEV_DEPENDENCIES
+    // Next.js is too large for the checkout.
+    const { next: _next, ...installed } = dependencies
     const checkout = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).devDependencies
-    expect({ ...checkout, holdfast: '1.2.3' }).toMatchObject({ ...dependencies, ...tools })
+    expect({ ...checkout, holdfast: '1.2.3' }).toMatchObject({ ...installed, ...tools })
   })
 
   it('has a test, and keeps its data out of Git', () => {
-    expect(readdirSync(folder)).toContainEqual(expect.stringMatching(/\.test\.ts$/))
+    expect(files()).toContainEqual(expect.stringMatching(/\.(test|spec)\.ts$/))
     expect(read('.gitignore')).toContain('.holdfast/')
   })
 
   it('has a README that needs nothing from the repository', () => {
     const readme = read('README.md')
     const targets = [...readme.matchAll(/(?:\]\(|src=")([^)"#]+)/g)].map(([, target]) => target!)
-    expect(targets).toContain('app.ts')
+    expect(targets).toContain(template.entry)
     expect(targets.filter((target) => !existsSync(join(folder, target)))).toEqual([])
     expect(readme).toContain('npm install\nnpm start')
     expect(readme).not.toMatch(/repository|npm run demo/)

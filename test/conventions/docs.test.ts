@@ -6,7 +6,9 @@ import { filesUnder, root } from './project.js'
 /** Folders whose files are compiled and run by tests. */
 const EXAMPLE_FOLDERS = ['docs/snippets', 'examples', 'test/testing/example']
 const examples = EXAMPLE_FOLDERS.flatMap((folder) =>
-  filesUnder(folder, '.ts').map((file) => readFileSync(join(root, file), 'utf8').trim()),
+  [...filesUnder(folder, '.ts'), ...filesUnder(folder, '.tsx')].map((file) =>
+    readFileSync(join(root, file), 'utf8').trim(),
+  ),
 )
 const pages = [
   ...readdirSync(root).filter((name) => name.endsWith('.md')),
@@ -30,7 +32,7 @@ function anchorsOf(page: string): string[] {
 describe('the documentation', () => {
   it('shows only TypeScript that is an excerpt of a tested example', () => {
     const blocks = pages.flatMap((page) =>
-      [...readFileSync(join(root, page), 'utf8').matchAll(/```ts\n([\s\S]*?)```/g)].map(([, code]) => ({
+      [...readFileSync(join(root, page), 'utf8').matchAll(/```tsx?\n([\s\S]*?)```/g)].map(([, code]) => ({
         page,
         code: code!.trim(),
       })),

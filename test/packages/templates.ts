@@ -10,12 +10,14 @@ import { sweep } from '../support/sweep.js'
 import { Project, projects } from './projects.js'
 
 const LONG = { timeout: 120_000, interval: 200 }
-const NAMES = Object.keys(TEMPLATES) as TemplateName[]
+/** frameworks.full.test.ts installs and runs the template next. */
+type SmallTemplate = Exclude<TemplateName, 'next'>
+const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'next') as SmallTemplate[]
 const TITLES = { minimal: 'Counter', agent: 'Support agent', game: 'Arena', shop: 'Desk Goods' }
 const TARBALLS = ['holdfast', 'holdfast-server'].map((name) => `${name}-${packageVersion()}.tgz`)
 
 /** Each template is created by another kind of installation. */
-const CREATORS: Record<TemplateName, () => string> = {
+const CREATORS: Record<SmallTemplate, () => string> = {
   minimal: () => join(projects.npm.path, 'node_modules/.bin/holdfast'),
   agent: () => join(projects.pnpm.path, 'node_modules/.bin/holdfast'),
   game: () => `npx --yes ${TARBALLS.map((name) => `-p ${join(projects.npm.path, name)}`).join(' ')} holdfast`,
@@ -24,11 +26,17 @@ const CREATORS: Record<TemplateName, () => string> = {
 
 /** Follows the steps that `holdfast new` prints. */
 export function templatesSuite(): void {
-  it.each(NAMES)('the server has the files of %s, without pictures or data', (name) => {
-    const files = readdirSync(join(projects.npm.path, 'node_modules/holdfast-server', TEMPLATES[name].folder))
-    expect(files).toEqual(expect.arrayContaining(['README.md', 'app.ts', 'package.json']))
-    expect(files.filter((file) => /^\.|\.(png|jpg)$/.test(file))).toEqual([])
-  })
+  it.each(Object.entries(TEMPLATES))(
+    'the server has the files of %s, without pictures or data',
+    (_, { folder, entry }) => {
+      const files = readdirSync(join(projects.npm.path, 'node_modules/holdfast-server', folder), {
+        recursive: true,
+        encoding: 'utf8',
+      })
+      expect(files).toEqual(expect.arrayContaining(['README.md', entry, 'package.json']))
+      expect(files.filter((file) => /^\.|\.(png|jpg)$/.test(file))).toEqual([])
+    },
+  )
 
   it('creates a project whose tests pass with the packages that are already installed', async () => {
     // The project has a folder of its own, so that its link to Zod is not seen by the other suites.
@@ -71,7 +79,7 @@ export function templatesSuite(): void {
 }
 
 async function fetchPageAfterStart(project: Project, name: TemplateName): Promise<string> {
-  const isDeployed = TEMPLATES[name].start.startsWith('holdfast dev')
+  const isDeployed = TEMPLATES[name].scripts.start.startsWith('holdfast dev')
   const args = isDeployed ? ['start', '--', '--port', '0', '--nodes', '1'] : ['start']
   // The process group stands for a terminal, which sends Ctrl-C to all of its processes.
   const npm = spawn('npm', args, {

@@ -10,8 +10,8 @@ interface TemplateVisit {
 
 const statusOf = (page: Page, path: string) => page.evaluate(async (url) => (await fetch(url)).status, path)
 
-/** What a visitor does first in each template. */
-export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop'>, TemplateVisit> = {
+/** What a visitor does first in each template that serves its own page. */
+export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'next'>, TemplateVisit> = {
   minimal: {
     needsGrant: false,
     async expectToWork(page) {

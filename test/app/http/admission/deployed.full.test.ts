@@ -23,7 +23,9 @@ import { type Answer, type Target, TRANSPORTS, Visitor } from './visitor.js'
 
 /** Only Linux answers on all of 127.0.0.0/8. */
 const hasAddresses = process.platform === 'linux'
-const NAMES = Object.keys(TEMPLATES) as TemplateName[]
+/** The visitors of the template next log in and create entities through Next.js, which the checkout does not install. */
+type SelfServed = Exclude<TemplateName, 'next'>
+const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'next') as SelfServed[]
 /** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
 const WITH_GATEWAY: TemplateName[] = NAMES.filter((name) => name !== 'shop')
 /** Generous, because the attacker shares the honest visitor's process, and the server's cores. */
@@ -63,7 +65,7 @@ interface Site {
   readonly rejection?: string
 }
 
-const SITES: Record<TemplateName, Site> = {
+const SITES: Record<SelfServed, Site> = {
   minimal: {
     view: () => ({ type: 'counter', id: 'visits', name: 'count' }),
     command: () => ({ type: 'counter', id: 'visits', name: 'add', args: '[1]' }),

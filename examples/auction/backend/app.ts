@@ -1,0 +1,29 @@
+import { defineApp, expose, exposeList } from 'holdfast/app'
+import { z } from 'zod'
+import { tenantOf } from '../lib/ids'
+import { Auction, wordsOf } from './auction'
+import { userOf } from './login'
+
+export { eraseUser } from './erase-user'
+export { payment } from './payment'
+export { Auction }
+
+export default defineApp({
+  authenticate: (request) => userOf(request.headers),
+  publicOrigins: process.env.SITE_ORIGIN?.split(',') ?? ['http://127.0.0.1:3000', 'http://localhost:3000'],
+  expose: [
+    expose(Auction, {
+      commands: ['bid', 'pay'],
+      views: ['page'],
+      authorize: ({ caller, id }) => caller !== null && tenantOf(caller) === tenantOf(id),
+    }),
+    exposeList(Auction, 'ending', { prefix: ({ caller }) => [tenantOf(caller), 'open'], limit: 6 }),
+    exposeList(Auction, 'search', {
+      schemas: [z.string().max(80)],
+      prefix: ({ caller }, text) => [tenantOf(caller), wordsOf(text)[0] ?? ''],
+      limit: 6,
+      reverse: true,
+    }),
+    exposeList(Auction, 'byBidder', { name: 'mine', prefix: ({ caller }) => [caller], limit: 8, reverse: true }),
+  ],
+})

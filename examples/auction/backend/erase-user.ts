@@ -1,0 +1,18 @@
+import { workflow } from 'holdfast/app'
+import { Auction } from './auction'
+import { payment } from './payment'
+
+/** This run holds the user's id too, so it is kept only briefly. */
+export const eraseUser = workflow('erase-user', { retention: '1m' }, async (ctx, user: string) => {
+  const auctions = await ctx.step('find auctions', async ({ app }) => {
+    const ids: string[] = []
+    for await (const { id } of app.index(Auction, 'byBidder').scan({ prefix: [user] })) ids.push(id)
+    return ids
+  })
+  for (const id of auctions) {
+    await ctx.call(Auction, id).forget(user)
+    await ctx.step(`erase ${id}`, ({ app }) => app.eraseHistory(Auction, id))
+  }
+  // While a payment is under way, this step fails and is retried.
+  await ctx.step('delete payments', ({ app }) => app.listRuns({ workflow: payment, labels: { user } }).delete())
+})

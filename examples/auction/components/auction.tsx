@@ -1,0 +1,84 @@
+'use client'
+import type { ClientError } from 'holdfast/browser'
+import { useView } from 'holdfast/react'
+import { type ReactNode, useActionState } from 'react'
+import { client } from '@/lib/client'
+import type { Preload } from '@/lib/server'
+import { Cover, formatPrice, StatusBadge } from './lot'
+
+export function LiveAuction({ id, user, preloaded }: { id: string; user: string; preloaded: Preload<'auction'> }) {
+  const auction = client.entity('auction', id)
+  const { value, error } = useView(auction, 'page', { preloaded })
+  if (value === undefined) return <p className="empty">{error?.message ?? 'Loading…'}</p>
+  const { title, status, endsAt, price, leader, bids } = value
+  return (
+    <main className="auction">
+      <section className="panel">
+        <Cover title={title} />
+        <h1>{title}</h1>
+      </section>
+      <aside>
+        <div className="panel">
+          <div className="row">
+            <b key={price} className="price">
+              {formatPrice(price)}
+            </b>
+            <StatusBadge status={status} endsAt={endsAt} />
+          </div>
+          {leader === user && (
+            <p className="muted">{status === 'open' ? 'Your bid is the highest.' : 'You have won.'}</p>
+          )}
+          {status === 'open' && (
+            <CommandForm label="Place bid" send={(form) => auction.bid(Number(form.get('dollars')))}>
+              <label>
+                Your bid{' '}
+                <input
+                  name="dollars"
+                  type="number"
+                  required
+                  min={1}
+                  max={1_000_000}
+                  placeholder={`${price + 1} or more`}
+                />
+              </label>
+            </CommandForm>
+          )}
+          {leader === user && (status === 'won' || status === 'declined') && (
+            <CommandForm label="Pay" send={(form) => auction.pay(String(form.get('card')))}>
+              <select name="card" aria-label="Card">
+                <option value="test-valid">A test card that works</option>
+                <option value="test-empty">A test card without funds</option>
+              </select>
+            </CommandForm>
+          )}
+        </div>
+        <div className="panel">
+          <h2>Latest bids</h2>
+          {bids.length === 0 && <p className="muted">Nobody has bid.</p>}
+          {bids.map(({ name, dollars }) => (
+            <div key={dollars} className="row">
+              <span>{name ?? 'Deleted user'}</span>
+              <b>{formatPrice(dollars)}</b>
+            </div>
+          ))}
+        </div>
+      </aside>
+    </main>
+  )
+}
+
+/** Sends a command, and shows why it has failed. Its effect arrives through the watched view. */
+function CommandForm(props: { label: string; send(form: FormData): Promise<unknown>; children: ReactNode }) {
+  const explain = (error: ClientError) => (error.isRejection ? String(error.details) : error.message)
+  const submit = (_: string, form: FormData) => props.send(form).then(() => '', explain)
+  const [problem, action, isPending] = useActionState(submit, '')
+  return (
+    <form action={action} className="stack">
+      {props.children}
+      <button type="submit" disabled={isPending}>
+        {props.label}
+      </button>
+      {problem && <p role="alert">{problem}</p>}
+    </form>
+  )
+}

@@ -1,0 +1,45 @@
+import { connect } from 'holdfast'
+import { type App, createApp } from 'holdfast/app'
+import { preloadView } from 'holdfast/browser'
+import { headers } from 'next/headers'
+import { redirect } from 'next/navigation'
+import { userOf } from '@/backend/login'
+import { client } from './client'
+
+export async function requireUser(): Promise<string> {
+  return userOf(await headers()) ?? redirect('/login')
+}
+
+async function asVisitor() {
+  return { url: process.env.HOLDFAST_URL ?? 'http://127.0.0.1:7800', headers: await headers() }
+}
+
+export const preload = {
+  auction: async (id: string) => preloadView(client.entity('auction', id), 'page', await asVisitor()),
+  ending: async (cursor?: string) => preloadView(client.lists('auction'), ['ending', { cursor }], await asVisitor()),
+  search: async (word: string, cursor?: string) =>
+    preloadView(client.lists('auction'), ['search', word, { cursor }], await asVisitor()),
+  mine: async () => preloadView(client.lists('auction'), 'mine', await asVisitor()),
+}
+
+export type Preload<Name extends keyof typeof preload> = Awaited<ReturnType<(typeof preload)[Name]>>
+
+/** A hot reload evaluates this file again, and should keep the connection. */
+const shared = globalThis as { holdfastApp?: Promise<App> }
+
+/** Connects at the first call, so that `next build` needs no cluster. This app may do anything: check the user first. */
+export function getApp(): Promise<App> {
+  shared.holdfastApp ??= openApp().catch((error) => {
+    shared.holdfastApp = undefined
+    throw error
+  })
+  return shared.holdfastApp
+}
+
+async function openApp(): Promise<App> {
+  const db = await connect()
+  return createApp(db, { name: process.env.HOLDFAST_APP ?? 'auction' }).catch(async (error) => {
+    await db.close()
+    throw error
+  })
+}

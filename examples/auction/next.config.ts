@@ -1,0 +1,7 @@
+import type { NextConfig } from 'next'
+
+const backend = process.env.HOLDFAST_URL ?? 'http://127.0.0.1:7800'
+
+export default {
+  rewrites: async () => [{ source: '/-/socket', destination: `${backend}/-/socket` }],
+} satisfies NextConfig

@@ -1,0 +1,163 @@
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { createProject } from '../../../cli/new/project.js'
+import { TEMPLATES } from '../../../cli/new/templates.js'
+import { Project } from '../projects.js'
+import { Site } from './site.js'
+import { TARBALLS } from './tarballs.js'
+
+const MORE_LOTS = ['Walnut armchair', 'Film camera, 1974', 'Road bicycle', 'Copper kettle', 'Star atlas', 'Floor lamp']
+
+const POLL = { timeout: 30_000, interval: 100 }
+
+const click = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click()
+const textOf = (page: Page) => expect.poll(() => page.locator('body').innerText(), POLL)
+const titlesOf = (page: Page) => expect.poll(() => page.locator('h3').allInnerTexts(), POLL)
+const goHome = (page: Page) => page.getByRole('link', { name: 'Going Once' }).click()
+
+async function logIn(page: Page, name: string, tenant: string): Promise<Page> {
+  await page.getByLabel('Your name').fill(name)
+  await page.getByLabel('Market').fill(tenant)
+  await click(page, 'Join')
+  await page.getByText('Live', { exact: true }).waitFor()
+  return page
+}
+
+/** Goes from the home page to that of a new auction. */
+async function sell(page: Page, title: string, seconds: number): Promise<void> {
+  await page.getByLabel('Title').fill(title)
+  await page.getByLabel('Duration').fill(String(seconds))
+  await click(page, 'Start the auction')
+  await page.waitForURL('/auctions/*')
+}
+
+async function bid(page: Page, dollars: number): Promise<void> {
+  await page.getByLabel('Your bid').fill(String(dollars))
+  await click(page, 'Place bid')
+}
+
+async function maybeScreenshot(page: Page, name: string): Promise<void> {
+  const folder = process.env.HOLDFAST_SCREENSHOTS
+  if (folder !== undefined) await page.screenshot({ path: join(folder, `${name}.png`), animations: 'disabled' })
+}
+
+export function nextSuite(): void {
+  let project: Project
+  const run = (command: string) => project.run(`cd my-app; ${command}`, { NO_COLOR: '1' })
+
+  beforeAll(async () => {
+    project = new Project()
+    await createProject(join(project.path, 'my-app'), TEMPLATES.next, async () => TARBALLS)
+    await run('npm install --engine-strict')
+  })
+  afterAll(() => project.remove())
+
+  it('has no type errors', async () => {
+    expect(await run('npm run -s typecheck || echo failed')).toBe('')
+  })
+
+  it('has tests that pass', async () => {
+    expect(await run('npm test')).toMatch(/Tests +3 passed/)
+  })
+
+  describe.each([
+    ['next dev', 'npm start --'],
+    ['next build and next start', 'npm run preview --'],
+  ])('under %s', (_, command) => pageTests((site) => site.start(project, command, /Ready in/)))
+}
+
+/** Each test continues where the one before it ended. */
+function pageTests(start: (site: Site) => Promise<void>): void {
+  const site = new Site()
+  let ann: Page
+  let bob: Page
+  let lampUrl: string
+
+  beforeAll(() => start(site))
+  beforeEach(({ onTestFailed }) => onTestFailed(() => console.error(site.output, site.pageErrors)))
+  afterAll(() => site.stop())
+
+  it('lists an auction as soon as a server action has started it', async () => {
+    ann = await logIn(await site.visit(), 'Ann', 'acme')
+    bob = await logIn(await site.visit(), 'Bob', 'acme')
+    await sell(ann, 'Brass desk lamp', 1_800)
+    lampUrl = ann.url()
+    await titlesOf(bob).toEqual(['Brass desk lamp'])
+  })
+
+  it('has the list and the view in its HTML', async () => {
+    expect(await (await bob.request.get('/')).text()).toContain('<h3>Brass desk lamp</h3>')
+    expect(await (await bob.request.get(lampUrl)).text()).toContain('<h1>Brass desk lamp</h1>')
+  })
+
+  it('keeps a hydrated page live', async () => {
+    await bob.goto(lampUrl)
+    await bid(ann, 40)
+    await textOf(bob).toMatch(/Ann\s+\$40/)
+  })
+
+  it('says why a bid is rejected', async () => {
+    await bid(bob, 30)
+    await textOf(bob).toContain('Bid more than $40.')
+    await maybeScreenshot(bob, 'auction-bids')
+  })
+
+  it('lets the winner pay, also after a declined card', async () => {
+    await goHome(ann)
+    await sell(ann, 'Chess set', 12)
+    await bid(ann, 15)
+    await ann.getByLabel('Card').selectOption('test-empty')
+    await click(ann, 'Pay')
+    await textOf(ann).toContain('Card declined')
+    await ann.getByLabel('Card').selectOption('test-valid')
+    await click(ann, 'Pay')
+    await textOf(ann).toContain('Paid')
+  })
+
+  it('pages through the open auctions', async () => {
+    for (const [at, title] of MORE_LOTS.entries()) {
+      await goHome(ann)
+      await sell(ann, title, 2_400 * (at + 1))
+      if (at % 2 === 0) await bid(ann, 180 - 35 * at)
+    }
+    await goHome(ann)
+    await textOf(ann).toContain('h left')
+    await titlesOf(ann).toHaveLength(6)
+    await textOf(ann).not.toContain('Open')
+    await maybeScreenshot(ann, 'auction')
+    await ann.getByText('Next page').click()
+    await titlesOf(ann).toEqual(['Floor lamp'])
+  })
+
+  it('searches', async () => {
+    await ann.getByLabel('Search').fill('LAMP')
+    await ann.keyboard.press('Enter')
+    await titlesOf(ann).toEqual(['Floor lamp', 'Brass desk lamp'])
+  })
+
+  it('erases a user', async () => {
+    await click(ann, 'Delete my account')
+    await textOf(bob).toMatch(/Deleted user\s+\$40/)
+  })
+
+  it("shows another tenant's user nothing, even in the same tab", async () => {
+    const eve = await logIn(ann, 'Eve', 'other')
+    expect((await eve.request.get(lampUrl)).status()).toBe(404)
+    await sell(eve, 'Teapot', 600)
+    await bid(eve, 3)
+    await textOf(eve).toMatch(/Eve\s+\$3/)
+    await goHome(eve)
+    await titlesOf(eve).toEqual(['Teapot'])
+  })
+
+  it('has logged no error in a page, and no warning of Next.js', () => {
+    expect(site.pageErrors).toEqual([])
+    expect(site.output).not.toMatch(/⚠|⨯|encountered \d+ warning/)
+  })
+
+  it('stops Next.js on Ctrl-C', async () => {
+    await site.stop()
+    await expect(fetch(site.origin)).rejects.toThrow()
+  })
+}
