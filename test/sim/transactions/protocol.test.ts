@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest'
-import type { Version } from '../../../src/common/base/ids.js'
+import { describe, expect, it, vi } from 'vitest'
+import type { RangeId, Version } from '../../../src/common/base/ids.js'
+import { RangeIdAllocator } from '../../../src/store/replicas/node/index/range-id-allocator.js'
 import { INTERNAL_PROPOSAL } from '../../../src/store/replicas/replica/proposals.js'
 import { changeLogKey } from '../../../src/store/storage/state/keys.js'
 import { SeededRandom } from '../../../src/testing/simulator/world/random.js'
@@ -110,8 +111,11 @@ describe('two-phase commit', () => {
     stepwise(async (s) => {
       const tx = s.begin('c')
       await s.send(tx.prepare(set('x')))
-      // The first split fetches range ids, so that the second one is proposed at once.
-      await s.send(split('k'))
+      // The split gets its range id at once, so that it is proposed before the push.
+      vi.spyOn(RangeIdAllocator.prototype, 'take').mockImplementationOnce((waiter) => {
+        waiter.use(99 as RangeId)
+        return true
+      })
       expect(await s.send(tx.commit(), split('b'), tx.push())).toBe('written split RANGE_MOVED')
       expect(s.leader('c').replica.machine.transactions.commits.size).toBe(1)
       expect(await s.values('c', 'x')).toEqual(['new', 'new'])
