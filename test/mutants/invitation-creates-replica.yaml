@@ -8,5 +8,5 @@ edits:
     text: |-
       send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(descriptor) })
     replacement: |-
-      this.onPlace(from, { type: 'place', replica: nextReplica, descriptor, nonce: null })
+      if (this.#deps.skippedSplits.mayHaveCreated(range)) this.#deps.createSplitVoter(descriptor, nextReplica)
           send(from, { type: 'inviteAccepted', range, nonce: this.#nonceOf(descriptor) })
