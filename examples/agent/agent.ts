@@ -1,4 +1,4 @@
-import { entity, limit, RejectedError, workflow } from 'holdfast/app'
+import { entity, fn, limit, RejectedError, workflow } from 'holdfast/app'
 import { z } from 'zod'
 import { type Message, model } from './model.js'
 import { needsApproval, ToolCall, tools } from './tools.js'
@@ -25,22 +25,35 @@ export const turn = workflow('turn', schemas, async (ctx, { user, messages }: Tu
     return isApproved
   }
 
-  for (let n = 0; n < 20; n++) {
-    const reply = await ctx.step(`reply ${n}`, { limit: [provider, perTenant] }, (step) => model.reply(messages, step))
-    messages.push(reply)
-    await conversation.add(reply)
-    if (reply.calls.length === 0) break
-    for (const call of reply.calls) {
-      const mayRun = !needsApproval(call) || (await askApproval(call))
-      const text = mayRun
-        ? await ctx.step(call.tool, { subject: call.input }, (step) => tools[call.tool](call.input, step))
-        : 'Not approved.'
-      // The model gets the whole result, which can be megabytes. The conversation keeps its beginning.
-      messages.push({ role: 'tool', callId: call.id, text })
-      await conversation.add({ role: 'tool', callId: call.id, text: text.slice(0, 200).toWellFormed() })
+  try {
+    for (let n = 0; n < 20; n++) {
+      const reply = await ctx.step(`reply ${n}`, { limit: [provider, perTenant] }, (step) =>
+        model.reply(messages, step),
+      )
+      messages.push(reply)
+      await conversation.add(reply)
+      if (reply.calls.length === 0) break
+      for (const call of reply.calls) {
+        const mayRun = !needsApproval(call) || (await askApproval(call))
+        const text = mayRun
+          ? await ctx.step(call.tool, { subject: call.input }, (step) => tools[call.tool](call.input, step))
+          : 'Not approved.'
+        // The model gets the whole result, which can be megabytes. The conversation keeps its beginning.
+        messages.push({ role: 'tool', callId: call.id, text })
+        await conversation.add({ role: 'tool', callId: call.id, text: text.slice(0, 200).toWellFormed() })
+      }
     }
+  } finally {
+    // A turn that is cancelled or fails must free its conversation too.
+    await ctx.nonCancellable(() => conversation.finish(ctx.runId))
   }
-  await conversation.finish()
+})
+
+/** Frees the conversation of a turn that ran no `finally` block: it was terminated, or cancelled before it began. */
+export const verifyTurn = fn('verify-turn', { retention: '1h' }, async ({ app }, runId: string): Promise<void> => {
+  const { status } = await app.getRun('turn', runId).graph()
+  if (status === 'running' || status === 'stuck') return
+  await app.entity(Conversation, runId.slice(0, runId.lastIndexOf('/'))).finish(runId)
 })
 
 /** The last ten turns of a user, whose id has the form `name@tenant`. */
@@ -66,10 +79,30 @@ export const Conversation = entity(
         ctx.emit('asked', { text, runId: `${ctx.id}/${ctx.state.asked}` })
         const input = { user: ctx.id, messages: ctx.state.turns.flat() }
         ctx.send(turn, ctx.state.runId).start(input, { fairnessKey: ctx.id.split('@')[1] })
+        ctx.setTimer('verify', '30s')
       },
       add: (ctx, message: Message) => ctx.emit('added', message),
-      finish: (ctx) => ctx.emit('finished'),
+      finish(ctx, runId: string) {
+        if (runId !== ctx.state.runId) return
+        ctx.cancelTimer('verify')
+        // Real models refuse a history in which a call has no result.
+        for (const { id } of openCalls(ctx.state.turns.at(-1) ?? []))
+          ctx.emit('added', { role: 'tool', callId: id, text: 'Interrupted.' })
+        ctx.emit('finished')
+      },
+    },
+    timers: {
+      verify(ctx) {
+        ctx.send(verifyTurn, `${ctx.state.runId}/${ctx.nowMs}`).start(ctx.state.runId)
+        ctx.setTimer('verify', '10m')
+      },
     },
     views: { chat: (state) => state },
   },
 )
+
+function openCalls(messages: readonly Message[]): ToolCall[] {
+  const answered = messages.flatMap((message) => (message.role === 'tool' ? message.callId : []))
+  const calls = messages.flatMap((message) => (message.role === 'assistant' ? message.calls : []))
+  return calls.filter(({ id }) => !answered.includes(id))
+}

@@ -1,9 +1,9 @@
 // The agent as a deployed app: what browsers may call, and the page.
 import { defineApp, expose } from 'holdfast/app'
-import { Conversation, turn } from './agent.js'
+import { Conversation, turn, verifyTurn } from './agent.js'
 import { authenticate, isDevelopment, logIn } from './login.js'
 
-export { Conversation, turn }
+export { Conversation, turn, verifyTurn }
 
 export default defineApp({
   authenticate,

@@ -20,7 +20,7 @@ import { appendFileSync, existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { model } from './model.js'
 import { tools } from './tools.js'
-export { Conversation, turn, default } from './app.js'
+export { Conversation, turn, verifyTurn, default } from './app.js'
 
 const record = (event) => appendFileSync(${JSON.stringify(join(folder, 'events'))}, event + '\\n')
 const isHeld = () => existsSync(${JSON.stringify(join(folder, 'hold'))})
@@ -93,7 +93,7 @@ describe.skipIf(CHROMIUM === undefined)("the agent's page (needs Chromium)", () 
   })
 
   it('is deployed with each definition listed once', () => {
-    expect(dev.out).toMatch(/is active: conversation, turn\s/)
+    expect(dev.out).toMatch(/is active: conversation, turn, verify-turn\s/)
   })
 
   it('streams a reply, and shows the same words after a reload', async () => {

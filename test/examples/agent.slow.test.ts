@@ -25,7 +25,7 @@ async function start() {
   }
   const approve = (question: string | undefined, isApproved: boolean) =>
     app.getRun(agent.turn, 'ann@acme/0').signal('approve', isApproved, { question })
-  return { cluster, host, refund, conversationOf, until, approve }
+  return { cluster, app, host, refund, conversationOf, until, approve }
 }
 
 describe('the support agent', () => {
@@ -64,6 +64,27 @@ describe('the support agent', () => {
       await expect(approve('another', true)).rejects.toMatchObject({ code: 'NOT_WAITING' })
       await approve(approvalId, false)
       await expect(approve(approvalId, true)).rejects.toMatchObject({ code: 'NOT_WAITING' })
+    })
+  })
+
+  sweep(it).each<[string, number, number, string]>([
+    ['at its start', 0, 35_000, 'user'],
+    ['in mid-reply', 300, 5_000, 'user'],
+    ['while it waits for an approval', 10_000, 1_000, 'tool'],
+  ])('takes the next question after a turn was cancelled %s', async (_, delayMs, freedWithinMs, lastRole) => {
+    const { cluster, app, conversationOf } = await start()
+    await cluster.run(async () => {
+      const ann = conversationOf('ann@acme')
+      await ann.say(COMPLAINT)
+      await cluster.clock.sleep(delayMs)
+      const run = app.getRun(agent.turn, 'ann@acme/0')
+      // The run exists only once the conversation's message has arrived.
+      const cancel = (): Promise<unknown> =>
+        run.cancel().catch((error) => (error.code === 'NOT_FOUND' ? cancel() : Promise.reject(error)))
+      await cancel()
+      await cluster.clock.sleep(freedWithinMs)
+      await ann.say('Hello?')
+      expect((await ann.query('chat')).turns[0]!.at(-1)!.role).toBe(lastRole)
     })
   })
 
