@@ -319,6 +319,8 @@ describe('restricted packages', () => {
             target.startsWith('jepsen-like-tests/') ||
             target.startsWith('test/histories/') ||
             target === 'test/support/wait.ts' ||
+            // It only times a crash, and has no part in a verdict.
+            target === 'test/support/prepare-hook.ts' ||
             target === 'src/common/process/free-ports.ts'
           return own || ENTRY_POINTS.includes(target) ? [] : [`${source.path}:${line} imports ${target}`]
         }),

@@ -1,8 +1,6 @@
+import { execFile } from 'node:child_process'
+import { fileURLToPath } from 'node:url'
 import { type App, createApp } from '../../../src/app/index.js'
-import type { IndexCatalog } from '../../../src/app/model/entity/indexes/catalog.js'
-import { indexKeys } from '../../../src/app/model/entity/indexes/rows.js'
-import { keys } from '../../../src/app/model/entity/rows.js'
-import { check } from '../../../src/app/runtime/diagnostics/check.js'
 import { type Holdfast, HoldfastError } from '../../../src/client/index.js'
 import { pick } from '../../runner/random.js'
 import { ClientLoops } from '../client-loops.js'
@@ -19,6 +17,8 @@ const DEPLOY_EVERY_MS = { from: 2_000, to: 5_000 }
 const REMOVE_RATIO = 0.1
 const PAGES_MIN = 100
 const { Item } = RELEASES[0]!
+const TYPE_KEY = ['$app', APP, Item.type] as const
+const CLI = fileURLToPath(new URL('../../../../cli/holdfast.mjs', import.meta.url))
 
 /** Each item is a register in the history. A command writes it, and a page reads all of them. */
 class RunningEntityIndex implements RunningWorkload {
@@ -64,7 +64,7 @@ class RunningEntityIndex implements RunningWorkload {
       const problem = pageCheck.problemOf(rows)
       return problem === null ? [] : [{ description: `a page ${problem}: ${JSON.stringify(rows)}`, operations }]
     })
-    const { problems } = await check(db, APP, { entities: [RELEASES[this.#hosts.release]!.Item] })
+    const problems = await checkApp(db)
     const others = [...problems, ...this.#hosts.unexpectedExits].map((description) => ({ description, operations: [] }))
     return [...wrongPages, ...others]
   }
@@ -104,14 +104,29 @@ class RunningEntityIndex implements RunningWorkload {
   async #deployAndSplit(db: Holdfast): Promise<void> {
     const { random } = this.#context
     await this.#hosts.deploy()
-    const { indexes } = (await db.get<IndexCatalog>(indexKeys.catalog(APP, Item.type)))!
-    await db.cluster.split(indexKeys.entry([APP, Item.type], pick(random, indexes).id, Math.floor(random() * RANKS)))
+    const release = RELEASES[this.#hosts.release]!
+    const { id } = await this.#app.index(release.Item, pick(random, release.names)).status()
+    await db.cluster.split([[...TYPE_KEY, 'index', id, Math.floor(random() * RANKS)]])
   }
 
   readonly #countError = (error: unknown): void => {
     if (!(error instanceof HoldfastError)) throw error
     this.#context.history.countError(error.code)
   }
+}
+
+async function endpointsOf(db: Holdfast): Promise<string[]> {
+  const { nodes } = await db.cluster.status()
+  return nodes.map(({ address }) => address)
+}
+
+/** Returns the output of `holdfast app check` if that fails. */
+async function checkApp(db: Holdfast): Promise<string[]> {
+  const endpoints = await endpointsOf(db)
+  const args = [CLI, 'app', 'check', APP, '--endpoints', endpoints.join(), '--timeout', '30s']
+  return new Promise((resolve) => {
+    execFile(process.execPath, args, (error, stdout, stderr) => resolve(error === null ? [] : [stdout + stderr]))
+  })
 }
 
 export const entityIndex: Workload = {
@@ -123,9 +138,8 @@ export const entityIndex: Workload = {
   splitKey: (random) => `${APP}/${pick(random, IDS)}`,
   async start(context) {
     const db = context.connection(0)
-    for (const shard of [0, SHARDS / 2])
-      await db.cluster.split(keys.shardRecord([APP, Item.type, shard]), { timeout: '30s' })
-    const hosts = new Hosts((await db.cluster.status()).nodes.map(({ address }) => address))
+    for (const shard of [0, SHARDS / 2]) await db.cluster.split([[...TYPE_KEY, shard]], { timeout: '30s' })
+    const hosts = new Hosts(await endpointsOf(db))
     await hosts.deploy()
     return new RunningEntityIndex(
       context,
