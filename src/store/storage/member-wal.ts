@@ -1,5 +1,5 @@
 import { HoldfastError } from '../../common/base/errors.js'
-import { type IncarnationId, META_RANGE } from '../../common/base/ids.js'
+import { type IncarnationId, META_RANGE, type RangeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
 import type { DataDirectory } from './data-directory.js'
@@ -58,12 +58,13 @@ export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; id
   if (typeof opened === 'string' && holdsOnlyCopy(deps)) throw onlyCopyLostError(deps, opened)
   const { wal, identity } = typeof opened === 'string' ? await discardAndRejoin(deps, opened) : { ...deps, wal: opened }
   try {
+    // A node that has never rejoined has had no earlier WAL.
+    const rangeWatermark = rangeWatermarkAtStart(wal, { isFirstWal: identity.rejoins.length === 0 })
     const node = {
       ...wal.node,
       directoryToken: identity.token,
       incarnationCounter: nextIncarnationCounter(identity),
-      // A node that has never rejoined has had no earlier WAL.
-      ...(identity.rejoins.length === 0 && { rangeWatermark: META_RANGE }),
+      ...(rangeWatermark !== undefined && { rangeWatermark }),
     }
     const appended = new Promise<void>((resolve) => wal.append([{ kind: 'node', ...node }], resolve))
     await (deps.waitsForSpace ? appended : unlessWalBlocks(wal, appended))
@@ -74,6 +75,21 @@ export async function openMemberWal(deps: MemberWalDeps): Promise<{ wal: Wal; id
     await wal.close()
     throw error
   }
+}
+
+/**
+ * The range watermark to store before the node serves, or undefined if it must allocate one (decision 0153).
+ *
+ * The merged spans stand in for dropped tombstones. If corruption has destroyed them, the WAL has no trace of some ranges
+ * in which this node has voted, so the watermark must cover those too.
+ */
+export function rangeWatermarkAtStart(
+  { node, merges }: Pick<Wal, 'node' | 'merges'>,
+  { isFirstWal }: { isFirstWal: boolean },
+): RangeId | undefined {
+  const watermark = node.rangeWatermark ?? (isFirstWal ? META_RANGE : undefined)
+  if (watermark === undefined || merges.spans.length > 0) return watermark
+  return Math.max(watermark, merges.highestForgotten) as RangeId
 }
 
 /** Resolves to the WAL, or to a string that explains why it may have lost data. */

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, Key, RangeId, ReplicaId } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
@@ -6,6 +6,7 @@ import { DATA_SPAN } from '../../../src/common/base/keyspace.js'
 import type { NodeInventory } from '../../../src/common/base/recovery.js'
 import type { Command } from '../../../src/store/kv/types.js'
 import { encodeCommands } from '../../../src/store/storage/codec/entry.js'
+import { segmentPath } from '../../../src/store/storage/wal/segments.js'
 import { append, entry } from './followers.js'
 import { StoreHarness } from './harness.js'
 import { Client, DATA, k, v } from './requests.js'
@@ -131,8 +132,7 @@ describe.each<[string, (harness: StoreHarness) => Promise<void>]>([
 })
 
 describe('a node whose records of the merged spans are corrupt', () => {
-  async function restartCorrupt(): Promise<StoreHarness> {
-    const harness = await afterMerge()
+  async function restartCorrupt(harness: StoreHarness): Promise<void> {
     harness.crash()
     for (const path of harness.files.paths()) {
       const { buffer, byteOffset, length } = harness.files.contents(path)
@@ -141,18 +141,40 @@ describe('a node whose records of the merged spans are corrupt', () => {
     }
     await harness.start()
     expect(harness.wal.merges).toEqual({ spans: [], highestForgotten: RIGHT })
-    return harness
   }
 
+  /** Fills the WAL until the segment with the records of the absorbed range is deleted. */
+  async function outgrowFirstSegment(harness: StoreHarness): Promise<void> {
+    const filler = Array.from({ length: 500 }, () => ({ kind: 'node', ...harness.wal.node }) as const)
+    while ([...harness.files.paths()].includes(segmentPath(1))) {
+      const onDurable = vi.fn()
+      harness.wal.append(filler, onDurable)
+      await harness.runWhile(() => onDurable.mock.calls.length === 0)
+    }
+    await harness.runFor(100)
+  }
+
+  it('does not recreate its voter of the absorbed range, even without the meta index', async () => {
+    const harness = await afterMerge()
+    await loseIndex(harness)
+    await outgrowFirstSegment(harness)
+    await restartCorrupt(harness)
+    expect(harness.wal.tombstones.has(RIGHT)).toBe(false)
+    await place(harness, rangeOf(RIGHT, { start: k('m'), end: null }, 1))
+    expect(harness.store.replica(RIGHT)?.id).toBeUndefined()
+  })
+
   it('does not create the absorbed range', async () => {
-    const harness = await restartCorrupt()
+    const harness = await afterMerge()
+    await restartCorrupt(harness)
     harness.receive(2, { type: 'invite', descriptor: rangeOf(RIGHT, { start: k('m'), end: null }, 1) })
     await harness.runFor(100)
     expect([harness.store.replica(RIGHT), harness.messagesTo(2, 'inviteAccepted')]).toEqual([undefined, []])
   })
 
   it('copies them from the meta index again', async () => {
-    const harness = await restartCorrupt()
+    const harness = await afterMerge()
+    await restartCorrupt(harness)
     await harness.runFor(CLEANUP_MS)
     await restart(harness)
     expect([harness.wal.merges.spans.length, harness.wal.tombstones.size]).toEqual([1, 0])

@@ -11,6 +11,7 @@ import type { PeerMessage } from '../../../src/store/replicas/base/ports.js'
 import { Store } from '../../../src/store/replicas/loop/store.js'
 import type { Replica } from '../../../src/store/replicas/replica/replica.js'
 import { replicaCodec } from '../../../src/store/storage/codec/replica-codec.js'
+import { rangeWatermarkAtStart } from '../../../src/store/storage/member-wal.js'
 import { openStateStore } from '../../../src/store/storage/state/state-store.js'
 import type { StateStore, Wal, WalItem } from '../../../src/store/storage/types.js'
 import { openWal } from '../../../src/store/storage/wal/wal.js'
@@ -194,8 +195,9 @@ export class StoreHarness {
       fatal,
       logger: silentLogger,
     })
-    if (opened.node.rangeWatermark === undefined && !this.#options.hasRejoined) {
-      const node = { kind: 'node', ...opened.node, rangeWatermark: META_RANGE } as const
+    const rangeWatermark = rangeWatermarkAtStart(opened, { isFirstWal: !this.#options.hasRejoined })
+    if (rangeWatermark !== undefined && rangeWatermark !== opened.node.rangeWatermark) {
+      const node = { kind: 'node', ...opened.node, rangeWatermark } as const
       await new Promise<void>((resolve) => opened.append([node], resolve))
     }
     const wal = new ObservedWal(opened, (items) => {
