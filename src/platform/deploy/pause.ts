@@ -8,7 +8,7 @@ import { deployKeys, type HomeRow } from '../../common/base/app-keys.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { inheritedSecrets } from './inherited-secrets.js'
 import type { AppSpec } from './rows.js'
-import { hasDeployment, updateSpec } from './spec.js'
+import { hasDeployment, tryBatch, updateSpec } from './spec.js'
 import type { DeployContext } from './types.js'
 import { waitForRollout } from './wait-for-rollout.js'
 import { poll, readClusterTime } from './waiting.js'
@@ -27,12 +27,22 @@ export interface ResumePreview {
  * @throws HoldfastError `UNAVAILABLE` if a host does not confirm in time.
  */
 export async function pauseApp(context: DeployContext): Promise<{ runningTasks: number }> {
-  const { db, app } = context
-  const { home, pause } = await readHome(db, app)
-  if (pause === null) await writeHome(context, { ...home, cluster: await clusterIdOf(db), pausedBy: 'operator' })
+  await recordPause(context)
   const hosts = await waitForHosts(context, { isPaused: true })
   const tasks = hosts.flatMap((host) => Object.values(host.tasks))
   return { runningTasks: tasks.reduce((sum, { running }) => sum + running, 0) }
+}
+
+/** An app that is already paused keeps its reason, on which the resume depends. */
+async function recordPause(context: DeployContext): Promise<void> {
+  const { db, app } = context
+  const cluster = await clusterIdOf(db)
+  for (;;) {
+    const { home, version, pause } = await readHome(db, app)
+    if (pause !== null) return
+    const isWritten = await tryWriteHome(context, { ...home, cluster, pausedBy: 'operator' }, version)
+    if (isWritten) return
+  }
 }
 
 /** Returns null if the app is not paused. It needs no host. */
@@ -48,37 +58,52 @@ export async function previewResume(context: DeployContext): Promise<ResumePrevi
   }
 }
 
-/** Makes this cluster the home of an app, and resolves once its hosts take work. Returns warnings. */
+/**
+ * Makes this cluster the home of an app, and resolves once its hosts take work. Returns warnings.
+ *
+ * @throws HoldfastError `CONDITION_FAILED` if the app is paused or resumed meanwhile. A retry would undo a pause unseen.
+ */
 export async function resumeApp(context: DeployContext): Promise<string[]> {
   const { db, app } = context
   const cluster = await clusterIdOf(db)
-  const { home = { cluster: '' }, pause } = await readHome(db, app)
+  const { home = { cluster: '' }, version, pause } = await readHome(db, app)
   const resumed: HomeRow = mayRepeatWork(pause)
     ? { cluster, restoredAtMs: await readClusterTime(context) }
     : { cluster }
   const isDeployedCopy = home.cluster !== cluster && (await hasDeployment(context))
-  if (isDeployedCopy) return resumeDeployedCopy(context, resumed)
+  if (isDeployedCopy) return resumeDeployedCopy(context, resumed, version)
   const { pausedBy: _, ...rest }: HomeRow = home
-  await writeHome(context, { ...rest, ...resumed })
+  const isWritten = await tryWriteHome(context, { ...rest, ...resumed }, version)
+  if (!isWritten) throw overtakenError(app)
   await waitForHosts(context, { isPaused: false })
   return []
 }
 
 /** The present hosts lack the inherited secrets, so they stay paused, and a new generation replaces them. */
-async function resumeDeployedCopy(context: DeployContext, home: HomeRow): Promise<string[]> {
+async function resumeDeployedCopy(context: DeployContext, home: HomeRow, ifVersion: number): Promise<string[]> {
+  const { db, app } = context
   const spec = await updateSpec(
     context,
-    ({ generation }) => ({ generation: generation + 1 }),
+    async ({ generation }) => {
+      const { version } = await readHome(db, app)
+      if (version !== ifVersion) throw overtakenError(app)
+      return { generation: generation + 1 }
+    },
     ({ generation }) => [
-      { put: deployKeys.home(context.app), value: { ...home, firstGeneration: generation } satisfies HomeRow },
+      { put: deployKeys.home(app), value: { ...home, firstGeneration: generation } satisfies HomeRow, ifVersion },
     ],
   )
   // The app is resumed even if its release does not start, as one of Holdfast 0.3 cannot.
   return waitForRollout(context, spec).catch((error: HoldfastError) => [error.message])
 }
 
-async function writeHome({ db, app }: DeployContext, home: HomeRow): Promise<void> {
-  await db.put(deployKeys.home(app), home, { codec: 'msgpack' })
+async function tryWriteHome({ db, app }: DeployContext, home: HomeRow, ifVersion: number): Promise<boolean> {
+  return (await tryBatch(db, [{ put: deployKeys.home(app), value: home, ifVersion }])) !== null
+}
+
+function overtakenError(app: string): HoldfastError {
+  const problem = `somebody else has just paused or resumed ${app}, so this resume has changed nothing`
+  return new HoldfastError('CONDITION_FAILED', `${problem}; see \`holdfast app status ${app}\` before you repeat it`)
 }
 
 async function waitForHosts(context: DeployContext, { isPaused }: { isPaused: boolean }) {

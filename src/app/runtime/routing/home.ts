@@ -21,15 +21,23 @@ function pauseOf(home: HomeRow | undefined, cluster: string): Pause | null {
   return home.pausedBy === undefined ? null : { reason: home.pausedBy }
 }
 
+interface HomeState {
+  readonly home: HomeRow | undefined
+  /** The version of the home row, or 0 if there is none. */
+  readonly version: number
+  readonly pause: Pause | null
+}
+
 /** Reads the home of an app, and why it is paused. An app that does not exist yet is not paused. */
-export async function readHome(db: Holdfast, app: string): Promise<{ home: HomeRow | undefined; pause: Pause | null }> {
-  let home = await db.get<HomeRow>(deployKeys.home(app))
-  if (home === undefined) {
-    if (!(await appExists(db, app))) return { home, pause: null }
+export async function readHome(db: Holdfast, app: string): Promise<HomeState> {
+  let entry = await db.getEntry<HomeRow>(deployKeys.home(app))
+  if (entry === undefined) {
+    if (!(await appExists(db, app))) return { home: undefined, version: 0, pause: null }
     // The app may have been created since the first read. Its home is the first row that it gets.
-    home = await db.get<HomeRow>(deployKeys.home(app))
+    entry = await db.getEntry<HomeRow>(deployKeys.home(app))
   }
-  return { home, pause: pauseOf(home, await clusterIdOf(db)) }
+  const home = entry?.value
+  return { home, version: entry?.version ?? 0, pause: pauseOf(home, await clusterIdOf(db)) }
 }
 
 /** Adds an app to the list of apps. Only a new app makes this cluster its home, so call this before writing its rows. */
