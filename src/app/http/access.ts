@@ -108,6 +108,10 @@ export class Access {
     this.#exchange.ticket.admitListPage(rows)
   }
 
+  chargeListBytes(bytes: number): void {
+    this.#exchange.ticket.chargeListBytes(bytes)
+  }
+
   /** Only identifies the caller, for the app's own routes, which need no permission. */
   async identify(): Promise<string | null> {
     const { guard, authenticate } = this.#policy

@@ -12,7 +12,7 @@ const OVERDRAFT = { factor: 1.5, bytesMin: 64 * 1024 }
 /** Acknowledgements and live inputs are much cheaper than calls. */
 const MESSAGES_PER_CALL = 40
 /** A page of a list is read from the store, whose time no quota of a host covers. */
-const LIST_PRICE = { calls: 4, rowsPerCall: 20 }
+const LIST_PRICE = { calls: 4, rowsPerCall: 20, bytesPerCall: 4 * 1024 }
 
 type TicketAccount = Account<Ticket>
 
@@ -115,6 +115,16 @@ export class Ticket {
   /** Admits the read of a page that can have this many rows. */
   admitListPage(rows: number): void {
     this.#pay(LIST_PRICE.calls + rows / LIST_PRICE.rowsPerCall)
+  }
+
+  /** Charges for a page that has been read, even if its client has left. A debt holds up later requests. */
+  chargeListBytes(bytes: number): void {
+    const nowMs = this.#ledger.nowMs()
+    const calls = Math.floor(bytes / LIST_PRICE.bytesPerCall)
+    // Otherwise one caller's burst of large pages would lock out its whole office.
+    const isInDebt = this.#clientAccount?.canPay(0, nowMs) === false
+    if (!isInDebt) this.#addressAccount.pay(calls, nowMs)
+    this.#clientAccount?.pay(calls, nowMs)
   }
 
   /** Checks that there is memory for more work. */

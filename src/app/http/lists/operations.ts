@@ -6,7 +6,7 @@ import { signatureOf } from '../../model/entity/indexes/definition.js'
 import { appLimits } from '../../model/entity/limits.js'
 import { messageOf, RejectedError } from '../../model/entity/outcome.js'
 import { validateArguments } from '../../model/entity/schema.js'
-import { cloneValue, encodeChecked, expectSynchronous } from '../../model/entity/values.js'
+import { cloneValue, encode, encodeChecked, expectSynchronous } from '../../model/entity/values.js'
 import { viewKeyOf } from '../../runtime/base/view-key.js'
 import type { WatchTarget } from '../../runtime/caller/view-poller.js'
 import { listNotReadyError } from '../../runtime/host/lists/watched-page.js'
@@ -49,13 +49,16 @@ export async function prepareList(
   return {
     action: { operation: 'list', id: '', name, input, listPage: id },
     target: { type: definition.type, id, view: [index.name, signatureOf(index), query], isLive: false, isList: true },
-    read: () =>
-      app
+    async read() {
+      const page = await app
         .index(definition as unknown as string, index.name)
         .scanPage(query)
         .catch((error: HoldfastError) => {
           throw error.code === 'FAILED_PRECONDITION' ? listNotReadyError(definition.type) : error
-        }),
+        })
+      access.chargeListBytes(encode(page).length)
+      return page
+    },
   }
 }
 

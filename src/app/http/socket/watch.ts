@@ -13,8 +13,12 @@ export async function sendChanges(request: SocketRequest, target: WatchTarget): 
   const hasValue = message.hasValue === true && request.updates === 0
   const options = { ...target, caller: access.caller, visitor: session.ticket.visitor, hasValue, signal }
   const sender = new EditSender(request, target.isLive)
+  // The first value of a list is read for this watcher, whereas later reads are shared.
+  let isUnpaid = target.isList === true
   try {
     for await (const change of viewPollerOf(app).watch(options)) {
+      if (isUnpaid) access.chargeListBytes(change.edits().length)
+      isUnpaid = false
       const checked = access.expectValid()
       if (checked !== undefined) await checked
       sender.add(change)
