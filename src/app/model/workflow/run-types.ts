@@ -370,7 +370,7 @@ export interface WorkflowClient {
    * const run = await app.start(quote, ['pen', 'paper'], { id: 'q-1' })
    * console.log(await run.result())
    * ```
-   * @throws RejectedError `ALREADY_STARTED` if the id is in use with a different input.
+   * @throws RejectedError `ALREADY_STARTED` if the id is in use with a different input or different labels.
    * @throws HoldfastError `INVALID_ARGUMENT` for an invalid graph, or `TOO_LARGE` if the input exceeds 32 MiB, or the
    * graph 512 KiB apart from a large input.
    */

@@ -1,7 +1,7 @@
 /** The commands that start a run: for a caller, for a parent, and for an operator who starts a failed run over. */
 import { INTERNAL_CALLER } from '../entity/definition.js'
 import type { ChildOptions } from './child-protocol.js'
-import { type BuiltGraph, parentLink, type RunContext, requireRun, start } from './commands.js'
+import { type BuiltGraph, parentLink, type RunContext, rejection, requireRun, start } from './commands.js'
 import { hasReceived } from './functions/signals.js'
 import type { Graph } from './graph.js'
 import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
@@ -9,7 +9,7 @@ import type { LargeStarts } from './large-start.js'
 import { ownerForStart } from './owner.js'
 import type { RunEntityState } from './run.js'
 import { runOptionsOf } from './start-options.js'
-import type { RunOptions, StartSignal } from './types.js'
+import type { IdReuse, Labels, RunOptions, StartSignal } from './types.js'
 import type { VersionPins } from './versions.js'
 
 /** The parts of a start that need the workflow's code. */
@@ -32,10 +32,17 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
   return {
     /** If the SDK reuses ids, it gets the run's start time, by which it can tell the run from its successors. */
     start(ctx: RunContext, given: unknown, options?: string | RunOptions, graph?: Graph): number | undefined {
-      const { signal, reuseId, fairnessKey, priority, labels, owner: requestedOwner } = runOptionsOf(options)
+      const {
+        signal,
+        reuseId,
+        fairnessKey,
+        priority,
+        labels: requestedLabels,
+        owner: requestedOwner,
+      } = runOptionsOf(options)
       const owner = ownerForStart(ctx, requestedOwner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
-      if (!isRepeated) maybeReplace(ctx, reuseId)
+      const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
       if (signal === undefined || ctx.state.run === undefined)
         startRoot(ctx, given, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
@@ -53,9 +60,10 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const { pins = {}, reuseId, ...inherited } = options
       const link = parentLink(ctx, depth, tag)
       const owner = ownerForStart(ctx, inherited.owner)
-      if (ctx.state.run !== undefined) maybeReplace(ctx, policyForChild(ctx.state.run, link, reuseId))
+      const policy = ctx.state.run && policyForChild(ctx.state.run, link, reuseId)
+      const labels = maybeReplaceKeepingLabels(ctx, policy, inherited.labels)
       const { input, built } = largeStarts.resolve(ctx, given, 'child')
-      start(ctx, input, key, () => ({ ...inherited, owner, ...(built ?? buildChild(input, pins)) }), link)
+      start(ctx, input, key, () => ({ ...inherited, owner, labels, ...(built ?? buildChild(input, pins)) }), link)
     },
 
     /** The caller passes the run's input, so that the host can load a large one beforehand, as for any start. */
@@ -64,4 +72,26 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       startRoot(ctx, earlier.input, earlier)
     },
   }
+}
+
+/**
+ * Replaces the id's run if the policy allows it, and returns the labels for a new run. An erasure must find the id by the
+ * labels of every start that it has accepted, because the log of a replaced run stays. So a successor can only add labels,
+ * and a start that joins a run can name only those that the run has.
+ */
+function maybeReplaceKeepingLabels(
+  ctx: RunContext,
+  policy: IdReuse | undefined,
+  requested: Labels | undefined,
+): Labels | undefined {
+  if (ctx.state.run === undefined) return requested
+  const stored = ctx.state.run.labels
+  const isReplaced = maybeReplace(ctx, policy)
+  const labels = isReplaced && requested !== undefined ? { ...requested, ...stored } : stored
+  for (const [name, value] of Object.entries(requested ?? {})) {
+    if (labels?.[name] === value) continue
+    const problem = `run ${ctx.id} was already started without the label ${name}=${value}, and an id keeps its labels`
+    throw rejection('ALREADY_STARTED', `${problem}; use another id, or delete the run first`)
+  }
+  return labels
 }

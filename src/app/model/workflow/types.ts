@@ -152,7 +152,8 @@ export type Labels = Readonly<Record<string, string>>
 /** The options of a start, whether it comes from `app.start` or from `ctx.send`. */
 export interface RunOptions<Signals = AnySignals> extends SchedulingOptions {
   /**
-   * The labels of a new run, which its children inherit. They never change, so an existing run keeps its own.
+   * The labels of a new run, which its children inherit. A start is rejected with `ALREADY_STARTED` if the id's run
+   * lacks one of them. A run that replaces another keeps that run's labels, and can only add new names.
    * @defaultValue none
    */
   readonly labels?: Labels | undefined

@@ -70,7 +70,7 @@ it.each<[string, (app: App) => Promise<unknown>]>([
   [
     'the reuse of an id',
     async (app) => {
-      await app.invoke(job, 'wait', { id: 'a', labels: { tenant: 'acme', old: 'yes' }, signal: { name: 'go' } })
+      await app.invoke(job, 'wait', { id: 'a', labels: { tenant: 'acme' }, signal: { name: 'go' } })
       await app.start(job, 'wait', { id: 'a', labels, reuseId: 'ifEnded' })
     },
   ],
