@@ -187,6 +187,7 @@ const methods: Record<string, () => CallCase> = {
   recoveries: () => clientCase('recoveries', [callOptions]),
   ranges: () => clientCase('ranges', [callOptions]),
   status: () => clientCase('status', [callOptions]),
+  outageSignal: () => clientCase('outageSignal', []),
   close: () => clientCase('close', []),
 }
 
