@@ -152,3 +152,21 @@ it('works off a backlog whose handlers would together exceed the limit of open s
       expect((await run.graph()).warnings).toEqual([expect.stringContaining('delivered before earlier signals')])
     },
   ))
+
+it('unwinds the wait of a cancelled function that tries to continue as new', () => {
+  const released: string[] = []
+  return withProgram(
+    async (ctx) => {
+      const release = () => ctx.nonCancellable(() => ctx.step('release', () => released.push('seat')))
+      await ctx.sleep('pause', '1h').catch(() => {})
+      void ctx.waitForSignal('paid').catch(release)
+      return ctx.continueAsNew(undefined)
+    },
+    async ({ run, cluster }) => {
+      await cluster.clock.sleep(1_000)
+      await run.cancel()
+      await expect(run.result()).rejects.toMatchObject({ code: 'CANCELLED' })
+      expect(released).toEqual(['seat'])
+    },
+  )
+})

@@ -10,7 +10,7 @@
 import { isFunctionStep, takesSignals } from '../node-groups.js'
 import { indexOf } from '../node-index.js'
 import { setMayHaveStarted } from '../permit-state.js'
-import { type Ending, type FunctionRun, functionNodeOf, type Stop, setRunStatus } from '../run.js'
+import { type FunctionRun, functionNodeOf, type Stop, setRunStatus } from '../run.js'
 import { problemOf } from '../step-problems.js'
 import { startAction, stopNode } from '../steps/action.js'
 import { advanceChildren } from '../steps/children.js'
@@ -81,9 +81,10 @@ export function hasRemainingSteps(run: FunctionRun): boolean {
 
 function advanceSteps(run: FunctionRun, at: number): void {
   const { unwinding, ending } = run.function
+  const willContinue = ending?.type === 'continued' && unwinding === undefined
   for (const node of indexOf(run).agenda()) {
     if (!isFunctionStep(node)) continue
-    if (ending !== undefined && stopsListening(node, ending)) abandon(run, node, at)
+    if (ending !== undefined && stopsListening(node, { willContinue })) abandon(run, node, at)
     if (unwinding !== undefined && !node.spec.isNonCancellable) cancelStep(run, node, cancelReasonOf(unwinding))
     if (node.cancelReason !== undefined) stopNode(run, node, at)
     if (node.status === 'pending' && node.kind === 'wait') advanceWait(node, at)
@@ -98,9 +99,9 @@ function advanceSteps(run: FunctionRun, at: number): void {
 }
 
 /** The input of the next round is decided, so whatever this one made of a further signal would be lost. */
-function stopsListening({ spec, cancelReason }: NodeState, ending: Ending): boolean {
+function stopsListening({ spec, cancelReason }: NodeState, { willContinue }: { willContinue: boolean }): boolean {
   if (spec.type !== 'signal') return spec.type === 'handler'
-  return ending.type === 'continued' && !spec.isNonCancellable && cancelReason === undefined
+  return willContinue && !spec.isNonCancellable && cancelReason === undefined
 }
 
 function startQueued(run: FunctionRun, queue: `queued${'Inline' | 'Transactions' | 'WithLimits'}`, at: number): void {
