@@ -27,13 +27,20 @@ it('places hosts away from runners on which they fail, although those have more 
 it('scales in without stopping a host whose task may outlast the grace period', () =>
   withRunner(async (platform) => {
     const options = { shards: 1, concurrency: 2, timeout: '2h' } as const
-    const load = ({ sleep }: Runtime) => [fn('render', options, (_, ms: number) => sleep(ms))]
+    const signals: AbortSignal[] = []
+    const load = ({ sleep }: Runtime) => [
+      fn('render', options, ({ signal }, ms: number) => {
+        if (ms > 15_000) signals.push(signal)
+        return sleep(ms)
+      }),
+    ]
     await platform.deploy({ settings: SETTINGS, load })
     const app = await platform.addCaller()
     for (const ms of [15_000, 15_000, 15_000, 3_600_000, 3_600_000]) await app.start('render', ms)
     await platform.sleep(140_000)
     const { hosts } = await platform.status()
-    expect(hosts.map(({ id, phase }) => `${id} ${phase}`)).toEqual(['2 ready', '3 ready'])
+    expect(hosts.map(({ phase }) => phase)).toEqual(['ready', 'ready'])
+    expect(signals.map(({ aborted }) => aborted)).toEqual([false, false])
   }))
 
 it('places no host in the memory that isolated tasks are using', () =>

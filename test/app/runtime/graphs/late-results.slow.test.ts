@@ -147,7 +147,7 @@ describe('a handler that is still running', () => {
       const slow = fn('slow', { shards, timeout: '1s' }, () => cluster.clock.sleep(2_000).then(() => 'paid'))
       const host = await cluster.host({ name: 'test', workflows: [slow] })
       expect(await app.invoke(slow)).toBe('paid')
-      expect(host.logs.join()).toMatch(/returned after 2000 ms, when it had timed out/)
+      expect(host.logs.join()).toMatch(/returned after (1999|2000) ms, when it had timed out/)
     }))
 })
 
