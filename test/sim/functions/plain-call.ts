@@ -175,7 +175,11 @@ export class PlainCall {
   /** Only a return may leave branches behind. A run that stops must unwind all of them. */
   unfinished(): string[] {
     const hasReturned = this.expected.ending !== undefined && this.#stopReason === undefined
-    const steps = [...this.#open].filter(([, { kind }]) => kind !== 'handler').map(([name]) => name)
+    const { ending } = this.expected
+    // A continuation closes its waits for signals at once, so a later stop finds none to unwind.
+    const hasContinued = ending !== undefined && 'next' in ending && !ending.isOverruled
+    const closed = hasContinued ? ['handler', 'signal'] : ['handler']
+    const steps = [...this.#open].filter(([, { kind }]) => !closed.includes(kind)).map(([name]) => name)
     return [...new Set([...this.#cleanup(), ...(hasReturned ? [] : steps)])]
   }
 
