@@ -16,7 +16,7 @@ import type { RunCounts, RunFilter, RunSummary } from '../../../model/workflow/r
 import { graphOf, historyOf, type StoredHistoryEvent } from '../../../model/workflow/run-views.js'
 import { describeCause } from '../../../model/workflow/stuck.js'
 import type { HistoryEvent, Journal, Labels, RunGraph, RunStatus } from '../../../model/workflow/types.js'
-import { readTail, rowsOldestFirst } from '../../base/log.js'
+import { readTail, rethrowExpiredScan, rowsOldestFirst } from '../../base/log.js'
 import { isMissingRow } from '../journal-reader.js'
 import { journalOfRun, withDeliveredSteps } from './functions.js'
 import { readShardRecords, type StoredEntityType, shardsOf } from './lists.js'
@@ -37,7 +37,7 @@ export async function readGraph(db: Holdfast, key: EntityKey): Promise<RunGraph>
       return run.function === undefined ? graph : withDeliveredSteps(db, key, run, graph)
     })
   } catch (error) {
-    if (!isMissingRow(error)) throw error
+    if (!isMissingRow(error)) rethrowExpiredScan(error)
     // Retention erases a long journal before its run, and an operator must see a run whose journal is damaged.
     return readOpenGraph(db, key)
   }
@@ -64,7 +64,7 @@ export async function readWithRun<T>(db: Holdfast, key: EntityKey, read: (run: R
   try {
     return await readInCurrentRound(db, key, read)
   } catch (error) {
-    if (!isMissingRow(error)) throw error
+    if (!isMissingRow(error)) rethrowExpiredScan(error)
     // Retention erases a long journal up to a minute before its run.
     const { status } = await readRun(db, key)
     throw isFinished(status) ? runNotFound(key.id) : error
@@ -92,7 +92,7 @@ function isMissingValue(error: unknown): boolean {
 }
 
 export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
-  const { tail } = await readTail(db, key)
+  const { tail } = await readTail(db, key).catch(rethrowExpiredScan)
   const { run } = new EntityMachine(genericWorkflow(key.shard[1]), key, tail, appLimits).state as RunEntityState
   if (run === undefined) throw runNotFound(key.id)
   return run
@@ -100,7 +100,7 @@ export async function readRun(db: Holdfast, key: EntityKey): Promise<RunState> {
 
 /** Rebuilds a run's history from its log. Throws RejectedError `NOT_FOUND` if there is no such run. */
 export async function readHistory(db: Holdfast, key: EntityKey): Promise<HistoryEvent[]> {
-  const { tail } = await readTail(db, key)
+  const { tail } = await readTail(db, key).catch(rethrowExpiredScan)
   expectRunFormat(key, tail?.snapshot.schemaVersion)
   const entries: StoredHistoryEvent[] = []
   // If retention has already truncated the log, start from its snapshot.
