@@ -153,5 +153,6 @@ export default defineApp({
   minHosts: 1,
   maxHosts: 1,
   migrate: (db) => customers.migrate(db),
+  authenticate: () => null,
   expose: [expose(Account, { commands: ['deposit'], views: ['balance'] })],
 })
