@@ -5,7 +5,7 @@ import { describe, expect, expectTypeOf, it, vi } from 'vitest'
 import { Auction, payment } from '../../../../docs/snippets/lists/auction.js'
 import config, { eraseUser, failedPayments } from '../../../../docs/snippets/lists/lists.js'
 import { EndingSoon, searchAll } from '../../../../docs/snippets/lists/page.js'
-import { exposeList } from '../../../../src/app/index.js'
+import { type Exposure, exposeList } from '../../../../src/app/index.js'
 import { EditWriter } from '../../../../src/app/model/entity/patch/edit-writer.js'
 import { WatchedPage } from '../../../../src/app/runtime/host/lists/watched-page.js'
 import { ViewFeed } from '../../../../src/app/runtime/owner/watch/view-feed.js'
@@ -40,9 +40,13 @@ class Site extends SocketWorld {
   }
 }
 
-function withSite(body: (site: Site) => Promise<void>, hosts = 1): Promise<void> {
+function withSite(
+  body: (site: Site) => Promise<void>,
+  hosts = 1,
+  expose: readonly Exposure[] | undefined = config.expose,
+): Promise<void> {
   return scenario({ modules: [Auction, payment], hosts }, async (fixture) => {
-    const site = new Site(fixture, { expose: config.expose })
+    const site = new Site(fixture, { expose })
     await site.startServer()
     await body(site)
     await site.close()
@@ -64,6 +68,21 @@ describe('a watched list', () => {
       for (const step of steps) await step().then(() => site.sleep(500))
       expect(seen).toEqual(['', 'lamp 0', 'vase 0,lamp 0', 'vase 0,lamp 5', 'lamp 5'])
     }))
+
+  it('is read less often if its page is large, and still ends with the last change', () =>
+    withSite(
+      async (site) => {
+        await Promise.all(upTo(400).map((n) => site.open(`acme:${n}`, '€'.repeat(200))))
+        const seen = site.watchEnding()
+        await site.sleep(2_000)
+        for (const cents of upTo(50)) await Promise.all([site.bid('acme:1', cents), site.sleep(200)])
+        await site.sleep(2_000)
+        expect(seen.length).toBeLessThan(25)
+        expect(seen.at(-1)).toContain(' 50')
+      },
+      1,
+      [exposeList(Auction, 'ending', { prefix: ['acme'], limit: 400 })],
+    ))
 
   it('starts with all acknowledged commands, although others watch an older page', () =>
     withSite(async (site) => {

@@ -3,6 +3,8 @@ import { type Payer, payersOf } from '../../owner/watch/feed-budget.js'
 import type { WatchedPage } from './watched-page.js'
 
 const ROUND = { ms: 200, readsMax: 48 }
+/** A page counts as one more read for each this many bytes. */
+const BYTES_PER_READ = 16 * 1024
 
 /**
  * Bounds how often a host reads changed pages again. Each round's reads are divided like the memory of feeds, and any
@@ -12,6 +14,8 @@ export class RefreshQueue {
   readonly #clock: Clock
   /** In the order in which they became stale. */
   readonly #pages = new Set<WatchedPage>()
+  /** The reads of each payer in this round. A large page leaves a debt for the next rounds. */
+  readonly #used = new Map<string, { readonly reads: number; readonly share: number }>()
   #cancelTimer: (() => void) | null = null
 
   constructor(clock: Clock) {
@@ -32,22 +36,36 @@ export class RefreshQueue {
   }
 
   #runRound(): void {
-    this.#cancelTimer = this.#pages.size === 0 ? null : this.#clock.setTimer(ROUND.ms, () => this.#runRound())
-    const reads = new Map<string, number>()
+    this.#refill()
+    const isIdle = this.#pages.size === 0 && this.#used.size === 0
+    this.#cancelTimer = isIdle ? null : this.#clock.setTimer(ROUND.ms, () => this.#runRound())
     for (const page of this.#pages) {
-      const payers = findPayers(page, reads)
+      const payers = this.#findPayers(page)
       if (payers === null) continue
-      for (const { name } of payers) reads.set(name, (reads.get(name) ?? 0) + 1)
+      const price = 1 + Math.floor(page.bytes / BYTES_PER_READ)
+      for (const { name, share } of payers) this.#used.set(name, { reads: this.#readsOf(name) + price, share })
       this.#pages.delete(page)
       void page.refresh()
     }
   }
-}
 
-function findPayers(page: WatchedPage, reads: ReadonlyMap<string, number>): Payer[] | null {
-  for (const cursor of page.watchers.waitingCursors()) {
-    const payers = payersOf(cursor)
-    if (payers.every(({ name, share }) => (reads.get(name) ?? 0) < share * ROUND.readsMax)) return payers
+  #refill(): void {
+    for (const [name, { reads, share }] of this.#used) {
+      const debt = reads - share * ROUND.readsMax
+      if (debt > 0) this.#used.set(name, { reads: debt, share })
+      else this.#used.delete(name)
+    }
   }
-  return null
+
+  #findPayers(page: WatchedPage): Payer[] | null {
+    for (const cursor of page.watchers.waitingCursors()) {
+      const payers = payersOf(cursor)
+      if (payers.every(({ name, share }) => this.#readsOf(name) < share * ROUND.readsMax)) return payers
+    }
+    return null
+  }
+
+  #readsOf(payer: string): number {
+    return this.#used.get(payer)?.reads ?? 0
+  }
 }

@@ -2,7 +2,7 @@ import { HoldfastError } from '../../../../common/base/errors.js'
 import type { AnyQuery } from '../../../../common/base/index-keys.js'
 import { messageOf, type Outcome } from '../../../model/entity/outcome.js'
 import { EditWriter } from '../../../model/entity/patch/edit-writer.js'
-import { decodeArguments } from '../../../model/entity/values.js'
+import { decodeArguments, encode } from '../../../model/entity/values.js'
 import { rethrowExpiredScan } from '../../base/log.js'
 import type { Respond, WatchRequest } from '../../base/messages.js'
 import { coalesced } from '../../base/timing.js'
@@ -35,6 +35,8 @@ export class WatchedPage {
   readonly watchers: ViewWatchers
   /** The index of the last read, or null if that has failed. */
   index: StoredIndex | null = null
+  /** The encoded size of the last page that was read. */
+  bytes = 0
   readonly #host: FeedServices['host']
   readonly #request: Pick<WatchRequest, 'type' | 'view' | 'args'>
   readonly #onStale: () => void
@@ -79,6 +81,7 @@ export class WatchedPage {
     this.#readsStarted++
     try {
       this.#outcome = { reply: await this.#readOnceReady() }
+      this.bytes = encode(this.#outcome).length
     } catch (error) {
       this.index = null
       this.#stopWatching()
