@@ -28,7 +28,7 @@ describe('the entries of a state', () => {
     ['NaN', { a: Number.NaN }, ['a'], [], /field a is NaN; expected a string/],
     ['two collections', { a: [1], b: [2] }, ['a', 'b'], [], /\["a","b"\]; expected at most one array/],
     ['nested collections', { a: [{ b: [ann] }] }, ['a.b.user'], [], /"a.b.user"; expected at most one array/],
-    ['a long key', { a: 'x'.repeat(1_100) }, ['a'], [], /"xxx.* take 1102 bytes.*a prefix or a hash/],
+    ['a long key', { a: 'x'.repeat(1_100) }, ['a'], [], /the values of a take 1102 bytes.*a prefix or a hash/],
     ['a large included field', { a: 1, b: 'x'.repeat(17_000) }, ['a'], ['b'], /fields b take.*with a view/],
   ])('are refused for %s', (_, state, on, include, message) => {
     expect(entriesOf(state, on, include)).toMatchObject({ message: expect.stringMatching(message) })
