@@ -1,4 +1,7 @@
-import { setTimeout as sleep } from 'node:timers/promises'
+import { once } from 'node:events'
+import { Agent, request } from 'node:http'
+import { text as readText } from 'node:stream/consumers'
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type App, createApp, workflow } from '../../src/app/index.js'
 import { connect, type Holdfast } from '../../src/client/index.js'
@@ -66,11 +69,23 @@ async function answers(): Promise<unknown[]> {
   return [...new Set(all)]
 }
 
+/**
+ * Sends all its requests over one connection, which is thus never idle. Any HTTP server may close an idle connection just
+ * as a client picks it from its pool.
+ */
+async function post(agent: Agent): Promise<void> {
+  // The CLI runs in this process. If it has blocked the event loop, the agent must first see what has happened meanwhile.
+  await setImmediate()
+  const [response] = await once(request(url, { method: 'POST', agent }).end(), 'response')
+  expect(await readText(response)).toMatch(/^v\d$/)
+}
+
 /** Invokes the function and sends HTTP requests during `action`, and expects all of them to succeed. */
 async function underLoad(action: () => Promise<void>): Promise<void> {
   const failures: unknown[] = []
   let isDone = false
-  const loops = calls.map(async (call) => {
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+  const loops = [() => shop.invoke('label'), () => post(agent)].map(async (call) => {
     for (; !isDone; await sleep(50)) await call().catch((error) => failures.push(error.cause ?? error))
   })
   await action().finally(() => {

@@ -11,6 +11,7 @@ import type { Exchange } from './exchange.js'
 import { serveFetch } from './fetch-route.js'
 import { nodeRequestLine } from './handler.js'
 import { callWithoutTimeout } from './hooks.js'
+import { KeepAliveConnections } from './keep-alive.js'
 import { expectFetchOption } from './node-handler.js'
 import { type FetchContext, HTTP_OPTION_TYPES, type HttpOptions } from './options.js'
 import { OriginPolicy } from './origins.js'
@@ -51,7 +52,9 @@ export class HttpGateway {
   readonly #origins: OriginPolicy
   readonly #server: Server
   readonly #connections: GatewayConnections
+  readonly #keepAlive: KeepAliveConnections
   readonly #tlsAcceptor: TlsAcceptor | null
+  #closed: Promise<void> | undefined
 
   constructor(deps: GatewayDeps, options: HttpOptions) {
     expectFetchOption(options.fetch)
@@ -60,6 +63,7 @@ export class HttpGateway {
     this.#service = new HttpService(deps, options)
     this.#origins = new OriginPolicy(options)
     this.#server = createLimitedServer((request, response) => this.#handle(request, response), deps)
+    this.#keepAlive = new KeepAliveConnections(this.#server)
     this.sockets.precheck = (request) => rejectUnknownHost(request, options.publicOrigins ?? [])
     // This comes first, because it needs the server's own connection listener, which `withTls` replaces.
     this.sockets.attach(this.#server)
@@ -90,20 +94,21 @@ export class HttpGateway {
   }
 
   /** Stops listening, ends event streams and sockets, and gives other requests the grace period to finish. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    this.#closed ??= this.#close()
+    return this.#closed
+  }
+
+  async #close(): Promise<void> {
     this.#server.close()
     this.#connections.close()
     this.#tlsAcceptor?.close()
-    await this.#service.close()
+    await this.#service.close(this.#keepAlive.close())
     this.#server.closeAllConnections()
   }
 
   #handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { publicOrigins = [], cors, fetch } = this.#options
-    // A connection that outlives `close` must not carry another request, which could only be refused.
-    response.once('close', () => {
-      if (!this.#server.listening) this.#server.closeIdleConnections()
-    })
     this.#correctForwardingHeaders(request)
     return this.#service.serve(new NodeTransport(request, response), async (exchange) => {
       rejectUnknownHost(request, publicOrigins)

@@ -83,7 +83,7 @@ export class HttpService {
   readonly #router = new TrieRouter<Route>()
   readonly #exchanges = new Set<Exchange>()
   readonly #unsubscribe: (() => void) | undefined
-  #isClosed = false
+  #phase: 'open' | 'lastRequests' | 'closed' = 'open'
 
   constructor(deps: HttpDeps, options: HttpHandlerOptions) {
     const { expose = [], basePath = '', maxStreamDuration = '5m' } = options
@@ -218,8 +218,8 @@ export class HttpService {
   async serve(transport: Transport, respond: Responder): Promise<void> {
     const exchange = new Exchange(this.shared, transport)
     this.#exchanges.add(exchange)
-    if (this.#isClosed) exchange.interrupt()
     try {
+      if (this.#isTooLate(exchange)) exchange.interrupt()
       await respond(exchange).catch((error) => this.#sendError(exchange, error))
     } catch {
       // Other code, such as a node:http handler or a timeout middleware, has already started a response.
@@ -228,6 +228,10 @@ export class HttpService {
     await transport.closed
     exchange.ticket.close()
     this.#exchanges.delete(exchange)
+  }
+
+  #isTooLate(exchange: Exchange): boolean {
+    return this.#phase === 'closed' || (this.#phase === 'lastRequests' && wantsStream(exchange.request))
   }
 
   /** Serves only these types to sockets. See `HttpHandler.attach`. */
@@ -240,24 +244,38 @@ export class HttpService {
     return this.#sockets.accept(port, handshake)
   }
 
-  /** Ends event streams and sockets, which clients resume elsewhere, and gives other requests the grace period to finish. */
-  async close(): Promise<void> {
-    this.#isClosed = true
+  /**
+   * Ends event streams and sockets, which clients resume elsewhere, and gives other requests the grace period to finish.
+   * Within that period it still serves new requests until `connectionsClosed`, if that is given.
+   */
+  async close(connectionsClosed?: Promise<void>): Promise<void> {
+    this.#phase = connectionsClosed === undefined ? 'closed' : 'lastRequests'
     this.#unsubscribe?.()
     this.upgrades.detach()
-    const exchanges = [...this.#exchanges]
-    const { clock, logger, graceMs } = this.#deps
-    const cancel = clock.setTimer(graceMs, () => {
-      const count = this.#exchanges.size
-      const what = `${count} HTTP ${count === 1 ? 'request was' : 'requests were'} cut off`
-      logger.log('warn', `${what} at shutdown, after the grace period of ${graceMs / 1_000} s`)
-      for (const { transport } of this.#exchanges) transport.destroy()
+    let endGrace!: () => void
+    const graceEnded = new Promise<void>((resolve) => {
+      endGrace = resolve
     })
-    for (const exchange of exchanges) exchange.drain()
+    const cancel = this.#deps.clock.setTimer(this.#deps.graceMs, () => {
+      this.#cutOffRequests()
+      endGrace()
+    })
+    for (const exchange of this.#exchanges) exchange.drain()
     const socketsClosed = this.#sockets.close()
-    for (const { transport } of exchanges) await transport.closed
+    if (connectionsClosed !== undefined) await Promise.race([connectionsClosed, graceEnded])
+    this.#phase = 'closed'
+    for (const { transport } of [...this.#exchanges]) await transport.closed
     cancel()
     await socketsClosed
+  }
+
+  #cutOffRequests(): void {
+    const { logger, graceMs } = this.#deps
+    const count = this.#exchanges.size
+    if (count === 0) return
+    const what = `${count} HTTP ${count === 1 ? 'request was' : 'requests were'} cut off`
+    logger.log('warn', `${what} at shutdown, after the grace period of ${graceMs / 1_000} s`)
+    for (const { transport } of this.#exchanges) transport.destroy()
   }
 
   async #traced(exchange: Exchange, route: string, serve: () => Promise<void>): Promise<void> {

@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { type IncomingMessage, request } from 'node:http'
+import { Agent, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
@@ -481,6 +481,28 @@ describe('gateway limits', () => {
     fire(GRACE_MS)
     await expect(text(endless)).rejects.toThrow('aborted')
     expect(logs).toEqual(['1 HTTP request was cut off at shutdown, after the grace period of 60 s'])
+    await closed
+  })
+
+  it.each([
+    ['its own route', '/page', 'page'],
+    ['a command', '/a/b/slow', '7\n'],
+  ])('serves a last request for %s on a connection whose stream outlived the close', async (_, path, answer) => {
+    const streams: { end(): unknown }[] = []
+    const handler: NodeHandler = ({ url }, response) => {
+      if (url === '/page') return void response.end('page')
+      response.write('first')
+      streams.push(response)
+    }
+    const { url, gateway } = await fakeGateway({ slow: () => 7 }, {}, { fetch: fromNodeHandler(handler) })
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 })
+    const [stream] = await once(request(`${url}/stream`, { agent }).end(), 'response')
+    const closed = gateway.close()
+    const next = once(request(url + path, { agent, method: 'POST' }).end(), 'response')
+    stream.resume()
+    streams[0]!.end()
+    const [last] = await next
+    expect([await text(last), last.headers.connection]).toEqual([answer, 'close'])
     await closed
   })
 

@@ -101,7 +101,8 @@ export async function runHost(
 
   const isRemoved = (await Promise.race([stopped, assignment.dismissed])) === 'removed'
   setInterval(report, DRAIN_REPORT_INTERVAL_MS)
-  if (!isRemoved) await traffic?.drain()
+  // A removed host gets no new connections, but still has its old ones.
+  await traffic?.drain()
   // A long response must not keep this host taking calls and tasks, so it finishes with the app as a mere caller.
   const requestsEnded = gateway?.close()
   if (!isRemoved) await Promise.race([requestsEnded, sleep(REQUEST_HEAD_START_MS)])

@@ -1,7 +1,7 @@
 import type { Server } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { QUIET_MS } from '../../../../app/http/keep-alive.js'
 
-const QUIET_MS = 500
 const DRAIN_MS_MAX = 5_000
 
 /** Observes a host's HTTP server, to tell when it is idle and to move its clients away before it closes. */
