@@ -140,7 +140,9 @@ describe('a map', () => {
         const rows = await take(Number.POSITIVE_INFINITY, cluster.db.scan<Uint8Array>({ prefix, raw: true }))
         return { rows: rows.length / count, bytes: rows.reduce((sum, { value }) => sum + value.length, 0) / count }
       }
-      const [short, long] = [await costPerItem(200), await costPerItem(isFullVolume ? 10_000 : 1_000)]
+      // Snapshots approach the size of the commits between them, but a much shorter run ends before it has paid for many.
+      const short = await costPerItem(500)
+      const long = await costPerItem(isFullVolume ? 10_000 : 1_500)
       expect(long.rows).toBeLessThan(1.1 * short.rows)
       expect(long.bytes).toBeLessThan(1.2 * short.bytes)
     })
