@@ -1,6 +1,10 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { LAST_VERSION } from '../../../src/common/base/version.js'
+import { SETTINGS_SPAN } from '../../../src/store/kv/meta.js'
+import { Allocator } from '../../../src/store/replicas/background/allocator/allocator.js'
 import { sweep } from '../../support/sweep.js'
-import { dropReports, LONG_MS, MergeFixture, SHORT_LOGS } from './merge-fixture.js'
+import { PlacementFixture } from '../replication/placement-fixture.js'
+import { dropReports, LONG_MS, MergeFixture, overwrite, SHORT_LOGS, split } from './merge-fixture.js'
 
 /** Long enough to remove the replicas of absorbed ranges, and to drop their tombstones. */
 const CLEANUP_MS = 12_000
@@ -8,18 +12,6 @@ const CLEANUP_MS = 12_000
 afterEach(() => {
   vi.restoreAllMocks()
 })
-
-/** Writes so much to these keys that the logs of their ranges are truncated. */
-async function overwrite({ cluster, db }: MergeFixture, keys: string): Promise<void> {
-  await cluster.run(async () => {
-    for (const key of keys.repeat(20)) await db.put(key, 'x'.repeat(500))
-  })
-  await cluster.runFor(2_000)
-}
-
-async function split({ cluster, db }: MergeFixture, key: string): Promise<void> {
-  await cluster.run(() => db.cluster.split(key))
-}
 
 /** What happens after node 3 has failed. At first, ranges start at 'c', 'l' and 'r', and each has that key as its row. */
 const HISTORIES: Record<string, (fixture: MergeFixture) => Promise<void>> = {
@@ -112,4 +104,44 @@ it('no merge starts until a node that is down has returned', async () => {
   expect(fixture.ranges).toBe(3)
   cluster.restart(3)
   await fixture.expectSettled(2)
+})
+
+it('a node creates its voter of a child that was indexed only after its parent had moved and been absorbed', async () => {
+  const fixture = await MergeFixture.start({ nodes: 6, replicas: 3, limits: SHORT_LOGS })
+  const { cluster, db } = fixture
+  // The allocator must store its settings, but move nothing.
+  await fixture.waitFor(() => cluster.records.visible(SETTINGS_SPAN, LAST_VERSION).size > 0)
+  vi.spyOn(Allocator.prototype, 'runCycle').mockImplementation(() => {})
+  for (const key of 'clr') await split(fixture, key)
+  await cluster.run(() => db.batch([...'!clr'].map((key) => ({ put: key, value: 'row' }))))
+  await cluster.runFor(500)
+  cluster.crash(3)
+  const publishAll = dropReports(({ span, lastMerge }) => lastMerge !== undefined && span.end === null)
+  await cluster.run(() => db.batch([{ delete: 'l' }, { delete: 'r' }]))
+  await fixture.waitFor(() => fixture.ranges === 3)
+  await overwrite(fixture, 'mw')
+  for (const key of 'rm') await split(fixture, key)
+  const parent = fixture.rangeOf('l').range
+  const nodesOf = (key: string) => fixture.rangeOf(key).replicas.map(({ node }) => node)
+  for (const voters of [
+    [1, 2, 4],
+    [1, 4, 5],
+    [4, 5, 6],
+  ]) {
+    const leader = voters[0]!
+    await cluster.run(() => db.cluster.transferLeader({ range: parent, to: leader }))
+    await cluster.run(() => new PlacementFixture(cluster).move(parent, voters, leader))
+  }
+  expect(nodesOf('l')).toEqual([4, 5, 6])
+  await cluster.run(() => db.delete('c'))
+  await fixture.waitFor(() => fixture.rangeOf('l').range !== parent)
+
+  cluster.crash(2)
+  cluster.restart(3)
+  await cluster.runFor(CLEANUP_MS)
+  expect(nodesOf('w')).toEqual([1, 2, 3])
+  expect(cluster.node(3).store!.replica(fixture.rangeOf('w').range)).toBeUndefined()
+  publishAll()
+  await cluster.run(() => db.put('w', 'written', { timeout: 30_000 }))
+  expect(cluster.violations).toEqual([])
 })

@@ -82,6 +82,18 @@ export class MergeFixture {
   }
 }
 
+/** Writes so much to these keys that the logs of their ranges are truncated. */
+export async function overwrite({ cluster, db }: MergeFixture, keys: string): Promise<void> {
+  await cluster.run(async () => {
+    for (const key of keys.repeat(20)) await db.put(key, 'x'.repeat(500))
+  })
+  await cluster.runFor(2_000)
+}
+
+export async function split({ cluster, db }: MergeFixture, key: string): Promise<void> {
+  await cluster.run(() => db.cluster.split(key))
+}
+
 /** Keeps these descriptors out of the meta index, until the returned function is called. */
 export function dropReports(drops: (descriptor: Descriptor) => boolean): () => void {
   const { onReport } = MetaPublisher.prototype
