@@ -26,8 +26,8 @@ export class RangeIdAllocator {
   #waiting: IdWaiter[] = []
   /** Starts at a random number, so that answers to requests from before a restart are not accepted. */
   #request: number
-  /** Unanswered requests with their counts, so that a repeated answer does not provide its ids twice. */
-  readonly #unanswered = new BoundedMap<number, number>(UNANSWERED_MAX)
+  /** Unanswered requests, and who was waiting when each was sent. A repeated answer finds no entry. */
+  readonly #unanswered = new BoundedMap<number, ReadonlySet<IdWaiter>>(UNANSWERED_MAX)
   #ticksUntilRepeat = 0
   readonly #limits: Limits
   readonly #requestIds: (request: number, count: number) => void
@@ -53,21 +53,21 @@ export class RangeIdAllocator {
   #send(): void {
     this.#ticksUntilRepeat = REPEAT_TICKS
     this.#request++
-    const count = this.#waiting.length
-    this.#unanswered.set(this.#request, count)
-    this.#requestIds(this.#request, count)
+    this.#unanswered.set(this.#request, new Set(this.#waiting))
+    this.#requestIds(this.#request, this.#waiting.length)
   }
 
   /**
-   * Handles a reply that grants ids from `first` on. A late reply to an earlier request is still usable. A refusal
-   * (null) is ignored, because the request may have gone to several nodes, and the meta range's leader may yet grant
-   * it.
+   * Handles a reply that grants ids from `first` on. It serves only those who were waiting when its request was sent,
+   * so no id is older than its split. A refusal (null) is ignored, because the request may have gone to several nodes,
+   * and the meta range's leader may yet grant it.
    */
   onAllocated(request: number, first: number | null): void {
-    const count = this.#unanswered.get(request)
-    if (first === null || count === undefined) return
+    const requesters = this.#unanswered.get(request)
+    if (first === null || requesters === undefined) return
     this.#unanswered.delete(request)
-    const served = this.#waiting.splice(0, count)
+    const served = this.#waiting.filter((waiter) => requesters.has(waiter))
+    this.#waiting = this.#waiting.filter((waiter) => !requesters.has(waiter))
     if (this.isWaiting) this.#send()
     for (const [index, waiter] of served.entries()) waiter.use((first + index) as RangeId)
   }
