@@ -2,6 +2,7 @@ import { HoldfastError } from '../../common/base/errors.js'
 import { type IncarnationId, META_RANGE, type RangeId } from '../../common/base/ids.js'
 import type { Limits } from '../../common/base/limits.js'
 import type { Buggify, Clock, Fatal, Logger } from '../../common/base/ports.js'
+import { lastIdInBlockOf } from '../../common/base/range-id-blocks.js'
 import type { DataDirectory } from './data-directory.js'
 import { unlessWalBlocks } from './disk-full.js'
 import type { Files } from './files.js'
@@ -89,7 +90,10 @@ export function rangeWatermarkAtStart(
 ): RangeId | undefined {
   const watermark = node.rangeWatermark ?? (isFirstWal ? META_RANGE : undefined)
   if (watermark === undefined || merges.spans.length > 0) return watermark
-  return Math.max(watermark, merges.highestForgotten) as RangeId
+  const raised = Math.max(watermark, merges.highestForgotten) as RangeId
+  if (isFirstWal) return raised
+  // An earlier WAL may have known any id of a later block.
+  return Math.min(raised, lastIdInBlockOf(watermark)) as RangeId
 }
 
 /** Resolves to the WAL, or to a string that explains why it may have lost data. */

@@ -227,8 +227,8 @@ export interface NodeRecord {
   /** The marker of the state store's last completed sync. */
   readonly stateMarker: number
   /**
-   * No earlier WAL of this node has known a range with a higher id (see `SkippedSplits`). Absent until a node that has
-   * lost a WAL has reached the meta range.
+   * No earlier WAL of this node has known a range with a higher id of the same block (see `SkippedSplits`). Absent
+   * until a node that has lost a WAL has reached the meta range.
    */
   readonly rangeWatermark?: RangeId
 }

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Descriptor } from '../../../src/common/base/descriptor.js'
 import type { Generation, LogIndex, RangeId, ReplicaId, Term } from '../../../src/common/base/ids.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
@@ -185,4 +185,28 @@ describe('a parent and its child do not wait for each other', () => {
     await harness.runFor(100)
     expect(harness.replica(DATA).descriptor.generation).toBe(generationAfter)
   })
+})
+
+it('a split does not create a child whose empty voter is being written to the WAL', async () => {
+  const harness = await StoreHarness.open({ nodes: 3 })
+  const parent = harness.replica(DATA)
+  const { generation } = parent.descriptor
+  const payload = encodeCommands([{ kind: 'split', version: v(1), origin: null, generation, at: k('m'), child: CHILD }])
+  const entries = [{ ...entry(1, 1), timestamp: v(1), payload }]
+  harness.receive(2, append(2, 1, entries, { commit: 0 }))
+  await harness.runFor(100)
+  harness.walGate.close()
+  // This stands for a parent that has yet to apply the merge which gives it the child's keys.
+  const overlaps = vi.spyOn(parent, 'overlaps').mockReturnValue(false)
+  place(harness)
+  await harness.runFor(5)
+  overlaps.mockRestore()
+  harness.receive(2, append(2, 1, entries, { commit: 1 }))
+  await harness.runFor(100)
+  expect(parent.descriptor.generation).toBe(generation + 1)
+  harness.walGate.open()
+  await harness.runFor(100)
+  // With a state, it would acknowledge entries, although a restart restores it from the checkpoint without one.
+  expect(harness.replica(CHILD).hasState).toBe(false)
+  expect(harness.failures).toEqual([])
 })

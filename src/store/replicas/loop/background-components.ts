@@ -168,7 +168,7 @@ export class BackgroundComponents {
     })
     const { lifecycle } = this
     const minReplicaId = (range: RangeId) => lifecycle.minReplicaId(range)
-    this.#skippedSplits = new SkippedSplits({ replicas, wal, writer, ids: deps.ids, minReplicaId })
+    this.#skippedSplits = new SkippedSplits({ replicas, wal, writer, index, ids: deps.ids, minReplicaId })
     this.#tombstones = new TombstoneCollector({ index, wal, writer, lifecycle })
     const remove = (replica: Replica) => lifecycle.remove(replica)
     this.creator = new ReplicaCreator({

@@ -1,13 +1,16 @@
 import type { Descriptor } from '../../../../common/base/descriptor.js'
-import type { RangeId, ReplicaId } from '../../../../common/base/ids.js'
+import { META_RANGE, type RangeId, type ReplicaId } from '../../../../common/base/ids.js'
+import { lastIdInBlockOf } from '../../../../common/base/range-id-blocks.js'
 import type { Wal } from '../../../storage/types.js'
 import type { WalWriter } from '../../base/log/wal-writer.js'
+import type { MetaIndex } from '../../node/index/meta-index.js'
 import type { RangeIdAllocator } from '../../node/index/range-id-allocator.js'
 
 interface SkippedSplitsDeps {
   readonly replicas: ReadonlyMap<RangeId, unknown>
   readonly wal: Pick<Wal, 'recovered' | 'node'>
-  readonly writer: Pick<WalWriter, 'updateNodeRecord'>
+  readonly writer: Pick<WalWriter, 'updateNodeRecord' | 'whenDurable'>
+  readonly index: Pick<MetaIndex, 'nextRangeId'>
   readonly ids: Pick<RangeIdAllocator, 'take'>
   minReplicaId(range: RangeId): ReplicaId
 }
@@ -27,7 +30,8 @@ interface SkippedSplitsDeps {
  *   a range is created.
  * 2. No earlier WAL of this node can have known the child, because its id is above the WAL's *range watermark*. In a
  *   node's first WAL, that holds for all data ranges. For a later WAL, the node allocates a range id and stores it as
- *   the watermark. Ids come from one counter that only rises, so every higher id is younger than that WAL.
+ *   the watermark. The ids of a block come from one counter that only rises, so every higher id in its block is younger
+ *   than that WAL. A later block may belong to a recovered meta range, and needs a new watermark.
  *
  * Neither fact depends on the child's ancestors, so it does not matter which splits, merges and moves the node has
  * missed. If either cannot be shown, the range replaces the id, as it does after a disk loss.
@@ -37,7 +41,7 @@ interface SkippedSplitsDeps {
  */
 export class SkippedSplits {
   readonly #deps: SkippedSplitsDeps
-  #hasRequestedWatermark = false
+  #isAllocating = false
 
   constructor(deps: SkippedSplitsDeps) {
     this.#deps = deps
@@ -45,22 +49,33 @@ export class SkippedSplits {
 
   /** Whether `requestWatermark` must be called. */
   get needsWatermark(): boolean {
-    return !this.#hasRequestedWatermark && this.#deps.wal.node.rangeWatermark === undefined
+    if (this.#isAllocating) return false
+    const { rangeWatermark } = this.#deps.wal.node
+    return rangeWatermark === undefined || this.#deps.index.nextRangeId > lastIdCoveredBy(rangeWatermark)
   }
 
   requestWatermark(): void {
-    this.#hasRequestedWatermark = this.#deps.ids.take({
+    this.#isAllocating = this.#deps.ids.take({
       expiresAt: Number.POSITIVE_INFINITY,
-      use: (rangeWatermark) => this.#deps.writer.updateNodeRecord({ rangeWatermark }),
+      use: (rangeWatermark) => this.#store(rangeWatermark),
       // This happens only when the node stops.
       reject() {},
+    })
+  }
+
+  #store(rangeWatermark: RangeId): void {
+    const { writer } = this.#deps
+    writer.updateNodeRecord({ rangeWatermark })
+    writer.whenDurable(() => {
+      this.#isAllocating = false
     })
   }
 
   /** Whether a skipped split may have created this range: it has never had a replica on this node, on any disk. */
   mayHaveCreated(range: RangeId): boolean {
     const { rangeWatermark } = this.#deps.wal.node
-    return rangeWatermark !== undefined && range > rangeWatermark && !this.#hadReplica(range)
+    if (rangeWatermark === undefined || this.#hadReplica(range)) return false
+    return range > rangeWatermark && range <= lastIdCoveredBy(rangeWatermark)
   }
 
   /** Whether `id` is a voter that this node has never run. A new learner is created the normal way, with a nonce. */
@@ -73,4 +88,9 @@ export class SkippedSplits {
     const { replicas, wal, minReplicaId } = this.#deps
     return replicas.has(range) || wal.recovered.has(range) || minReplicaId(range) > 0
   }
+}
+
+/** The watermark of a first WAL comes from no counter, so it holds for all blocks. */
+function lastIdCoveredBy(watermark: RangeId): number {
+  return watermark === META_RANGE ? Number.POSITIVE_INFINITY : lastIdInBlockOf(watermark)
 }

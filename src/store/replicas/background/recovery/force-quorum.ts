@@ -2,6 +2,7 @@ import { assert } from '../../../../common/base/assert.js'
 import type { Descriptor, Span } from '../../../../common/base/descriptor.js'
 import type { LogIndex, RangeId, ReplicaId, Term, Version } from '../../../../common/base/ids.js'
 import { META_RANGE, NO_VERSION } from '../../../../common/base/ids.js'
+import { firstIdAfterRecovery } from '../../../../common/base/range-id-blocks.js'
 import type { IdCounters } from '../../../../common/base/recovery.js'
 import { maxVersion, nextVersion, versionAt } from '../../../../common/base/version.js'
 import { counterKey, encodeMeta } from '../../../kv/meta.js'
@@ -55,7 +56,7 @@ export function forceQuorum(
     const { replica } = bookkeeping.descriptor.replicas[0]!
     const own = clipStorages(storages, replacement.span)
     const checkpoint = { replica, bookkeeping, storages: own, applied: LOG_START, truncated: LOG_START }
-    const commands = replacement.range === META_RANGE ? [countersCommand(bookkeeping, next)] : reopens
+    const commands = replacement.range === META_RANGE ? [countersCommand(deps, bookkeeping, next)] : reopens
     return {
       range: replacement.range,
       checkpoint,
@@ -121,10 +122,16 @@ function reopenCommands(inherited: readonly OpenTransaction[], { clock, descript
 }
 
 /** The first command of a recovered meta range. It raises the id counters past any allocations that were lost. */
-function countersCommand({ clock, descriptor }: RangeMetadata, next: IdCounters): Command {
+function countersCommand(
+  { peerRegistry }: RecoveryDeps,
+  { clock, descriptor }: RangeMetadata,
+  next: IdCounters,
+): Command {
   const version = nextVersion(clock)
+  const range = firstIdAfterRecovery({ above: next.range, recoveries: peerRegistry.records.length })
+  const first = { range, node: next.node }
   const writes = (['range', 'node'] as const).map(
-    (counter) => ({ kind: 'put', key: counterKey(counter), codec: 'json', value: encodeMeta(next[counter]) }) as const,
+    (counter) => ({ kind: 'put', key: counterKey(counter), codec: 'json', value: encodeMeta(first[counter]) }) as const,
   )
   const { generation } = descriptor
   return { kind: 'write', version, origin: null, generation, conditions: [], writes, returnCurrent: false }

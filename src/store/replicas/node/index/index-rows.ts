@@ -3,11 +3,14 @@ import type { StorageId, Version } from '../../../../common/base/ids.js'
 import type { Limits } from '../../../../common/base/limits.js'
 import { intersection, isValid } from '../../../../common/base/span.js'
 import type { Row } from '../../../../common/protocol/rows.js'
-import { DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../../kv/meta.js'
+import { counterKey, DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN } from '../../../kv/meta.js'
 import type { StateStore } from '../../../storage/types.js'
 
+/** The counter of range ids is the last key before the descriptors, so one scan reads both. */
+const RANGES_SPAN: Span = { start: counterKey('range'), end: DESCRIPTOR_SPAN.end }
+
 /**
- * Reads the descriptors, nodes and settings that are stored in the meta range, as of version `from.at`. `from.storage`
+ * Reads the range counter, descriptors, nodes and settings of the meta range, as of version `from.at`. `from.storage`
  * is the LevelDB key prefix of the local replica. `done` gets null if a record is corrupt. Permanently lost records are
  * skipped.
  */
@@ -17,7 +20,7 @@ export function readIndex(
   done: (rows: readonly Row[] | null) => void,
 ): void {
   const rows: Row[] = []
-  const spans = [DESCRIPTOR_SPAN, NODE_SPAN, SETTINGS_SPAN].flatMap((span) => intersection(span, from.span) ?? [])
+  const spans = [RANGES_SPAN, NODE_SPAN, SETTINGS_SPAN].flatMap((span) => intersection(span, from.span) ?? [])
   const load = (span: Span): void => {
     const page = { storage: from.storage, span, at: from.at, reverse: false, keysOnly: false }
     state.scan({ ...page, limit: limits.scanRowsMax, bytesMax: limits.scanBytesMax }, (found, next) => {

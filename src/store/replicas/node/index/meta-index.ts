@@ -1,12 +1,14 @@
 import type { Descriptor, NodeInfo, Span } from '../../../../common/base/descriptor.js'
-import type { Key, NodeId, RangeId } from '../../../../common/base/ids.js'
+import { type Key, META_RANGE, type NodeId, type RangeId } from '../../../../common/base/ids.js'
 import { contains } from '../../../../common/base/span.js'
 import { isAbsorbedBy, type KnownRange } from '../../../../common/range/absorbed.js'
 import { RangeMap } from '../../../../common/range/range-map.js'
 import {
   type ClusterSettings,
+  counterKey,
   DESCRIPTOR_SPAN,
   decodeDescriptor,
+  decodeId,
   decodeNode,
   decodeSettings,
   NODE_SPAN,
@@ -28,6 +30,8 @@ export class MetaIndex {
   hasMerges = false
   /** The cluster settings, or null if none are stored yet. */
   settings: ClusterSettings | null = null
+  /** The counter of range ids, or the lowest id while that is unknown. */
+  nextRangeId = META_RANGE
   /** Rises with every change. */
   revision = 0
 
@@ -39,6 +43,7 @@ export class MetaIndex {
     }
     this.revision++
     if (record.key === SETTINGS_KEY) this.settings = decodeSettings(record.value)
+    if (record.key === counterKey('range')) this.nextRangeId = decodeId(record.value) as RangeId
     if (contains(DESCRIPTOR_SPAN, record.key)) {
       const descriptor = decodeDescriptor(record.value)
       this.#rows.set(record.key, descriptor)
@@ -84,6 +89,7 @@ export class MetaIndex {
     this.#rows.clear()
     this.#nodes.clear()
     this.settings = null
+    this.nextRangeId = META_RANGE
     for (const record of records) this.apply(record)
   }
 
