@@ -1,18 +1,20 @@
 // Measures the throughput and latency of puts and gets. Each system runs as three processes, and this process generates
 // the load. Keys have 16 bytes and values 256 bytes. Holdfast syncs every write on a majority, and serves linearizable
 // reads without leases. Every round starts each system afresh, and the median round is reported.
-import { runCommand, type Scope, UsageError } from '../jepsen-like-tests/runner/command.js'
+import { runCommand, type Scope } from '../jepsen-like-tests/runner/command.js'
 import { type Cost, measureCost } from './lib/costs.js'
 import { callOf, fill, KEY_STRIDE, type Measurement, measureColdStart, measureLoad } from './lib/load.js'
 import { medianBy, printTable, sendResults } from './lib/report.js'
-import { type System, systems } from './lib/systems.js'
+import { parseSystems, type System, systems } from './lib/systems.js'
 
 interface Row extends Measurement, Partial<Cost> {
   readonly system: string
   readonly op: string
   readonly concurrency: number
-  /** The rate relative to that of ordinary puts in the same round: warm ones, or ones to a single range. */
+  /** The rate relative to that of the same operation in the same round, on a warm cluster with a single range. */
   readonly ratio?: number
+  /** With many ranges, how many each node led at the end. */
+  readonly leaders?: readonly number[] | undefined
 }
 
 export type StoreResults = readonly Row[]
@@ -35,7 +37,7 @@ await runCommand(
         'also measure Holdfast with TLS, a minimal replicated log (the baseline), and etcd, Valkey and PostgreSQL if installed',
       systems: { value: '', about: `systems to measure, from ${systems.map(({ name }) => name).join(',')}` },
       'single-caller': 'measure only one caller, and add its CPU time, context switches and system calls (Linux only)',
-      ranges: { value: 100, min: 2, max: 10_000, about: 'number of ranges for the puts over many ranges' },
+      ranges: { value: 100, min: 2, max: 10_000, about: 'number of ranges for the puts and gets over many ranges' },
       rounds: { value: 3, min: 1, max: 20, about: 'number of rounds; the median is reported' },
       seconds: { value: 3, min: 1, max: 60, about: 'duration of each measurement' },
       json: 'print JSON',
@@ -51,7 +53,7 @@ await runCommand(
       for (const system of chosen) {
         const rows = await measureSystem(system, options, scope)
         if (system.hasRanges && !singleCaller)
-          rows.push(relativeToPuts(await measureRanges(system, options, scope), rows))
+          rows.push(...(await measureRanges(system, { ...options, singleRange: rows }, scope)))
         measured.push(...rows)
       }
       process.stderr.write(`round ${round} of ${rounds} done\n`)
@@ -79,34 +81,44 @@ async function measureSystem(system: System, { seconds, singleCaller }: Options,
         rows.push({ system: system.name, op: OPERATION_NAMES[op], concurrency, ...measurement, ...cost })
       }
     }
-    return [relativeToPuts(cold, rows), ...rows]
+    return [relativeTo('put', cold, rows), ...rows]
   } finally {
     await stop()
   }
 }
 
 /**
- * Measures puts spread over many ranges. Splits make V8 discard most of a node's optimized code, so this starts a new
- * cluster, splits it first, and then gives it the same warm-up as the single-range cluster.
+ * Measures puts and gets over many ranges, with spread leaders. Splits make V8 discard most of a node's optimized code,
+ * so this starts a new cluster, splits it first, and then gives it the same warm-up as the single-range cluster.
  */
-async function measureRanges(system: System, { seconds, ranges }: Options, scope: Scope): Promise<Row> {
-  const { client, stop } = await system.start(scope, ranges)
+async function measureRanges(
+  system: System,
+  { seconds, ranges, singleRange }: Options & { singleRange: readonly Row[] },
+  scope: Scope,
+): Promise<Row[]> {
+  const { client, countLeaders, stop } = await system.start(scope, { ranges })
   try {
     await measureColdStart(client)
     await fill(client)
-    const call = callOf(client, 'put')
-    await measureLoad({ concurrency: 1, call }, seconds)
     const concurrency = MANY_RANGES_CONCURRENCY
-    const measurement = await measureLoad({ concurrency, call }, seconds)
-    return { system: system.name, op: `put, ${ranges} ranges`, concurrency, ...measurement }
+    const rows: Row[] = []
+    for (const op of ['put', 'get'] as const) {
+      const call = callOf(client, op)
+      await measureLoad({ concurrency: 1, call }, seconds)
+      const measurement = await measureLoad({ concurrency, call }, seconds)
+      const leaders = await countLeaders?.()
+      const row = { system: system.name, op: `${op}, ${ranges} ranges`, concurrency, ...measurement, leaders }
+      rows.push(relativeTo(op, row, singleRange))
+    }
+    return rows
   } finally {
     await stop()
   }
 }
 
-function relativeToPuts(row: Row, others: readonly Row[]): Row {
-  const puts = others.find(({ op, concurrency }) => op === OPERATION_NAMES.put && concurrency === row.concurrency)!
-  return { ...row, ratio: Math.round((100 * row.perSecond) / puts.perSecond) / 100 }
+function relativeTo(op: 'put' | 'get', row: Row, others: readonly Row[]): Row {
+  const reference = others.find((other) => other.op === op && other.concurrency === row.concurrency)!
+  return { ...row, ratio: Math.round((100 * row.perSecond) / reference.perSecond) / 100 }
 }
 
 function medianRows(rows: readonly Row[]): Row[] {
@@ -126,13 +138,14 @@ function printRows(rows: readonly Row[], { singleCaller }: Options): void {
     perSecond: 'per second',
     p50Ms: 'p50 ms',
     p99Ms: 'p99 ms',
-    ratio: 'ratio to put',
+    ratio: 'ratio to warm, 1 range',
+    ...(!singleCaller && { leaders: 'leaders' }),
     ...(singleCaller && { cpuUs: 'CPU µs', contextSwitches: 'context switches', systemCalls: 'system calls' }),
   }
   const fields = Object.keys(columns) as (keyof Row)[]
   printTable(
     Object.values(columns),
-    rows.map((row) => fields.map((field) => row[field] ?? '')),
+    rows.map((row) => fields.map((field) => String(row[field] ?? ''))),
   )
 }
 
@@ -140,15 +153,4 @@ function installedSystems(): System[] {
   const missing = systems.filter((system) => system.isInstalled?.() === false)
   for (const { name } of missing) process.stderr.write(`skipping ${name}: its server is not on the PATH\n`)
   return systems.filter((system) => !missing.includes(system))
-}
-
-function parseSystems(names: string): System[] {
-  return names.split(',').map((name) => {
-    const system = systems.find((each) => each.name === name)
-    if (system === undefined)
-      throw new UsageError(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
-    if (system.isInstalled?.() === false)
-      throw new UsageError(`the server of ${name} is not on the PATH: install it, or leave ${name} out of --systems`)
-    return system
-  })
 }

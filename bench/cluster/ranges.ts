@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import { runCommand } from '../../jepsen-like-tests/runner/command.js'
-import type { Holdfast, HoldfastError } from '../../src/client/index.js'
+import type { Holdfast } from '../../src/client/index.js'
 import { limits } from '../../src/common/base/limits.js'
 import { scanIntervalFactor } from '../../src/store/replicas/base/time/scheduler.js'
-import { findBusiestLeader } from '../lib/leader.js'
+import { CONCURRENT_TRANSFERS, findBusiestLeader, spreadLeaders } from '../lib/leader.js'
 import { KEY_COUNT, keyAt, measureLoad, VALUE } from '../lib/load.js'
 import { NodeMetrics } from '../lib/node-metrics.js'
 import { anonymousBytes, cpuSeconds } from '../lib/process-stats.js'
@@ -47,7 +47,7 @@ await runCommand(
     for (const [index, count] of counts.entries()) {
       const results = {
         ...(index > 0 && (await measureSplits(db, { from: counts[index - 1]!, to: count }))),
-        ...(await spreadLeaderships(db)),
+        ...(await measureTransfers(db)),
         ...(await measure(cluster, db, { size: count, waitForGc: waitForGc && count === ranges })),
         ...(await measureFailover(cluster, db)),
       }
@@ -133,30 +133,11 @@ async function measure(
   }
 }
 
-/**
- * Spreads leaderships evenly and times the transfers. The allocator does not balance leaderships between nodes on the
- * same machine.
- */
-async function spreadLeaderships(db: Holdfast) {
-  const remaining = [...(await db.cluster.ranges())]
-  const transfers: number[] = []
-  let retries = 0
-  // A leader aborts a transfer if a node stalls for an election timeout, so retry once.
-  const retryOnce = (move: { range: number; to: number }) => (error: HoldfastError) => {
-    if (error.code !== 'OUTCOME_UNKNOWN') throw error
-    retries++
-    return db.cluster.transferLeader(move)
-  }
-  const transferWorker = async () => {
-    for (let range = remaining.pop(); range !== undefined; range = remaining.pop()) {
-      const move = { range: range.id, to: range.replicas[remaining.length % range.replicas.length]! }
-      if (move.to !== range.leader) await timed(transfers, () => db.cluster.transferLeader(move).catch(retryOnce(move)))
-    }
-  }
-  await Promise.all(Array.from({ length: 8 * CONCURRENCY }, transferWorker))
-  if (transfers.length === 0) return {}
+async function measureTransfers(db: Holdfast) {
+  const { latenciesMs, retries } = await spreadLeaders(db)
+  if (latenciesMs.length === 0) return {}
   return {
-    [`leadership transfer, concurrency ${8 * CONCURRENCY}, p50 ms`]: roundedMedian(transfers),
+    [`leadership transfer, concurrency ${CONCURRENT_TRANSFERS}, p50 ms`]: roundedMedian(latenciesMs),
     'leadership transfers retried': retries,
   }
 }

@@ -1,4 +1,4 @@
-import { execFile, spawn, spawnSync } from 'node:child_process'
+import { execFile, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { chown, mkdtemp, rm } from 'node:fs/promises'
@@ -9,6 +9,7 @@ import postgres from 'postgres'
 import { waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
 import type { Scope } from '../../jepsen-like-tests/runner/command.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
+import { spawnServer } from './spawn-server.js'
 
 const PROGRAMS = ['initdb', 'postgres', 'pg_isready', 'pg_basebackup'] as const
 const HOST = '127.0.0.1'
@@ -30,6 +31,8 @@ interface PostgresOptions {
   /** A commit waits for any one standby, so it is synced on two servers, like one on a majority of three Holdfast nodes. */
   readonly standbys: number
   readonly isolation: 'read committed' | 'serializable'
+  /** Prefix of each server's command line. */
+  readonly wrapper?: readonly string[]
 }
 
 export interface PostgresServers {
@@ -50,7 +53,7 @@ export function findPostgres(): string | undefined {
 /** Starts a primary, and its standbys. `programs` comes from `findPostgres`. */
 export async function startPostgres(
   programs: string,
-  { standbys, isolation }: PostgresOptions,
+  { standbys, isolation, wrapper = [] }: PostgresOptions,
   scope: Scope,
 ): Promise<PostgresServers> {
   const settings = [...SETTINGS, `default_transaction_isolation=${isolation}`]
@@ -63,7 +66,7 @@ export async function startPostgres(
     promisify(execFile)(join(programs, program), args, { cwd, ...owner })
   const serve = (directory: string, port: number): number => {
     const args = ['-D', directory, '-p', String(port), ...settings.flatMap((setting) => ['-c', setting])]
-    const server = spawn(join(programs, 'postgres'), args, { cwd, ...owner, stdio: 'ignore' })
+    const server = spawnServer([...wrapper, join(programs, 'postgres'), ...args], { cwd, ...owner })
     const exited = once(server, 'exit')
     // SIGKILL would leave the server's child processes and shared memory behind.
     scope.defer(`PostgreSQL's ${directory}`, () => server.kill('SIGQUIT') && exited)

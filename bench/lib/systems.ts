@@ -1,4 +1,4 @@
-import { type ChildProcess, fork, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -9,18 +9,29 @@ import { fileURLToPath } from 'node:url'
 import { Etcd3 } from 'etcd3'
 import { Valkey } from 'iovalkey'
 import { ProcessCluster, waitUntil } from '../../jepsen-like-tests/cluster/processes.js'
-import { Scope } from '../../jepsen-like-tests/runner/command.js'
+import { Scope, UsageError } from '../../jepsen-like-tests/runner/command.js'
 import type { Holdfast } from '../../src/client/index.js'
 import { freePorts } from '../../src/common/process/free-ports.js'
 import { connectBaseline } from './baseline/client.js'
+import { spreadLeaders } from './leader.js'
 import { KEY_COUNT, type KeyValueClient, keyAt } from './load.js'
 import { findPostgres, startPostgres } from './postgres-server.js'
+import { spawnServer } from './spawn-server.js'
 
 export interface RunningSystem {
   readonly client: KeyValueClient
   /** The processes of the servers. */
   readonly pids: readonly number[]
+  /** The number of ranges that each node leads, if the system has ranges. */
+  countLeaders?(): Promise<number[]>
   stop(): Promise<void>
+}
+
+interface StartOptions {
+  /** A system that has ranges splits the keys into this many, and spreads their leaders over its nodes. Default: 1. */
+  readonly ranges?: number
+  /** Prefix of each server's command line. It must start the server by exec, so that the process id stays the same. */
+  readonly wrapper?: readonly string[]
 }
 
 /** A replicated store that bench/main.ts can measure. */
@@ -31,8 +42,8 @@ export interface System {
   readonly hasRanges?: true
   /** Whether its programs can be found. Omitted if the system is part of this repository. */
   isInstalled?(): boolean
-  /** Starts three new nodes. A system that has ranges splits the keys into `ranges` of them (default 1). */
-  start(scope: Scope, ranges?: number): Promise<RunningSystem>
+  /** Starts three new nodes. */
+  start(scope: Scope, options?: StartOptions): Promise<RunningSystem>
 }
 
 const CONCURRENCY_LEVELS = [1, 64, 512]
@@ -41,10 +52,11 @@ const holdfast: System = {
   name: 'holdfast',
   concurrencyLevels: CONCURRENCY_LEVELS,
   hasRanges: true,
-  async start(_, ranges = 1) {
-    const cluster = await ProcessCluster.start()
+  async start(_, { ranges = 1, wrapper = [] } = {}) {
+    const cluster = await ProcessCluster.start({ wrapper })
     const db = await cluster.connect()
     for (let index = 1; index < ranges; index++) await db.cluster.split(keyAt(Math.floor((index * KEY_COUNT) / ranges)))
+    if (ranges > 1) await spreadLeaders(db)
     return toRunningSystem(cluster, db)
   },
 }
@@ -53,8 +65,8 @@ const holdfast: System = {
 const holdfastTls: System = {
   name: 'holdfast-tls',
   concurrencyLevels: CONCURRENCY_LEVELS,
-  async start() {
-    const cluster = await ProcessCluster.start({ hasTls: true })
+  async start(_, { wrapper = [] } = {}) {
+    const cluster = await ProcessCluster.start({ hasTls: true, wrapper })
     const [root, password] = [await cluster.connect(), randomUUID()]
     await root.auth.putRole('data', ['read:*', 'write:*'])
     await root.auth.putUser('bench', { roles: ['data'], password })
@@ -71,6 +83,10 @@ function toRunningSystem(cluster: ProcessCluster, db: Holdfast): RunningSystem {
       leaseGet: (key) => db.get(key, { consistency: 'leaderLease' }),
     },
     pids: cluster.nodes.map(({ pid }) => pid),
+    async countLeaders() {
+      const { nodes } = await db.cluster.status()
+      return nodes.map(({ leaders }) => leaders)
+    },
     async stop() {
       await db.close()
       await cluster.stop()
@@ -81,8 +97,8 @@ function toRunningSystem(cluster: ProcessCluster, db: Holdfast): RunningSystem {
 const etcd: System = {
   name: 'etcd',
   isInstalled: () => isOnPath('etcd'),
-  concurrencyLevels: [1, 64, 256, 512],
-  async start() {
+  concurrencyLevels: CONCURRENCY_LEVELS,
+  async start(_, { wrapper = [] } = {}) {
     const directory = await mkdtemp(join(tmpdir(), 'etcd-'))
     const ports = await freePorts(6)
     const cluster = [0, 1, 2].map((index) => `n${index}=http://127.0.0.1:${ports[3 + index]}`).join(',')
@@ -92,7 +108,7 @@ const etcd: System = {
       const urls = ['--listen-client-urls', client, '--advertise-client-urls', client]
       const peers = ['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', cluster]
       const args = ['--name', `n${index}`, '--data-dir', join(directory, `n${index}`), ...urls, ...peers]
-      return spawn('etcd', [...args, '--initial-cluster-state', 'new'], { stdio: 'ignore' })
+      return spawnServer([...wrapper, 'etcd', ...args, '--initial-cluster-state', 'new'])
     })
     const client = new Etcd3({ hosts: [0, 1, 2].map((index) => `http://127.0.0.1:${ports[index]}`) })
     await waitUntil('etcd serves', 30_000, async () => client.put('ready').value('1'))
@@ -119,7 +135,7 @@ const valkey: System = {
   name: 'valkey',
   isInstalled: () => isOnPath('valkey-server'),
   concurrencyLevels: CONCURRENCY_LEVELS,
-  async start() {
+  async start(_, { wrapper = [] } = {}) {
     const directory = await mkdtemp(join(tmpdir(), 'valkey-'))
     const ports = await freePorts(3)
     const processes = ports.map((port, index) => {
@@ -127,7 +143,7 @@ const valkey: System = {
       const durability = ['--appendonly', 'yes', '--appendfsync', 'always']
       const role = index === 0 ? ['--repl-diskless-sync-delay', '0'] : ['--replicaof', '127.0.0.1', String(ports[0])]
       const args = ['--bind', '127.0.0.1', '--port', String(port), ...files, ...durability, ...role]
-      return spawn('valkey-server', args, { stdio: 'ignore' })
+      return spawnServer([...wrapper, 'valkey-server', ...args])
     })
     // Connections are refused until the server is up. Failed commands reject by themselves.
     const client = new Valkey({ host: '127.0.0.1', port: ports[0]!, enableAutoPipelining: true }).on('error', () => {})
@@ -176,10 +192,10 @@ const postgres: System = {
   name: 'postgres',
   isInstalled: () => findPostgres() !== undefined,
   concurrencyLevels: [1, POSTGRES_CONNECTIONS],
-  async start(outer) {
+  async start(outer, { wrapper = [] } = {}) {
     const scope = new Scope()
     outer.defer('PostgreSQL', () => scope.close())
-    const servers = await startPostgres(findPostgres()!, { standbys: 2, isolation: 'read committed' }, scope)
+    const servers = await startPostgres(findPostgres()!, { standbys: 2, isolation: 'read committed', wrapper }, scope)
     const first = servers.connect(1)
     const others = servers.connect(POSTGRES_CONNECTIONS - 1)
     await first`create table kv (key text primary key, value bytea not null)`
@@ -212,11 +228,12 @@ const postgres: System = {
 const baseline: System = {
   name: 'baseline',
   concurrencyLevels: CONCURRENCY_LEVELS,
-  async start() {
+  async start(_, { wrapper = [] } = {}) {
     const directory = await mkdtemp(join(tmpdir(), 'baseline-'))
     const file = fileURLToPath(new URL('./baseline/node.js', import.meta.url))
     const startNode = async (args: string[]): Promise<{ child: ChildProcess; port: number }> => {
-      const child = fork(file, args)
+      const [program, ...rest] = [...wrapper, process.execPath, file, ...args]
+      const child = spawn(program!, rest, { stdio: ['ignore', 'inherit', 'inherit', 'ipc'] })
       const [{ port }] = (await once(child, 'message')) as [{ port: number }]
       return { child, port }
     }
@@ -248,6 +265,18 @@ async function killAll(processes: readonly ChildProcess[]): Promise<void> {
 }
 
 export const systems: readonly System[] = [holdfast, holdfastTls, etcd, valkey, postgres, baseline]
+
+/** Parses the option `--systems`. */
+export function parseSystems(names: string): System[] {
+  return names.split(',').map((name) => {
+    const system = systems.find((each) => each.name === name)
+    if (system === undefined)
+      throw new UsageError(`--systems: expected some of ${systems.map((each) => each.name).join(', ')}, got ${name}`)
+    if (system.isInstalled?.() === false)
+      throw new UsageError(`the server of ${name} is not on the PATH: install it, or leave ${name} out of --systems`)
+    return system
+  })
+}
 
 function pidsOf(processes: readonly ChildProcess[]): number[] {
   return processes.map(({ pid }) => pid!)

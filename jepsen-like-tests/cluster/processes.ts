@@ -219,6 +219,8 @@ export interface ClusterOptions {
   readonly advertise?: (listen: string) => Promise<string>
   /** Additional flags of `holdfast start`. */
   readonly flags?: readonly string[]
+  /** Prefix of each node's command line; see {@link NodeAddresses.wrapper}. */
+  readonly wrapper?: readonly string[]
   /** Gives each node a locality of its own, as if it ran on a separate machine. */
   readonly hasSeparateHosts?: boolean
   /** Replicas per range. Default: one on each node. */
@@ -331,7 +333,12 @@ async function createNodes(directory: string, options: ClusterOptions): Promise<
     const advertise = await options.advertise?.(address(index))
     nodes.push(
       new NodeProcess({
-        addresses: { listen: address(index), peerListen: address(count + index), http: address(2 * count + index) },
+        addresses: {
+          listen: address(index),
+          peerListen: address(count + index),
+          http: address(2 * count + index),
+          wrapper: options.wrapper ?? [],
+        },
         directory: (await options.dataFolder?.(index + 1, directory)) ?? folder,
         logFile: `${folder}.log`,
         join: peers,

@@ -16,7 +16,7 @@ function recording<Results>(name: string, results: Results): Recording<Results> 
   return { command: `npm run bench -- ${name}`, environment, results }
 }
 
-function storeRow(system: string, op: string, concurrency: number, perSecond: number) {
+function storeRow<Op extends string>(system: string, op: Op, concurrency: number, perSecond: number) {
   return { system, op, concurrency, perSecond, p50Ms: 1.5, p99Ms: 12.34 }
 }
 
@@ -33,6 +33,21 @@ export const recordings = {
     storeRow('holdfast', 'put, first 10 s', 1, 50),
     storeRow('holdfast', 'put, 100 ranges', 64, 3_000),
     storeRow('holdfast', 'get, leader lease', 1, 600),
+    storeRow('holdfast', 'get, 100 ranges', 64, 9_000),
+  ]),
+  'slow-disk': recording('slow-disk', {
+    delayMs: 2,
+    serialSyncs: { holdfast: 1, postgres: 2 },
+    rows: [1, 64].flatMap((callers) => [
+      storeRow('holdfast', 'put', callers, 40 * callers),
+      storeRow('postgres', 'put', callers, 30 * callers),
+    ]),
+  }),
+  'state-size': recording('state-size', [
+    { name: 'entity, 1 KiB', perSecond: 900, p99Ms: 1, cpuUs: 10 },
+    { name: 'stateless, 1 KiB', perSecond: 800, p99Ms: 2, cpuUs: 20 },
+    { name: 'entity, 50 KB', perSecond: 700, p99Ms: 3, cpuUs: 30 },
+    { name: 'stateless, 50 KB', perSecond: 600, p99Ms: 4, cpuUs: 40 },
   ]),
   functions: recording('functions', [
     { callers: 128, results: [workload('function, inline steps', 500), workload('DBOS, one server', 100)] },

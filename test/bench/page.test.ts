@@ -9,7 +9,7 @@ import { layOut } from '../../bench/lib/headline/svg.js'
 import { headlineTable } from '../../bench/lib/headline/tables.js'
 import { environment, recordings } from './fixture.js'
 
-const BLOCKS = ['headline', 'store', 'functions', 'large', 'ranges', 'setup']
+const BLOCKS = ['headline', 'store', 'slow-disk', 'state-size', 'functions', 'large', 'ranges', 'setup']
 const TEMPLATE = BLOCKS.map((name) => `On ${name}.\n<!-- bench:${name} -->\nstale\n<!-- /bench:${name} -->\n`).join('')
 
 let folder = ''
@@ -33,6 +33,9 @@ describe('the performance page', () => {
     ['no comparison that was not measured', '| Puts/s, 512 callers | 51,700 |  |'],
     ['no figure for rooms that missed their tick rate', '| Game rooms per core | too slow |  |'],
     ['the latency of each store', '| put, 1 caller | 1.5 / 12.3 | 1.5 / 12.3 |'],
+    ['the delay that was emulated', '| Puts/s with 2 ms added to each sync, 1 caller | 40 | PostgreSQL 30 |'],
+    ['how many syncs each store waits for', '| syncs in sequence for a lone put | 1 | 2 |'],
+    ['the CPU time of a command on a large state', '| CPU µs per entity command, state of 50 KB | 30 | stateless 40 |'],
     ['a column for each number of ranges', '| memory of the largest node, MB | 50 | 150 |'],
     ['the versions of only those systems that have figures', 'The other systems were PostgreSQL 15.0, DBOS 5.0.0.'],
   ])('shows %s', async (_, line) => {
@@ -40,7 +43,7 @@ describe('the performance page', () => {
   })
 
   it('keeps the text around the markers', async () => {
-    expect((await write(recordings)).match(/^On \w+\.$/gm)).toHaveLength(BLOCKS.length)
+    expect((await write(recordings)).match(/^On [\w-]+\.$/gm)).toHaveLength(BLOCKS.length)
   })
 
   it('keeps no older figures, even of a part that has no results', async () => {
@@ -53,7 +56,7 @@ describe('the performance page', () => {
   })
 
   it('shows exactly the charts that were written', async () => {
-    const shown = (await write(recordings)).match(/performance-\w+\.svg/g)!
+    const shown = (await write(recordings)).match(/performance-[\w-]+\.svg/g)!
     expect(shown.toSorted()).toEqual(await readdir(join(folder, 'images')))
   })
 

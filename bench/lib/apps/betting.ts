@@ -6,6 +6,7 @@ interface State {
   seats: { player: string; avatar: string; chips: number; hand: string[]; isIn: boolean }[]
   pot: number
   turn: number
+  history?: { number: number; winner: string; pot: number; board: string[] }[]
 }
 
 export function newTable(id: string): State {
@@ -15,6 +16,18 @@ export function newTable(id: string): State {
     return { player, avatar, chips: 1_000_000_000, hand: ['As', 'Td', '7c'], isIn: true }
   })
   return { seats, pot: 0, turn: 0 }
+}
+
+/** A table that also keeps its past hands, and so takes 50 KB when stored. */
+export function newLargeTable(id: string): State {
+  const table = newTable(id)
+  const history = Array.from({ length: 685 }, (_, number) => ({
+    number,
+    winner: table.seats[number % table.seats.length]!.player,
+    pot: 300 + 10 * number,
+    board: ['Kh', '9s', '4d', 'Jc', '2h'],
+  }))
+  return { ...table, history }
 }
 
 function checkBet({ seats, turn }: Immutable<State>, amount: number): void {
@@ -27,20 +40,25 @@ function applyBet(state: State, { amount }: { amount: number }): void {
   state.turn = (state.turn + 1) % state.seats.length
 }
 
-export const Table = entity(
-  'table',
-  { initialState: newTable, events: { bet: applyBet } },
-  {
-    commands: {
-      bet(ctx, amount: number) {
-        checkBet(ctx.state, amount)
-        ctx.emit('bet', { amount })
-        return { pot: ctx.state.pot }
+function defineTable(name: string, initialState: (id: string) => State) {
+  return entity(
+    name,
+    { initialState, events: { bet: applyBet } },
+    {
+      commands: {
+        bet(ctx, amount: number) {
+          checkBet(ctx.state, amount)
+          ctx.emit('bet', { amount })
+          return { pot: ctx.state.pot }
+        },
       },
+      views: { round: ({ pot, turn }) => ({ pot, turn }) },
     },
-    views: { round: ({ pot, turn }) => ({ pot, turn }) },
-  },
-)
+  )
+}
+
+export const Table = defineTable('table', newTable)
+export const LargeTable = defineTable('large-table', newLargeTable)
 
 /**
  * Places a bet by read-modify-write. Returns false if another writer changed the table first; the caller must then

@@ -6,6 +6,7 @@ export const HOLDFAST = 'Holdfast'
 /** The names of the stores, by their names in `--systems`. */
 export const STORES = { holdfast: HOLDFAST, etcd: 'etcd', valkey: 'Valkey', postgres: 'PostgreSQL' }
 export const STORE_CALLERS = [1, 64, 512]
+export const SLOW_DISK_CALLERS = [1, 64]
 
 /** One measurement of Holdfast, and of what it is compared with. */
 export interface Figure {
@@ -21,8 +22,10 @@ export function headlineFigures(recordings: Recordings): Figure[] {
   }
   return [
     ...of('store', storeFigures),
+    ...of('slow-disk', (results) => slowDiskFigures(results, `Puts/s with ${results.delayMs} ms added to each sync, `)),
     ...of('transactions', transactionFigures),
     ...of('entities', entityFigures),
+    ...of('state-size', stateSizeFigures),
     ...of('functions', functionFigures),
     ...of('rooms', roomFigures),
     ...of('failover', failoverFigures),
@@ -57,10 +60,15 @@ function storeFigures(rows: PartResults['store']): Figure[] {
   return [
     ...STORE_CALLERS.map((callers) => storeFigure(`Puts/s, ${callersOf(callers)}`, rows, 'put', callers)),
     storeFigure('Puts/s, 1 caller, first 10 s of a new cluster', rows, 'put, first 10 s', 1),
-    storeFigure('Puts/s, 64 callers, 100 ranges', rows, 'put, 100 ranges', 64),
+    storeFigure('Puts/s, 64 callers, 100 ranges with spread leaders', rows, 'put, 100 ranges', 64),
     ...STORE_CALLERS.map((callers) => storeFigure(`Gets/s, ${callersOf(callers)}`, rows, 'get', callers)),
+    storeFigure('Gets/s, 64 callers, 100 ranges with spread leaders', rows, 'get, 100 ranges', 64),
     storeFigure('Gets/s, 1 caller, with a leader lease', rows, 'get, leader lease', 1),
   ]
+}
+
+export function slowDiskFigures({ rows }: PartResults['slow-disk'], prefix = ''): Figure[] {
+  return SLOW_DISK_CALLERS.map((callers) => storeFigure(`${prefix}${callersOf(callers)}`, rows, 'put', callers))
 }
 
 function transactionFigures({ transfers }: PartResults['transactions']): Figure[] {
@@ -91,6 +99,16 @@ function entityFigures(results: PartResults['entities']): Figure[] {
       stateless: rateOf(results, 'stateless: bet, one table'),
     }),
   ]
+}
+
+function stateSizeFigures(results: PartResults['state-size']): Figure[] {
+  const cpuUsOf = (name: string) => results.find((result) => result.name === name)?.cpuUs
+  return ['1 KiB', '50 KB'].map((size) =>
+    figure(`CPU µs per entity command, state of ${size}`, {
+      [HOLDFAST]: cpuUsOf(`entity, ${size}`),
+      stateless: cpuUsOf(`stateless, ${size}`),
+    }),
+  )
 }
 
 export function functionFigures(measured: PartResults['functions'], prefix = 'Workflow function runs/s, '): Figure[] {

@@ -17,7 +17,8 @@ const INTERRUPTED = 130
 export class InterruptedError extends Error {}
 
 export function measurePart(part: PartName, rounds: number, scope: Scope): Promise<Recording> {
-  return record(invocationOf(part, rounds, part === 'store' ? installedStores() : []), scope)
+  const stores = part === 'store' || part === 'slow-disk' ? installedStores() : []
+  return record(invocationOf(part, rounds, stores), scope)
 }
 
 /** Runs a benchmark. Throws if it fails, even if it has sent results. */

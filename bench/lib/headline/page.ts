@@ -1,9 +1,9 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { callersOf, functionFigures, headlineFigures, STORE_CALLERS, storeFigure } from './figures.js'
+import { callersOf, functionFigures, headlineFigures, STORE_CALLERS, slowDiskFigures, storeFigure } from './figures.js'
 import type { Environment, Recording, Recordings } from './recordings.js'
 import type { Chart, ChartRenderer } from './svg.js'
-import { headlineTable, largeTable, latencyTable, rangesTable, toMarkdown } from './tables.js'
+import { headlineTable, latencyTable, rangesTable, slowDiskTable, toMarkdown, workloadTable } from './tables.js'
 
 const PAGE = 'reference/performance.md'
 
@@ -19,7 +19,7 @@ export async function writePage(docsFolder: string, recordings: Recordings, rend
   await writeFile(join(docsFolder, PAGE), page)
 }
 
-function chartsOf({ store, functions }: Recordings): Record<string, Chart> {
+function chartsOf({ store, 'slow-disk': slowDisk, functions }: Recordings): Record<string, Chart> {
   const charts: Record<string, Chart> = {}
   if (store !== undefined) {
     const figuresOf = (op: string) =>
@@ -27,19 +27,25 @@ function chartsOf({ store, functions }: Recordings): Record<string, Chart> {
     charts.puts = { unit: 'Puts per second', figures: figuresOf('put') }
     charts.gets = { unit: 'Gets per second', figures: figuresOf('get') }
   }
+  if (slowDisk !== undefined) {
+    const { results } = slowDisk
+    charts['slow-disk'] = { unit: `Puts per second, syncs +${results.delayMs} ms`, figures: slowDiskFigures(results) }
+  }
   if (functions !== undefined)
     charts.functions = { unit: 'Runs per second', figures: functionFigures(functions.results, '') }
   return charts
 }
 
 function blocksOf(recordings: Recordings, charts: Record<string, Chart>): Record<string, string | undefined> {
-  const { store, functions, large, ranges } = recordings
+  const { store, 'slow-disk': slowDisk, 'state-size': stateSize, functions, large, ranges } = recordings
   const image = (name: string) => `![${charts[name]!.unit}, as in the headline table](../${imagePath(name)})`
   return {
     headline: toMarkdown(headlineTable(recordings)),
     store: store && `${image('puts')}\n${image('gets')}\n\n${toMarkdown(latencyTable(store.results))}`,
+    'slow-disk': slowDisk && `${image('slow-disk')}\n\n${toMarkdown(slowDiskTable(slowDisk.results))}`,
+    'state-size': stateSize && toMarkdown(workloadTable(stateSize.results)),
     functions: functions && image('functions'),
-    large: large && toMarkdown(largeTable(large.results)),
+    large: large && toMarkdown(workloadTable(large.results)),
     ranges: ranges && toMarkdown(rangesTable(ranges.results)),
     setup: describeSetup(recordings),
   }

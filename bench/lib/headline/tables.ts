@@ -1,4 +1,4 @@
-import { callersOf, formatValue, headlineFigures, STORE_CALLERS, STORES } from './figures.js'
+import { callersOf, formatValue, headlineFigures, SLOW_DISK_CALLERS, STORE_CALLERS, STORES } from './figures.js'
 import type { PartResults } from './parts.js'
 import type { Recordings } from './recordings.js'
 
@@ -24,23 +24,42 @@ export function headlineTable(recordings: Recordings): Table {
   return { headings: ['Measurement', 'Holdfast', 'Compared with'], rows }
 }
 
+/** Returns the id and name of each store that has results. */
+function storesIn(results: PartResults['store']): [string, string][] {
+  return Object.entries(STORES).filter(([id]) => results.some(({ system }) => system === id))
+}
+
+function latencyCells(results: PartResults['store'], op: string, callers: number): string[] {
+  const matching = results.filter((row) => row.op === op && row.concurrency === callers)
+  return storesIn(results).map(([id]) => {
+    const row = matching.find(({ system }) => system === id)
+    return row === undefined ? '' : `${formatValue(row.p50Ms)} / ${formatValue(row.p99Ms)}`
+  })
+}
+
 export function latencyTable(results: PartResults['store']): Table {
-  const stores = Object.entries(STORES).filter(([id]) => results.some(({ system }) => system === id))
-  const rowOf = (op: string, callers: number): string[] => {
-    const matching = results.filter((row) => row.op === op && row.concurrency === callers)
-    const cells = stores.map(([id]) => {
-      const row = matching.find(({ system }) => system === id)
-      return row === undefined ? '' : `${formatValue(row.p50Ms)} / ${formatValue(row.p99Ms)}`
-    })
-    return [`${op}, ${callersOf(callers)}`, ...cells]
-  }
+  const rowOf = (op: string, callers: number) => [`${op}, ${callersOf(callers)}`, ...latencyCells(results, op, callers)]
   return {
-    headings: ['p50 / p99, ms', ...stores.map(([, name]) => name)],
+    headings: ['p50 / p99, ms', ...storesIn(results).map(([, name]) => name)],
     rows: ['put', 'get'].flatMap((op) => STORE_CALLERS.map((callers) => rowOf(op, callers))),
   }
 }
 
-export function largeTable(results: PartResults['large']): Table {
+export function slowDiskTable({ delayMs, serialSyncs, rows }: PartResults['slow-disk']): Table {
+  const stores = storesIn(rows)
+  return {
+    headings: [`With ${delayMs} ms added to each sync`, ...stores.map(([, name]) => name)],
+    rows: [
+      ...SLOW_DISK_CALLERS.map((callers) => [
+        `${callersOf(callers)}, p50 / p99, ms`,
+        ...latencyCells(rows, 'put', callers),
+      ]),
+      ['syncs in sequence for a lone put', ...stores.map(([id]) => String(serialSyncs[id]))],
+    ],
+  }
+}
+
+export function workloadTable(results: PartResults['large' | 'state-size']): Table {
   return {
     headings: ['Workload', 'Per second', 'p99, ms', 'CPU µs each'],
     rows: results.map(({ name, perSecond, p99Ms, cpuUs }) => [name, ...[perSecond, p99Ms, cpuUs].map(formatValue)]),
