@@ -6,6 +6,6 @@ killedBy:
 edits:
   - file: src/store/replicas/node/quiescence/reachability.ts
     text: |-
-      if (!this.#heartbeats.has(node) && this.#nowMs() - atMs >= this.#silentMs) this.#lastFrameMs.delete(node)
+      nowMs - atMs < this.#silentMs
     replacement: |-
-      if (!this.#heartbeats.has(node) && this.#nowMs() >= atMs) this.#lastFrameMs.delete(node)
+      nowMs < atMs

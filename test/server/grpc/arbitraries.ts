@@ -393,7 +393,11 @@ export const peerMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   }),
   record(type('timeoutNow')),
   record(type('unquiesce')),
-  record({ type: fc.constant('nodeHeartbeat' as const), reachable: fc.array(id.map((node) => node as never)) }),
+  record({
+    type: fc.constant('nodeHeartbeat' as const),
+    reachable: fc.array(id.map((node) => node as never)),
+    isReply: fc.boolean(),
+  }),
   record({ ...type('preVote'), lastIndex: index, lastTerm: index }),
   record({ ...type('preVoteReply'), granted: fc.boolean() }),
   record({ ...type('vote'), lastIndex: index, lastTerm: index, transfer: fc.boolean() }),

@@ -10,8 +10,8 @@ it.each([1, 2, 3])(
   async (seed) => {
     const harness = await StoreHarness.open({ nodes: 3, seed })
     const sendHeartbeats = (heardByThird: number[]) => {
-      harness.receive(2, { type: 'nodeHeartbeat', reachable: [1, 3] as NodeId[] })
-      harness.receive(3, { type: 'nodeHeartbeat', reachable: heardByThird as NodeId[] })
+      harness.receive(2, { type: 'nodeHeartbeat', reachable: [1, 3] as NodeId[], isReply: false })
+      harness.receive(3, { type: 'nodeHeartbeat', reachable: heardByThird as NodeId[], isReply: false })
     }
     harness.scheduler.schedule(690, () => {
       harness.store.peerDown(2 as NodeId)

@@ -62,13 +62,15 @@ export interface DiskFullMessage {
 }
 
 /**
- * Sent by each node to every other node once per heartbeat interval. It replaces the Raft heartbeats of quiescent
+ * Sent by each node to its neighbours once per heartbeat interval. It replaces the Raft heartbeats of quiescent
  * ranges.
  */
 export interface NodeHeartbeatMessage {
   readonly type: 'nodeHeartbeat'
   /** The nodes from which the sender currently receives node heartbeats. */
   readonly reachable: readonly NodeId[]
+  /** Whether it is sent only because the receiver sends heartbeats. Otherwise it asks for heartbeats in return. */
+  readonly isReply: boolean
 }
 
 // ---- replica-to-replica messages other than Raft's ----

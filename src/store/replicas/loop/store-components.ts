@@ -169,7 +169,7 @@ export class StoreComponents {
       routes,
       random,
       send,
-      isInContact: (node) => this.nodeHeartbeats.reachability.mutualHeartbeat(node) !== undefined,
+      isInContact: (node) => this.nodeHeartbeats.isInContact(node),
       monotonicMs,
       markActive,
     })
@@ -211,6 +211,7 @@ export class StoreComponents {
       replicas,
       outbox,
       others: () => nodes.others,
+      recentReplicas: () => this.recent.values(),
       wake,
     })
     this.factory = new ReplicaFactory({
@@ -236,7 +237,7 @@ export class StoreComponents {
       ids,
       now: () => time.now,
       others: () => nodes.others,
-      silentMs: (node) => this.nodeHeartbeats.reachability.silentTicks(node) * options.limits.tickMs,
+      silentMs: (node) => this.nodeHeartbeats.silentTicks(node) * options.limits.tickMs,
       syncNodesFromIndex: () => {
         for (const node of nodes.syncFromIndex(index)) options.onNodeLeft?.(node)
         this.recovery.maybeUpdateClockQuorum()

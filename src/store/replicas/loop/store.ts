@@ -80,7 +80,7 @@ export class Store {
       recovery.updateClockQuorum()
       this.#serving = true
       background.onStartup(broken)
-      this.#components.nodeHeartbeats.unquiesceQueue.onStartup()
+      this.#components.nodeHeartbeats.onStartup()
       ticker.start()
       this.#wake()
       done()

@@ -162,7 +162,7 @@ export class QuiescenceHarness {
   iterate(member: Member): void {
     const { maybeRaft } = member
     if (maybeRaft === null) return
-    member.reachability.expireLeases()
+    member.reachability.expireLeases({ has: () => true })
     maybeRaft.scheduleFailover()
     if (maybeRaft.mustUnquiesce) maybeRaft.unquiesce()
     for (let ready = member.take(); ready !== null; ready = member.take()) {

@@ -1,8 +1,11 @@
-import type { NodeId, RangeId, ReplicaId } from '../../../../common/base/ids.js'
+import { META_RANGE, type NodeId, type RangeId, type ReplicaId } from '../../../../common/base/ids.js'
 import type { PeerMessage, RemovalCheckMessage, RemovedMessage } from '../../base/ports.js'
 import type { MetaIndex } from '../../node/index/meta-index.js'
 import type { Replica } from '../../replica/replica.js'
 import { isRemovedFrom } from './replica-creator.js'
+
+/** How many nodes each poll asks about the replica of the meta range. */
+const META_CHECKS_MAX = 8
 
 export interface OrphanedReplicasDeps {
   readonly replicas: ReadonlyMap<RangeId, Replica>
@@ -35,18 +38,29 @@ export function removalNotice(replica: ReplicaId, { range, machine, applied, app
  */
 export class OrphanedReplicas {
   readonly #deps: OrphanedReplicasDeps
+  #polls = 0
 
   constructor(deps: OrphanedReplicasDeps) {
     this.#deps = deps
   }
 
-  /** Asks all nodes about each replica that may have been removed. Call it every few seconds. */
+  /** Asks other nodes about each replica that may have been removed. Call it every few seconds. */
   poll(): void {
-    const { replicas, others, send } = this.#deps
+    const { replicas, send } = this.#deps
+    this.#polls++
     for (const replica of replicas.values()) {
       if (!this.#mayBeRemoved(replica)) continue
-      for (const node of others()) send(node, { type: 'removalCheck', range: replica.range, replica: replica.id })
+      for (const node of this.#nodesToAsk(replica))
+        send(node, { type: 'removalCheck', range: replica.range, replica: replica.id })
     }
+  }
+
+  /** Most nodes are permanent learners of the meta range, and all can answer for it. So they are asked in rotation. */
+  #nodesToAsk({ range }: Replica): readonly NodeId[] {
+    const others = this.#deps.others()
+    if (range !== META_RANGE) return others
+    const groups = Math.ceil(others.length / META_CHECKS_MAX)
+    return others.filter((_, at) => at % groups === this.#polls % groups)
   }
 
   #mayBeRemoved(replica: Replica): boolean {

@@ -1,27 +1,37 @@
 import type { NodeId } from '../../../../common/base/ids.js'
 import type { StoreOutbox } from '../../base/outbox.js'
 import type { PeerFrame } from '../../base/ports.js'
+import type { Replica } from '../../replica/replica.js'
+import { Neighbours } from './neighbours.js'
 import { Reachability } from './reachability.js'
 import { UnquiesceQueue, type UnquiesceQueueDeps } from './unquiesce-queue.js'
 
 /** How often some quiescent replicas are woken to find out whether they still belong to their ranges. */
 const MEMBERSHIP_PROBE_TICKS = 250
+/** How often the neighbours with which this node no longer shares a range are dropped. */
+const NEIGHBOUR_REBUILD_TICKS = 250
 
 export interface NodeHeartbeatsDeps extends UnquiesceQueueDeps {
   readonly self: NodeId
   readonly outbox: Pick<StoreOutbox, 'message'>
   others(): readonly NodeId[]
+  /** Includes every replica that was active during the last second. */
+  recentReplicas(): Iterable<Replica>
   monotonicMs(): number
 }
 
 /**
  * Sends and receives node heartbeats, which replace the Raft heartbeats of quiescent ranges. When a peer becomes
  * reachable or unreachable, the affected replicas are unquiesced (decision 0033).
+ *
+ * Heartbeats go to this node's `Neighbours`, and as replies to the peers that count it among theirs. So two nodes are in
+ * contact as soon as either needs that, even if the other has an older configuration or runs an older release.
  */
 export class NodeHeartbeats {
   readonly reachability: Reachability
   readonly unquiesceQueue: UnquiesceQueue
   readonly #deps: NodeHeartbeatsDeps
+  readonly #neighbours: Neighbours
   #nextHeartbeatMs = 0
   #hasUnsentChange = false
 
@@ -29,6 +39,24 @@ export class NodeHeartbeats {
     this.#deps = deps
     this.reachability = new Reachability(deps)
     this.unquiesceQueue = new UnquiesceQueue(deps, this.reachability)
+    this.#neighbours = new Neighbours(deps.others)
+  }
+
+  /** Call this once the node's replicas have been opened. */
+  onStartup(): void {
+    this.#neighbours.rebuild(this.#deps.replicas.values())
+    this.unquiesceQueue.onStartup()
+  }
+
+  /** Whether a message to any node is likely to arrive. Beyond the neighbours, this relies on what peers report. */
+  isInContact(node: NodeId): boolean {
+    if (this.reachability.mutualHeartbeat(node) !== undefined) return true
+    return !this.#neighbours.has(node) && this.reachability.isReportedReachable(node)
+  }
+
+  /** For how many ticks any node has been silent. Beyond the neighbours, this relies on what peers report. */
+  silentTicks(node: NodeId): number {
+    return this.#neighbours.has(node) ? this.reachability.silentTicks(node) : this.reachability.unseenTicks(node)
   }
 
   /**
@@ -68,14 +96,17 @@ export class NodeHeartbeats {
       // Send now, to share a frame with the Raft heartbeats of active ranges.
       this.#nextHeartbeatMs = 0
       this.unquiesceQueue.releaseFinished()
+      this.#neighbours.extend(this.#deps.recentReplicas)
     }
+    if (tick % NEIGHBOUR_REBUILD_TICKS === 0) this.#neighbours.rebuild(this.#deps.replicas.values())
     if (this.reachability.dropSilent()) this.#onReachabilityChange()
     if (tick % MEMBERSHIP_PROBE_TICKS === 0) this.unquiesceQueue.probeMembership()
   }
 
   /** Call this before handling an iteration's frames, so that an expired lease does not block their vote requests. */
   expireLeases(): void {
-    if (this.reachability.expireLeases()) this.unquiesceQueue.scheduleFailovers()
+    // Other peers fall silent after each message, and lead none of this node's replicas.
+    if (this.reachability.expireLeases(this.#neighbours)) this.unquiesceQueue.scheduleFailovers()
   }
 
   /**
@@ -93,6 +124,9 @@ export class NodeHeartbeats {
     if (nowMs < this.#nextHeartbeatMs) return
     this.#nextHeartbeatMs = nowMs + 1.5 * limits.heartbeatTicks * limits.tickMs
     const { heartbeat } = this.reachability
-    for (const node of others()) outbox.message(node, heartbeat)
+    for (const node of others()) {
+      if (this.#neighbours.has(node)) outbox.message(node, heartbeat)
+      else if (this.reachability.wantsReply(node)) outbox.message(node, { ...heartbeat, isReply: true })
+    }
   }
 }

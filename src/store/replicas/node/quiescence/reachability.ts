@@ -15,6 +15,7 @@ interface Heartbeat {
   /** Identifies the sender's process. It changes with every restart. */
   readonly incarnation: IncarnationId
   readonly reachable: readonly NodeId[]
+  readonly isReply: boolean
   readonly tick: number
 }
 
@@ -62,7 +63,12 @@ export class Reachability {
   }
 
   get heartbeat(): NodeHeartbeatMessage {
-    return { type: 'nodeHeartbeat', reachable: [...this.#heartbeats.keys()] }
+    return { type: 'nodeHeartbeat', reachable: [...this.#heartbeats.keys()], isReply: false }
+  }
+
+  /** Whether the node currently asks for this node's heartbeats. */
+  wantsReply(node: NodeId): boolean {
+    return this.#heartbeats.get(node)?.isReply === false
   }
 
   /** Call this for every frame, before its messages are handled. */
@@ -70,18 +76,19 @@ export class Reachability {
     this.#lastFrameMs.set(node, this.#nowMs())
   }
 
-  onHeartbeat(node: NodeId, incarnation: IncarnationId, { reachable }: NodeHeartbeatMessage): boolean {
+  onHeartbeat(node: NodeId, incarnation: IncarnationId, { reachable, isReply }: NodeHeartbeatMessage): boolean {
     if (this.#disconnected.has(node)) return false
     const last = this.#heartbeats.get(node)
     const tick = this.#tick()
-    this.#heartbeats.set(node, { incarnation, reachable, tick })
+    this.#heartbeats.set(node, { incarnation, reachable, isReply, tick })
     if (reachable.includes(this.#self)) this.#lastContact.set(node, tick)
     this.#markSeen(node, tick)
     for (const other of reachable) this.#markSeen(other, tick)
     return (
       last?.incarnation !== incarnation ||
       last.reachable.length !== reachable.length ||
-      reachable.some((id) => !last.reachable.includes(id))
+      // The order rarely changes, so comparing by position first avoids a search for each node.
+      reachable.some((id, at) => id !== last.reachable[at] && !last.reachable.includes(id))
     )
   }
 
@@ -97,6 +104,18 @@ export class Reachability {
    */
   unreachableTicks(node: NodeId): number {
     return this.#tick() - Math.max(this.#lastSeenByAnyNode.get(node) ?? 0, this.#rejoinedTick)
+  }
+
+  /** The ticks since this node last heard from `node`, or a peer reported doing so. */
+  unseenTicks(node: NodeId): number {
+    return this.#tick() - (this.#lastSeenByAnyNode.get(node) ?? 0)
+  }
+
+  /** Whether some peer receives the node's heartbeats, and this node has not lost its connection to it. */
+  isReportedReachable(node: NodeId): boolean {
+    if (this.#disconnected.has(node)) return false
+    for (const { reachable } of this.#heartbeats.values()) if (reachable.includes(node)) return true
+    return false
   }
 
   connected(node: NodeId): void {
@@ -125,14 +144,20 @@ export class Reachability {
     return this.#heartbeats.size < size
   }
 
-  /** Marks the leases of unreachable nodes as expired once those nodes have sent nothing for an election timeout. */
-  expireLeases(): boolean {
-    const { size } = this.#lastFrameMs
-    if (size === this.#heartbeats.size) return false
+  /**
+   * Marks the leases of unreachable nodes as expired once those nodes have sent nothing for an election timeout. Returns
+   * whether that applied to one of `neighbours`.
+   */
+  expireLeases(neighbours: { has(node: NodeId): boolean }): boolean {
+    if (this.#lastFrameMs.size === this.#heartbeats.size) return false
+    const nowMs = this.#nowMs()
+    let hasExpired = false
     for (const [node, atMs] of this.#lastFrameMs) {
-      if (!this.#heartbeats.has(node) && this.#nowMs() - atMs >= this.#silentMs) this.#lastFrameMs.delete(node)
+      if (nowMs - atMs < this.#silentMs || this.#heartbeats.has(node)) continue
+      this.#lastFrameMs.delete(node)
+      hasExpired ||= neighbours.has(node)
     }
-    return this.#lastFrameMs.size < size
+    return hasExpired
   }
 
   isLeaseOver(node: NodeId | null): boolean {
