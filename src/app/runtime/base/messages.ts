@@ -339,6 +339,8 @@ export type Envelope =
   | readonly ['reply', requestId: number, reply: HostReply]
   /** The highest store version that the sending host has seen. See `Channel.sendCausally`. */
   | readonly ['seen', version: Version]
+  /** A host that the sender monitors has not answered for this many ping intervals. See `Pinger`. */
+  | readonly ['silent', host: string, ticks: number]
   /**
    * `released` announces that the host has given up shards, `draining` that it wants only those that no other host can
    * serve, and `leaving` that it will claim no more. `registryChanged` spreads the news of an expired host before the

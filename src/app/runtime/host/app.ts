@@ -265,7 +265,7 @@ class AppImpl implements App {
     this.#timerCancels.push(
       every(ports.clock, HEARTBEAT_MS, () => void heartbeat()),
       every(ports.clock, TICK_MS, () => {
-        router.tick()
+        for (const report of router.tick()) this.#hosting?.inbound.reportSilence(report)
         this.#hosting?.inbound.tick()
         this.#hosting?.owner.worker.tick()
         this.#hosting?.owner.dispatcher.tick()

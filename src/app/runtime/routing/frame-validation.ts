@@ -165,7 +165,7 @@ const envelopes = {
   release: [isCount, isText, isCount],
   hello: [isCount, isText, orNull(isText)],
 } satisfies Record<
-  Exclude<Envelope[0], 'reply' | 'pong' | 'released' | 'draining' | 'leaving' | 'registryChanged'>,
+  Exclude<Envelope[0], 'reply' | 'silent' | 'pong' | 'released' | 'draining' | 'leaving' | 'registryChanged'>,
   Validator[]
 >
 

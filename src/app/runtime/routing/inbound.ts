@@ -12,10 +12,11 @@ import type { AppPorts, HostConnection, HostConnectionEvents } from '../base/por
 import { CallerGuard, type Serve } from './caller-guard.js'
 import { Channel } from './channel.js'
 import type { ReceivedEnvelope } from './frame-validation.js'
+import type { SilenceReport } from './pinger.js'
 import { refusalOf } from './protocol-version.js'
 import type { LocalHost, Router } from './router.js'
 
-/** Callers ping on every tick, so a connection that is silent for this many ticks is closed. */
+/** Callers ping even idle links three times as often, so a connection that is silent for this many ticks is closed. */
 const SILENT_TICKS_MAX = 150
 
 const INVALID_REQUEST = failure({
@@ -58,7 +59,15 @@ export class InboundConnections {
   announce(notice: 'released' | 'draining' | 'leaving' | 'registryChanged'): void {
     this.#isDraining ||= notice === 'draining'
     this.#isLeaving ||= notice === 'leaving'
-    for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send([notice])
+    this.#broadcast([notice])
+  }
+
+  reportSilence(report: SilenceReport): void {
+    this.#broadcast(['silent', ...report])
+  }
+
+  #broadcast(envelope: Envelope): void {
+    for (const [channel, isGreeted] of this.#channels) if (isGreeted) channel.send(envelope)
   }
 
   tick(): void {
@@ -94,7 +103,7 @@ export class InboundConnections {
     else if (this.#channels.get(channel) !== true) throw new Error('the connection did not begin with hello')
     else if (envelope[0] === 'ping') channel.send(['pong'])
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
-    else if (refusal !== undefined && envelope.length !== 1)
+    else if (refusal !== undefined && typeof envelope[1] === 'number')
       channel.send(['reply', envelope[1], refusal], replyBytes(refusal))
     else if (envelope[0] === 'request') {
       const [, requestId, request, minVersion] = envelope

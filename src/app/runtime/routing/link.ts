@@ -19,12 +19,19 @@ export const TICK_MS = 200
 const SILENT_TICKS_MAX = 5
 /** A silent connection is replaced only after a longer wait, because connecting takes longer than a ping. */
 const RECONNECT_AFTER_TICKS = 15
+/** The tick that sends a ping counts as silent, so at this count the ping has gone unanswered for a whole tick. */
+const MISSED_PING_TICKS = 2
+/** A link is idle once it has had no request in flight for this many ticks. */
+const IDLE_AFTER_TICKS = 5
+/** An idle link rests for at most this many ticks (ten seconds), because hosts close silent connections. */
+const REST_TICKS_MAX = 50
 const NO_ANSWER = 'it does not answer'
 
 interface HostLinkEvents {
   /** The link's state has changed, or the host may have released shards. */
   onChange(): void
   onRegistryChanged(): void
+  onSilenceReported(host: string, ticks: number): void
 }
 
 /** A persistent outbound connection to one host. It matches replies to requests, and detects failures with pings. */
@@ -46,6 +53,8 @@ export class HostLink {
   #isLeaving = false
   /** Ticks since the last pong, across connections. Null if the host has since closed or refused a connection. */
   #unansweredTicks: number | null = 0
+  #unusedTicks = 0
+  #ticksSincePing = 0
 
   constructor(
     ports: AppPorts,
@@ -95,7 +104,31 @@ export class HostLink {
     return ++this.#lastRequestId
   }
 
-  tick(): void {
+  /** The ticks of silence, if the host has just missed its first ping or has just been marked down for its silence. */
+  get silenceToReport(): number | null {
+    const ticks = this.#channel?.silentTicks
+    return ticks === MISSED_PING_TICKS || ticks === SILENT_TICKS_MAX ? ticks : null
+  }
+
+  /**
+   * A link that was resting has started to count late. So it adopts a monitor's verdict, but only if the host has missed
+   * a ping here too: the fault may be the monitor's.
+   */
+  onSilenceReported(ticks: number): void {
+    const hasMissedPing = (this.#channel?.silentTicks ?? 0) >= MISSED_PING_TICKS
+    if (this.state === 'up' && hasMissedPing && ticks >= SILENT_TICKS_MAX) this.#fail(NO_ANSWER)
+  }
+
+  get #isIdle(): boolean {
+    return this.state === 'up' && this.#unansweredTicks === 0 && this.#unusedTicks > IDLE_AFTER_TICKS
+  }
+
+  /** Pings the host, and checks for silence. With `mayRest`, an idle link does so only rarely. */
+  tick({ mayRest }: { mayRest: boolean }): void {
+    this.#unusedTicks = this.#inFlight.size > 0 ? 0 : this.#unusedTicks + 1
+    this.#ticksSincePing++
+    if (mayRest && this.#isIdle && this.#ticksSincePing < REST_TICKS_MAX) return
+    this.#ticksSincePing = 0
     if (this.#unansweredTicks !== null) this.#unansweredTicks++
     const channel = this.#channel
     if (channel === null) return this.#dial()
@@ -110,6 +143,7 @@ export class HostLink {
   }
 
   #request(envelope: Envelope, bytes: number, respond: Respond): void {
+    this.#unusedTicks = 0
     this.#inFlight.set(this.#lastRequestId, respond)
     if (this.state === 'new') this.#unsent.push(() => this.#send(envelope, bytes))
     else this.#send(envelope, bytes)
@@ -153,6 +187,7 @@ export class HostLink {
       this.#markDown('it is stopping')
     } else if (envelope[0] === 'released') this.#events.onChange()
     else if (envelope[0] === 'registryChanged') this.#events.onRegistryChanged()
+    else if (envelope[0] === 'silent') this.#events.onSilenceReported(envelope[1], envelope[2])
     else if (envelope[0] === 'seen') this.#ports.versions.see(envelope[1])
   }
 

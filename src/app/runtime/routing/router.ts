@@ -13,6 +13,7 @@ import {
 import type { AppPorts } from '../base/ports.js'
 import { Directory } from './directory.js'
 import { HostLink } from './link.js'
+import { Pinger, type SilenceReport } from './pinger.js'
 import { describeMismatch, speaksOurProtocol } from './protocol-version.js'
 import { HostWaiters, Waker } from './waker.js'
 
@@ -62,6 +63,7 @@ export class Router {
   readonly directory: Directory
   readonly #ports: AppPorts
   readonly #links = new Map<string, HostLink>()
+  readonly #pinger = new Pinger(this.#links)
   readonly #placements = new Map<string, Placement>()
   readonly #waker: Waker
   readonly #hostWaiters: HostWaiters
@@ -183,8 +185,9 @@ export class Router {
     if (!this.#links.has(name)) this.directory.refresh().catch(() => {})
   }
 
-  tick(): void {
-    for (const link of this.#links.values()) link.tick()
+  /** Pings hosts, and returns the reports to send to all connected processes. */
+  tick(): SilenceReport[] {
+    return this.#pinger.tick()
   }
 
   close(): void {
@@ -211,6 +214,7 @@ export class Router {
     }
     const events = {
       onChange: () => this.#invalidatePlacement(),
+      onSilenceReported: (host: string, ticks: number) => this.#pinger.onReport([host, ticks]),
       onRegistryChanged: () => void this.directory.refresh().catch(() => {}),
     }
     for (const [to, host] of hosts) {
@@ -218,6 +222,7 @@ export class Router {
       const link = new HostLink(this.#ports, { address: host.address, to, from: self }, events)
       this.#links.set(to, link)
     }
+    this.#pinger.onHostsChanged(self, this.directory.hosts.size)
     this.#invalidatePlacement()
   }
 

@@ -45,7 +45,10 @@ it(`the reads of ${hostCount} idle hosts and ${2 * hostCount} callers are linear
   timeout: 1_200_000,
 }, async () => {
   // Pings do not touch the store, and simulating them would take nearly all the time of this test.
-  const ticks = [Router, InboundConnections].map(({ prototype }) => vi.spyOn(prototype, 'tick').mockReturnValue())
+  const ticks = [
+    vi.spyOn(Router.prototype, 'tick').mockReturnValue([]),
+    vi.spyOn(InboundConnections.prototype, 'tick').mockReturnValue(),
+  ]
   const cluster = simulate({ seed: 1, nodes: 1 })
   const startHalf = async () => {
     await Promise.all(upTo(hostCount / 2).map(() => cluster.host({ name: 'test', modules: [List] })))

@@ -1,0 +1,55 @@
+import type { HostLink } from './link.js'
+
+/** With up to this many hosts, every link is pinged on every tick. */
+const FULL_MESH_HOSTS_MAX = 8
+/** Each host has two monitors, because one of them may fail with it. */
+const MONITORED_HOSTS = 2
+
+/** A monitor's report that a host has been silent for some ticks. */
+export type SilenceReport = readonly [host: string, ticks: number]
+
+/**
+ * Chooses the links to ping, so that an app with many hosts need not ping every pair on every tick (decision 0166).
+ *
+ * The hosts form a ring by name, in which each monitors its successors. Other idle links rest until a monitor reports a
+ * missed ping. Then all of them are pinged, because the silent host's successors may have failed with it.
+ */
+export class Pinger {
+  readonly #links: ReadonlyMap<string, HostLink>
+  /** The other hosts in ring order, starting after this one. Empty unless this process is a host. */
+  #ring: string[] = []
+  #isFullMesh = true
+  #mustPingAll = false
+
+  constructor(links: ReadonlyMap<string, HostLink>) {
+    this.#links = links
+  }
+
+  /** Call this after links have been added or removed. */
+  onHostsChanged(self: string | null, liveHosts: number): void {
+    const names = [...this.#links.keys()].sort()
+    this.#isFullMesh = liveHosts <= FULL_MESH_HOSTS_MAX
+    if (self !== null) this.#ring = [...names.filter((name) => name > self), ...names.filter((name) => name < self)]
+  }
+
+  /** Ticks every link, and returns the reports to send to all connected processes. */
+  tick(): SilenceReport[] {
+    const isUp = (name: string) => this.#links.get(name)?.state === 'up'
+    const monitored = this.#isFullMesh ? [] : this.#ring.filter(isUp).slice(0, MONITORED_HOSTS)
+    const mustPingAll = this.#isFullMesh || this.#mustPingAll
+    const reports: SilenceReport[] = []
+    for (const [name, link] of this.#links) {
+      const isMonitored = monitored.includes(name)
+      link.tick({ mayRest: !mustPingAll && !isMonitored })
+      const ticks = link.silenceToReport
+      if (isMonitored && ticks !== null) reports.push([name, ticks])
+    }
+    this.#mustPingAll = reports.length > 0
+    return reports
+  }
+
+  onReport([host, ticks]: SilenceReport): void {
+    this.#mustPingAll = true
+    this.#links.get(host)?.onSilenceReported(ticks)
+  }
+}
