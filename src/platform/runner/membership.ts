@@ -17,9 +17,19 @@ const EXPIRY_MS = 5_000
 const GAP_MS = 2_500
 /** The interval between heartbeats of a runner that has neither peers nor processes. */
 const IDLE_HEARTBEAT_MS = 3_500
+/** With up to this many peers, all their heartbeats are read every time. */
+const FULL_MESH_PEERS_MAX = 8
+/** Each runner has two monitors, because one of them may have a slow connection to the store. */
+const MONITORED_PEERS = 2
 const MEMBERS_CHANGED: BatchOperation = { put: deployKeys.runnersChanged(), value: null }
 
 type Peer = RunnerInfo & { readonly version: Version }
+
+interface MembershipDeps {
+  report(): RunnerHeartbeat
+  /** Returns the runners to which any plan assigns a host. */
+  plannedRunners(): ReadonlySet<string>
+}
 
 /**
  * Registers a runner, writes its heartbeats, and tracks the other runners. As in the host directory, time comes from the
@@ -34,9 +44,12 @@ export class Membership {
   readonly #ports: RunnerPorts
   readonly #row: RunnerRow
   readonly #report: () => RunnerHeartbeat
+  readonly #plannedRunners: MembershipDeps['plannedRunners']
   #members = new Map<string, RunnerRow>()
   #markerVersion = 0
   #peers: readonly Peer[] = []
+  /** The version of the marker for which `#peers` was read. */
+  #peersVersion = 0
   #offsetMs = 0
   #joinedMs = 0
   /** Unlike `#joinedMs`, this moves when the runner registers again after it was removed. */
@@ -45,10 +58,11 @@ export class Membership {
   #steadySinceMs = 0
   #hasLeft = false
 
-  constructor(ports: RunnerPorts, options: RunnerOptions, report: () => RunnerHeartbeat) {
+  constructor(ports: RunnerPorts, options: RunnerOptions, { report, plannedRunners }: MembershipDeps) {
     const { name, apps, memoryMb, publicKey, platform } = options
     this.name = name
     this.#ports = ports
+    this.#plannedRunners = plannedRunners
     this.#row = { apps, memoryMb, publicKey, libraryVersion: COPY_VERSION, ...(platform && { platform }) }
     this.#report = () => ({ ...report(), joinedAt: this.#registeredMs || this.nowMs() })
   }
@@ -96,9 +110,34 @@ export class Membership {
       this.#markerVersion = marker?.version ?? 0
     }
     const others = [...this.#members].filter(([name]) => name !== this.name && !this.#hasLeft)
-    const peers = (await Promise.all(others.map(([name, row]) => this.#checkPeer(name, row)))).flat()
+    const skipped = this.#peersToSkip()
+    const checks = others.map(([name, row]) => {
+      const known = skipped.get(name)
+      return known === undefined ? this.#checkPeer(name, row) : Promise.resolve([known])
+    })
+    const peers = (await Promise.all(checks)).flat()
     if (`${peers.map(({ name }) => name)}` !== `${this.#peers.map(({ name }) => name)}`) this.epoch++
     this.#peers = peers
+    this.#peersVersion = this.#markerVersion
+  }
+
+  /**
+   * Returns the peers whose heartbeats need not be read again. That of a runner without hosts only shows that it is
+   * alive, which its predecessors in a ring by name check for everyone (decision 0166).
+   */
+  #peersToSkip(): Map<string, Peer> {
+    const peers = this.#peers
+    const haveChanged = this.#peersVersion !== this.#markerVersion
+    if (peers.length <= FULL_MESH_PEERS_MAX || haveChanged || this.#report().isDraining) return new Map()
+    const ring = [...peers.filter(({ name }) => name > this.name), ...peers.filter(({ name }) => name < this.name)]
+    // A late runner has not monitored its own successors either.
+    const isLate = ({ version }: Peer) => this.#heartbeatMs - versionMs(version) > GAP_MS
+    if (ring.slice(0, MONITORED_PEERS).some(isLate)) return new Map()
+    const planned = this.#plannedRunners()
+    const isVacant = ({ name, processes, isDraining, version }: Peer) =>
+      processes.length === 0 && !planned.has(name) && !isDraining && versionMs(version) >= this.#joinedMs
+    const vacant = ring.slice(MONITORED_PEERS).filter(isVacant)
+    return new Map(vacant.map((peer) => [peer.name, peer]))
   }
 
   /** Also registers this runner if it is new or has been removed. Returns false if the members have changed. */

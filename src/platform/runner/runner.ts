@@ -64,10 +64,11 @@ class RunnerImpl implements Runner, ScalerServices {
     })
     this.ports = ports
     this.#supervisor = supervisor
-    this.membership = new Membership(ports, options, () => ({
-      processes: supervisor.reports,
-      isDraining: supervisor.isDraining,
-    }))
+    this.membership = new Membership(ports, options, {
+      report: () => ({ processes: supervisor.reports, isDraining: supervisor.isDraining }),
+      plannedRunners: () =>
+        new Set([...this.plans().values()].flatMap(({ hosts }) => hosts.map(({ runner }) => runner))),
+    })
   }
 
   get reservedMemoryMb(): number {
