@@ -75,6 +75,10 @@ const tasks = {
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
       scale: { about: 'CPU time per operation at 3, 6 and 9 nodes', program: 'bench/cluster/scale.js' },
+      traffic: {
+        about: 'simulated messages and rows at up to 100 nodes and hosts',
+        program: 'bench/cluster/traffic.js',
+      },
       rebalance: { about: 'latency while all nodes are replaced', program: 'bench/cluster/rebalance.js' },
       backup: { about: 'backup and restore speed, with leaders being killed', program: 'bench/cluster/backup.js' },
       entities: { about: 'entities compared with plain puts and stateless code', program: 'bench/app/entities.js' },

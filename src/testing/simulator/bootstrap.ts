@@ -11,23 +11,26 @@ interface BootstrapOptions {
   readonly replicas?: number
   /** The initial split keys. Default: none, so there is one data range. */
   readonly splitAt?: readonly Key[]
+  /** The nodes of each data range, in key order. Default: those of the meta range. */
+  readonly placement?: readonly (readonly number[])[]
   /** Default: the newest. */
   readonly rangeVersion?: number
 }
 
 /** Returns the bootstrap config of a simulated cluster: its nodes, the meta range and the data ranges. */
 export function simBootstrapConfig(options: BootstrapOptions): BootstrapConfig {
-  const { nodes, replicas = nodes, splitAt = [], rangeVersion = RANGE_VERSION } = options
+  const { nodes, replicas = nodes, splitAt = [], placement = [], rangeVersion = RANGE_VERSION } = options
   const infos = Array.from({ length: nodes }, (_, index) => simNodeInfo(index + 1))
-  return { nodes: infos, ranges: initialRanges(infos.slice(0, replicas), splitAt), rangeVersion }
+  const nodesOf = (at: number) => placement[at - 1]?.map(simNodeInfo) ?? infos.slice(0, replicas)
+  return { nodes: infos, ranges: initialRanges(nodesOf, splitAt), rangeVersion }
 }
 
 export function simNodeInfo(id: number): NodeInfo {
   return { node: id as NodeId, clientAddress: `node${id}:7400`, peerAddress: `node${id}:7500`, pid: id }
 }
 
-/** The meta range and the data ranges, each with a replica on all of these nodes. */
-function initialRanges(nodes: readonly NodeInfo[], splitAt: readonly Key[]): Descriptor[] {
+/** The meta range and the data ranges. `nodesOf` takes a position in that list. */
+function initialRanges(nodesOf: (at: number) => readonly NodeInfo[], splitAt: readonly Key[]): Descriptor[] {
   const starts = [DATA_SPAN.start, ...splitAt]
   const spans: Span[] = [META_SPAN, ...starts.map((start, at) => ({ start, end: starts[at + 1] ?? DATA_SPAN.end }))]
   return spans.map((span, at) => ({
@@ -35,7 +38,7 @@ function initialRanges(nodes: readonly NodeInfo[], splitAt: readonly Key[]): Des
     span,
     generation: 1 as Generation,
     epoch: 0,
-    replicas: nodes.map(({ node }, index) => ({ replica: (index + 1) as ReplicaId, node, role: 'voter' })),
-    nextReplica: (nodes.length + 1) as ReplicaId,
+    replicas: nodesOf(at).map(({ node }, index) => ({ replica: (index + 1) as ReplicaId, node, role: 'voter' })),
+    nextReplica: (nodesOf(at).length + 1) as ReplicaId,
   }))
 }

@@ -15,6 +15,8 @@ export interface SimClusterOptions {
   readonly replicas?: number
   /** Stored keys at which the data is split into ranges, in order. Default: one data range. */
   readonly splitAt?: readonly Key[]
+  /** The nodes of each data range, in key order. Default: those of the meta range. */
+  readonly placement?: readonly (readonly number[])[]
   /** The range version that the cluster starts with. Default: the newest. */
   readonly rangeVersion?: number
   /** The locality tiers of each node, to which its host is appended. Default: none. */

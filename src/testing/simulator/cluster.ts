@@ -515,7 +515,8 @@ export class SimCluster {
   #allRangesHaveLeaders(): boolean {
     // The meta range, the first data range, and one more range per split key.
     const ranges = 2 + (this.#options.splitAt?.length ?? 0)
-    return Array.from({ length: ranges }, (_, index) => this.leaderOf(index + 1)).every((leader) => leader !== null)
+    for (let range = 1; range <= ranges; range++) if (this.leaderOf(range) === null) return false
+    return true
   }
 
   #violationText(): string {

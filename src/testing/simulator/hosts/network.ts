@@ -93,13 +93,14 @@ export class SimHostNetwork {
   }
 
   #open(end: ConnectionEnd, other: ConnectionEnd): HostConnection {
-    const { trace, scheduler } = this.#cluster
+    const { trace, scheduler, network } = this.#cluster
     this.#ends.set(end, other)
     return {
       send: (frame) => {
         if (!this.#ends.has(end)) return
         const copy = Buffer.from(frame)
         trace.event(scheduler.nowMs, end.out.from, 'frame', end.out.to, frame.length)
+        network.onSend?.(end.out.from, end.out.to, { kind: 'host', frame })
         end.out.send(() => other.process?.enter(() => other.events?.onFrame(copy)))
       },
       close: () => this.#close(end, other),

@@ -112,6 +112,7 @@ class SimConnection implements ClientConnection, ReplySink {
     if (this.#closed) return
     if (this.#options.freeze) deepFreeze(requests)
     this.#options.counters.countRequests(requests)
+    this.#options.network.onSend?.(this.#options.endpoint, this.#listener!.endpoint, { kind: 'requests', requests })
     for (const request of requests)
       if (request.kind === 'get' || request.kind === 'scan') this.#reads.set(request.id, request)
     this.#toServer!.send(() => {
@@ -150,6 +151,7 @@ class SimConnection implements ClientConnection, ReplySink {
     const due = replies.filter(({ id }) => this.#awaited.delete(id))
     if (due.length === 0) return
     if (this.#options.freeze) deepFreeze(due)
+    this.#options.network.onSend?.(this.#listener!.endpoint, this.#options.endpoint, { kind: 'replies', replies: due })
     for (const reply of due) this.#reportReadReply(reply)
     this.#toClient?.send(() => this.#atClient(() => this.#deliverReplies(due)))
   }

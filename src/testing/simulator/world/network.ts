@@ -1,3 +1,5 @@
+import type { Reply, Request } from '../../../common/protocol/requests.js'
+import type { PeerFrame } from '../../../store/replicas/base/ports.js'
 import type { Trace } from '../trace.js'
 import type { SeededRandom } from './random.js'
 import type { Scheduler } from './scheduler.js'
@@ -28,6 +30,13 @@ export const healthyLink: LinkQuality = {
   straggle: 0,
   straggleMs: 0,
 }
+
+/** What one process sends to another. */
+export type Payload =
+  | { readonly kind: 'peer'; readonly frame: PeerFrame; readonly batch: number }
+  | { readonly kind: 'requests'; readonly requests: readonly Request[] }
+  | { readonly kind: 'replies'; readonly replies: readonly Reply[] }
+  | { readonly kind: 'host'; readonly frame: Uint8Array }
 
 /** What happened to frames, so that tests can require that faults took effect. */
 export interface NetworkCounters {
@@ -66,6 +75,8 @@ export interface LinkWaiter {
 export class SimNetwork {
   /** The quality of all links that `setLink` has not overridden. */
   quality: LinkQuality = healthyLink
+  /** Observes what is sent on open connections, whether or not it arrives. */
+  onSend: ((from: SimEndpoint, to: SimEndpoint, payload: Payload) => void) | null = null
   readonly counters: NetworkCounters = {
     delivered: 0,
     lost: 0,

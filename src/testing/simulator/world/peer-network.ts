@@ -59,6 +59,7 @@ export class SimPeerNetwork {
   #deliver(from: SimNode, node: SimNode, packet: Packet): void {
     const isReply = packet.kind !== 'hello' && packet.kind !== 'frame'
     const to = (isReply ? this.#cloneSessions.get(packet.session) : undefined) ?? node
+    if (packet.kind === 'frame') this.#deps.network.onSend?.(from.endpoint, to.endpoint, { ...packet, kind: 'peer' })
     // Handling a hello awaits disk operations.
     const flushMicrotasks = packet.kind === 'hello'
     const arrive = () => {
