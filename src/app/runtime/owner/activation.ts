@@ -753,12 +753,7 @@ export class Activation implements ActiveEntity {
     const { db, limits } = shard.host.ports
     if (shard.definition.category !== 'entity')
       return respond(failure(invalidArgument('the type', type, 'an entity type')))
-    this.#machine = null
-    this.#waiting = []
-    const finish = (reply: HostReply) => {
-      this.#reload()
-      shard.afterConfirmedCommit(() => respond(reply))
-    }
+    const finish = this.#holdRequests(respond)
     const compute = async () => {
       const { tail } = await readEntity(db, key)
       if (!entityExists(tail)) throw new HoldfastError('NOT_FOUND', `${entityName(key)} does not exist`)
@@ -780,17 +775,22 @@ export class Activation implements ActiveEntity {
     shard.commits.afterCommit(() => shard.read(compute, { done, failed: (error) => finish(failureOf(error)) }))
   }
 
+  /** Unloads the entity, so that other requests wait. The returned function loads it again, and sends the reply. */
+  #holdRequests(respond: Respond): (reply: HostReply) => void {
+    this.#machine = null
+    this.#waiting = []
+    return (reply) => {
+      this.#reload()
+      this.shard.afterConfirmedCommit(() => respond(reply))
+    }
+  }
+
   /** Commits an earlier state. Like a rebuild, this works from the stored log, and other requests wait meanwhile. */
   #restore(request: RestoreRequest, respond: Respond): void {
     const { shard } = this
     if (shard.definition.category !== 'entity')
       return respond(failure(invalidArgument('the type', request.type, 'an entity type')))
-    this.#machine = null
-    this.#waiting = []
-    const finish = (reply: HostReply) => {
-      this.#reload()
-      shard.afterConfirmedCommit(() => respond(reply))
-    }
+    const finish = this.#holdRequests(respond)
     const failed = (error: unknown) => finish(failureOf(error))
     const done = (log: CurrentLog) => {
       const deps = { shard, load: this.#machineAt.bind(this), record: this.#record.bind(this) }
