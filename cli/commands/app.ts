@@ -25,13 +25,13 @@ import { pauseCommand, resumeCommand } from './app-pause.js'
 const EXIT_PROBLEMS = 1
 
 export function appCommand(context: Context): Command {
-  return commandGroup('app', { summary: 'list, pause and stop apps, and check their stored data' }, [
+  return commandGroup('app', { summary: 'list, stop, pause, check and delete apps' }, [
     listCommand(context),
     ...lifecycleCommands(context),
-    deleteAppCommand(context),
-    checkCommand(context),
     pauseCommand(context),
     resumeCommand(context),
+    checkCommand(context),
+    deleteAppCommand(context),
   ])
 }
 

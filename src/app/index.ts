@@ -56,7 +56,6 @@ export type {
 export { entity } from './model/entity/definition.js'
 export type { EntityIndex, Indexed, IndexRow, IndexValues } from './model/entity/indexes/types.js'
 export { RejectedError } from './model/entity/outcome.js'
-export { applyPatch, type Patch, type PatchOperation } from './model/entity/patch/apply.js'
 export type {
   Context,
   Entity,
@@ -124,7 +123,9 @@ export { NonRetryableError, RetryAfter, SkipBranch, task } from './model/workflo
 export type { Task, TaskContext, TaskOptions } from './model/workflow/task-types.js'
 export type {
   AnyPublished,
+  AnySignals,
   AnyUpdates,
+  CancelReason,
   ChildRunOptions,
   ChildRuns,
   GraphNode,
@@ -136,6 +137,7 @@ export type {
   RunGraph,
   RunOptions,
   RunStatus,
+  SchedulingOptions,
   SignalStatus,
   StartSignal,
   StepError,

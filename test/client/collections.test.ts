@@ -35,6 +35,8 @@ describe('maps and sets', () => {
 
   it('appear in a patch only if they have changed', () => {
     const valueWith = (n: number) => ({ same: new Set([1]), other: new Map([['a', { n }]]) })
-    expect(diff(valueWith(1), valueWith(2))).toEqual([{ op: 'replace', path: '/other/0/1/n', value: 2 }])
+    expect(diff(valueToJson(valueWith(1)), valueToJson(valueWith(2)))).toEqual([
+      { op: 'replace', path: '/other/$map/0/1/n', value: 2 },
+    ])
   })
 })

@@ -17,7 +17,7 @@ export class Traffic {
   readonly #failures = new Set<string>()
   readonly #watching: Promise<void>
   #rounds = 0
-  /** What a watcher of patches has made of the account that all deposits are forwarded to. */
+  /** What a watcher has last seen of the account that all deposits are forwarded to. */
   #statement: unknown
 
   constructor(caller: Caller) {
@@ -67,10 +67,8 @@ export class Traffic {
   }
 
   async #watch(): Promise<void> {
-    const { applyPatch } = await this.caller.installation.build.app()
-    const options = { view: ['statement'] as ['statement'], mode: 'patches', signal: this.#abort.signal } as const
-    for await (const { patch } of this.caller.account(this.#prefix).watch(options))
-      this.#statement = applyPatch(this.#statement, patch)
+    const options = { view: ['statement'] as ['statement'], signal: this.#abort.signal } as const
+    for await (const { value } of this.caller.account(this.#prefix).watch(options)) this.#statement = value
   }
 
   #fail(error: unknown): void {

@@ -1,7 +1,6 @@
 import type { Duration } from '../../common/base/duration.js'
 import type { Consumer, ConsumerHandle } from './consumer/types.js'
 import type { Indexed, IndexRow, IndexValues } from './entity/indexes/types.js'
-import type { Patch } from './entity/patch/apply.js'
 import type { Arguments, Entity, EventOf, Immutable, Message, Result } from './entity/types.js'
 import type { IndexHandle } from './index-types.js'
 import type { Schedule, ScheduleHandle, ScheduleStatus } from './schedule/types.js'
@@ -254,13 +253,6 @@ export interface HandleMethods<S, E, C, V> {
   watch<Name extends keyof V & string>(
     options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode?: 'values' },
   ): AsyncIterable<{ revision: number; value: Immutable<Result<V[Name]>> }>
-  /**
-   * Yields the changes of a view as patches for `applyPatch`. The first patch replaces the whole value. They
-   * skip and repeat revisions as values do.
-   */
-  watch<Name extends keyof V & string>(
-    options: EntityWatchOptions & { readonly view: ViewCall<V, Name>; readonly mode: 'patches' },
-  ): AsyncIterable<{ revision: number; patch: Patch }>
   /**
    * Yields the events of every commit that has any, in order and without gaps. A commit that deletes the entity is
    * yielded with `deleted: true`, even if it has no events.

@@ -8,7 +8,6 @@ import { type GatewayLimits, gatewayLimits } from '../../../src/app/http/limits.
 import { fromNodeHandler, type NodeHandler } from '../../../src/app/http/node-handler.js'
 import {
   type App,
-  applyPatch,
   createApp,
   entity,
   expose,
@@ -23,6 +22,7 @@ import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.j
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
+import { applyPatch } from '../../support/json-patch.js'
 
 const Box = entity(
   'box',

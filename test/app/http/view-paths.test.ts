@@ -1,7 +1,7 @@
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { createHandler } from '../../../src/app/http/handler.js'
-import { applyPatch, entity, expose, type HttpAccess } from '../../../src/app/index.js'
+import { entity, expose, type HttpAccess } from '../../../src/app/index.js'
 import type { Client } from '../../../src/browser/index.js'
 import { testEntity } from '../../../src/testing/index.js'
 import { scenario, take } from '../runtime/entities/fixtures.js'
@@ -168,14 +168,13 @@ describe('a watched value', () => {
     [({ map }) => map.delete(1)],
     [({ set }) => set.add(2)],
     [({ date }) => date.setUTCHours(5)],
-  ])('refuses %s, on a page, in the SDK and from applyPatch', (change) =>
+  ])('refuses %s, on a page and in the SDK', (change) =>
     withSockets({}, async (world) => {
       const { board } = await world.join()
       await board.set(initial())
       const onPage = await new Promise((resolve) => board.watch('value', resolve))
-      const [first] = await take(1, world.board().watch({ view: ['value'], mode: 'patches' }))
       const [inSdk] = await take(1, world.board().watch({ view: ['value'] }))
-      for (const value of [onPage, inSdk!.value, applyPatch(undefined, first!.patch)]) {
+      for (const value of [onPage, inSdk!.value]) {
         expect(() => change(value as Value)).toThrow(TypeError)
         expect(value).toEqual(initial())
       }

@@ -12,7 +12,7 @@ await runSuite({
     ...[...HOST_FAULTS, 'pause of a minute'].map((kind) => `fault: ${kind}`),
     'replicas on nodes that joined',
     ...['faults of nodes', 'splits', 'joins', 'leaves', 'deploys', 'takeovers', 'checks for leaks'],
-    ...['replies', 'rejections', 'timers', 'messages', 'updates', 'patches', 'commits trimmed'],
+    ...['replies', 'rejections', 'timers', 'messages', 'updates', 'commits trimmed'],
     ...['initial states consumed', 'later states consumed'],
     ...['index pages', 'index pages continued', 'index counts', 'splits of indexes'],
     ...['added', 'changed', 'removed', 'rebuilt', 'purged', 'not ready'].map((what) => `indexes ${what}`),

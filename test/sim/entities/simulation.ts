@@ -114,7 +114,11 @@ class Run {
     this.#fleet = fleet
     this.#db = world.cluster.client()
     this.#callers = new Callers(world)
-    this.#watchers = (['values', 'patches', 'events'] as const).map((mode) => new Watcher(world, mode))
+    this.#watchers = [
+      new Watcher(world, 'values'),
+      new Watcher(world, 'values', 'patches'),
+      new Watcher(world, 'events'),
+    ]
   }
 
   async run(): Promise<void> {

@@ -1,6 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { App } from '../../../src/app/model/app-types.js'
-import { applyPatch, type Patch } from '../../../src/app/model/entity/patch/apply.js'
 import type { EntityAddress } from '../../../src/app/runtime/base/messages.js'
 import type { SeededRandom } from '../../../src/testing/simulator/world/random.js'
 import { isExpected } from './callers.js'
@@ -8,12 +7,11 @@ import type { Ledger } from './ledger.js'
 import { OPENING_BALANCE, views } from './model.js'
 import { randomAccount, type World } from './world.js'
 
-type WatchMode = 'values' | 'patches' | 'events'
+type WatchMode = 'values' | 'events'
 
 interface Update {
   readonly revision: number
   readonly value?: unknown
-  readonly patch?: Patch
   readonly events?: unknown
 }
 
@@ -30,9 +28,10 @@ export class Watcher {
   readonly #compactedAfter: number[] = []
   #from: number | undefined
 
-  constructor(world: World, mode: WatchMode) {
+  /** `stream` names the source of its random choices, on which the recorded seeds depend. */
+  constructor(world: World, mode: WatchMode, stream: string = mode) {
     this.#world = world
-    this.#random = world.cluster.random.fork(`watcher of ${mode}`)
+    this.#random = world.cluster.random.fork(`watcher of ${stream}`)
     this.#target = randomAccount(this.#random)
     this.#name = `${this.#target.type}/${this.#target.id}`
     this.#mode = mode
@@ -89,11 +88,10 @@ export class Watcher {
   }
 
   async #read(updates: AsyncIterable<Update>): Promise<void> {
-    for await (const { revision, value, patch, events } of updates) {
-      const whole = patch === undefined ? (events ?? value) : applyPatch(this.#seen.at(-1)?.value, patch)
-      this.#seen.push({ after: this.#from ?? -1, revision, value: whole })
+    for await (const { revision, value, events } of updates) {
+      this.#seen.push({ after: this.#from ?? -1, revision, value: events ?? value })
       this.#from = revision
-      this.#world.count(patch?.some(({ path }) => path !== '') ? 'patches' : 'updates')
+      this.#world.count('updates')
       if (this.#world.isHealed) continue
       if (this.#random.chance(0.05)) return
       if (this.#random.chance(0.1)) await this.#world.sleep(this.#random.between(0, 2_000))

@@ -2,7 +2,7 @@
 
 import { isBuffer } from '../../../client/data/buffers.js'
 import { bytesEqual } from '../../../common/base/bytes.js'
-import { pointerTo } from './patch/apply.js'
+import { pointerTo } from './patch/json-patch.js'
 
 export function isEqualValue(a: unknown, b: unknown): boolean {
   return findDifference(a, b) === null

@@ -108,7 +108,7 @@ export interface GraphOptions<Input = unknown, Signals = AnySignals> {
   readonly limit?: Limits | ((input: Input) => Limits)
 }
 
-/** How a run competes with others for workers and limits. Its child runs inherit both options. */
+/** Whose run it is, and how it competes with others for workers and limits. Its child runs inherit these options. */
 export interface SchedulingOptions {
   /**
    * Work that waits for a worker or a limit is served round-robin by this key, for example a tenant id. It is also the

@@ -2,8 +2,6 @@ import { expectOptions, invalidArgument } from '../../../common/base/arguments.j
 import type { EntityWatchOptions } from '../../model/app-types.js'
 import { expectId } from '../../model/entity/definition.js'
 import { isEqualValue } from '../../model/entity/equality.js'
-import type { Patch } from '../../model/entity/patch/apply.js'
-import { diff } from '../../model/entity/patch/diff.js'
 import { readOnly } from '../../model/entity/patch/read-only.js'
 import { decode } from '../../model/entity/values.js'
 import type { EntityAddress, EventsRequest } from '../base/messages.js'
@@ -12,7 +10,7 @@ import type { ViewPoller, ViewWatchOptions } from './view-poller.js'
 
 export interface AnyWatchOptions extends EntityWatchOptions, Pick<ViewWatchOptions, 'visitor'> {
   readonly view?: readonly [string, ...unknown[]]
-  readonly mode?: 'values' | 'patches' | 'events'
+  readonly mode?: 'values' | 'events'
 }
 
 export interface WatchContext extends PollContext {
@@ -64,9 +62,8 @@ async function* watchView(
   watcher: Watcher,
   options: AnyWatchOptions & Pick<ViewWatchOptions, 'view'>,
 ) {
-  const { view, mode, from, signal, visitor } = options
+  const { view, from, signal, visitor } = options
   let received: Versioned | undefined
-  let yielded: Versioned | undefined
   for await (const change of context.viewPoller.watch({ ...watcher, view, isLive: false, from, visitor, signal })) {
     for (const { position: revision, value } of change.valuesAfter(received?.value)) {
       // A new feed repeats the last revision, because its host may run other code for the view.
@@ -75,17 +72,9 @@ async function* watchView(
           ? revision === from
           : revision === received.revision && isEqualValue(received.value, value)
       received = { revision, value }
-      if (isKnown) continue
-      yield mode === 'patches' ? { revision, patch: patchFrom(yielded, value) } : { revision, value: readOnly(value) }
-      yielded = received
+      if (!isKnown) yield { revision, value: readOnly(value) }
     }
   }
-}
-
-function patchFrom(before: Versioned | undefined, value: unknown): Patch {
-  const patch: Patch = before === undefined ? [{ op: 'replace', path: '', value }] : diff(before.value, value)
-  // The operations refer to parts of the value, which other watchers share.
-  return patch.map(readOnly)
 }
 
 function expectWatchOptions(options: AnyWatchOptions): void {
@@ -97,7 +86,7 @@ function expectWatchOptions(options: AnyWatchOptions): void {
     signal: 'an AbortSignal or undefined',
   })
   const { mode = 'values', view } = options
-  if (!['values', 'patches', 'events'].includes(mode)) throw invalidArgument('mode', mode, 'values, patches or events')
+  if (!['values', 'events'].includes(mode)) throw invalidArgument('mode', mode, 'values or events')
   if ((mode === 'events') !== (view === undefined)) {
     throw invalidArgument('view', view, "[name, ...arguments], or mode: 'events' without a view")
   }

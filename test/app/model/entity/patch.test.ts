@@ -1,11 +1,11 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { findDifference } from '../../../../src/app/model/entity/equality.js'
-import { applyPatch } from '../../../../src/app/model/entity/patch/apply.js'
 import { applyEdit, reuseEqualParts } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { diff } from '../../../../src/app/model/entity/patch/diff.js'
 import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
 import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
+import { applyPatch } from '../../../support/json-patch.js'
 
 /** Unlike `toStrictEqual`, this form also shows the order of properties, entries and members. */
 const textOf = (value: unknown) => JSON.stringify(valueToJson(value))
@@ -18,8 +18,8 @@ function expectRoundTrip(before: unknown, after: unknown): void {
   expect(textOf(reuseEqualParts(before, after))).toBe(textOf(after))
   expect(edit).not.toMatch(/\\ud[89a-f]/)
   for (const isStandard of [false, true]) {
-    const patch = diff(before, after, { isStandard })
-    expect(textOf(applyPatch(before, patch))).toBe(textOf(after))
+    const patch = diff(valueToJson(before), valueToJson(after), { isStandard })
+    expect(JSON.stringify(applyPatch(valueToJson(before), patch))).toBe(textOf(after))
     expect(textOf(before)).toBe(original)
     if (isStandard) expect(patch.map(({ op }) => op)).not.toContain('splice')
     // JSON escapes half of a surrogate pair, which the codec would reject.
@@ -118,7 +118,7 @@ describe('a patch costs about the size of the change', () => {
     ['adding to a set', new Set(range(0, 1_000)), new Set(range(0, 1_001)), 4],
   ])('for %s', (_change, before, after, changeBytes) => {
     expectRoundTrip(before, after)
-    expect(textOf(diff(before, after)).length).toBeLessThanOrEqual(changeBytes + 100)
+    expect(new EditWriter().between(before, after).length).toBeLessThanOrEqual(changeBytes + 100)
     // Server-sent events carry patches of the JSON form.
     expect(JSON.stringify(diff(valueToJson(before), valueToJson(after))).length).toBeLessThanOrEqual(changeBytes + 130)
   })
@@ -130,14 +130,15 @@ describe('a patch costs about the size of the change', () => {
   ])('for ten scattered cells of a grid of %s', (_kind, gridOf) => {
     const [before, after] = [0, 1].map((paint) => gridOf(range(0, 10_000).map((at) => (at % 1_000 === 7 ? paint : 0))))
     expectRoundTrip(before, after)
-    expect(textOf(diff(before, after)).length).toBeLessThan(1_000)
+    expect(new EditWriter().between(before, after).length).toBeLessThan(1_000)
   })
 
   it('but has a bounded number of edits to one byte array, each of which copies it', () => {
     const before = new Uint8Array(300_000)
     const after = before.map((_, at) => Number(at < 100_000 ? at % 200 === 0 : at === 299_999))
     expectRoundTrip(before, after)
-    expect(diff(before, after)).toHaveLength(2)
+    const [, ...splices] = JSON.parse(new EditWriter().between(before, after))
+    expect(splices.length / 3).toBe(2)
   })
 
   it('and replaces the whole value if that is smaller', () => {
@@ -146,22 +147,18 @@ describe('a patch costs about the size of the change', () => {
   })
 })
 
-describe('applying a patch', () => {
+describe('applying an edit', () => {
   it('keeps the identity of unchanged parts, also in a list that has shifted', () => {
     const state = (from: number) => ({ board: { size: 8 }, log: range(from, from + 50).map((n) => ({ n })) })
     const before = state(0)
-    const after = applyPatch(before, diff(before, state(1)))
+    const after = applyEdit(before, JSON.parse(new EditWriter().between(before, state(1)))) as typeof before
     expect(after.board).toBe(before.board)
     expect(after.log[0]).toBe(before.log[1])
   })
 
   it('inserts very many items', () => {
     const value = range(0, 300_000)
-    expect(applyPatch([-1], [{ op: 'splice', path: '', start: 0, deleteCount: 0, value }])).toHaveLength(300_001)
-  })
-
-  it('cannot reach a prototype', () => {
-    expect(() => applyPatch({}, [{ op: 'add', path: '/__proto__/isAdmin', value: true }])).toThrow('does not fit')
+    expect(applyEdit([-1], ['r', [value, 0, 1]])).toHaveLength(300_001)
   })
 })
 

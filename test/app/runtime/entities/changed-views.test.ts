@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { applyPatch, entity, type Patch } from '../../../../src/app/index.js'
+import { entity } from '../../../../src/app/index.js'
 import { scenario } from './fixtures.js'
 
 function counterWith(label: string) {
@@ -14,7 +14,6 @@ describe('a watcher of a view, across a deploy', () => {
   it.each([
     ['gets a changed value', 'new', {}, ['1: old 1', '1: new 1', '2: new 2']],
     ['does not get the same value again', 'old', {}, ['1: old 1', '2: old 2']],
-    ['gets a changed value as a patch', 'new', { mode: 'patches' }, ['1: old 1', '1: new 1', '2: new 2']],
     ['gets a changed value after it has resumed', 'new', { from: 1 }, ['1: new 1', '2: new 2']],
     ['gets nothing but changes after it has resumed', 'old', { from: 1 }, ['2: old 2']],
   ])('%s', (_, label, options, expected) => {
@@ -24,10 +23,8 @@ describe('a watcher of a view, across a deploy', () => {
       await counter.add()
       const seen: string[] = []
       const read = async () => {
-        let text: string | undefined
-        for await (const update of counter.watch({ view: ['text'], ...(options as object) })) {
-          text = 'patch' in update ? applyPatch(text, update.patch as Patch) : update.value
-          seen.push(`${update.revision}: ${text}`)
+        for await (const update of counter.watch({ view: ['text'], ...options })) {
+          seen.push(`${update.revision}: ${update.value}`)
           if (update.revision === 2) return
         }
       }

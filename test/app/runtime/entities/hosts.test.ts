@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { applyPatch, check, entity } from '../../../../src/app/index.js'
+import { check, entity } from '../../../../src/app/index.js'
 import { type Commit, type EntityKey, keys, shardNumber } from '../../../../src/app/model/entity/rows.js'
 import type { AppPorts } from '../../../../src/app/runtime/base/ports.js'
 import { Directory, readAppRegistry } from '../../../../src/app/runtime/routing/directory.js'
@@ -172,11 +172,10 @@ describe('history', () => {
 })
 
 describe('watchers', () => {
-  it('get values, patches and events, even after their host has died', () =>
+  it('get values and events, even after their host has died', () =>
     scenario({}, async ({ app, cluster, hosts }) => {
       const list = app.entity(List, 'a')
       const values = take(5, list.watch({ view: ['items'] }))
-      const patches = take(5, list.watch({ view: ['items'], mode: 'patches' }))
       const events = take(4, list.watch({ mode: 'events' }))
       for (const n of upTo(4)) {
         if (n === 3) await hosts[0]!.restart()
@@ -185,8 +184,6 @@ describe('watchers', () => {
       }
       expect(await values).toEqual([0, ...upTo(4)].map((n) => ({ revision: n, value: upTo(n) })))
       expect(await events).toEqual(upTo(4).map((n) => ({ revision: n, events: [['added', n]] })))
-      expect((await patches).at(-1)!.patch).toEqual([{ op: 'add', path: '/3', value: 4 }])
-      expect((await patches).reduce((value, { patch }) => applyPatch(value, patch), {})).toEqual(upTo(4))
     }))
 
   it('of one entity have a bounded number of different views', () =>

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { entity, graph, task, workflow } from '../../../../src/app/index.js'
-import { applyPatch } from '../../../../src/app/model/entity/patch/apply.js'
+import { applyEdit } from '../../../../src/app/model/entity/patch/apply-edit.js'
 import { fromJson, toJson } from '../../../../src/browser/values.js'
 import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../../../src/client/data/values.js'
@@ -79,8 +79,7 @@ sweep(it).each([
 )
 
 it('a patched Buffer stays a Buffer', () => {
-  const splice = { op: 'splice', path: '', start: 1, deleteCount: 0, value: Buffer.from('i') } as const
-  expect(applyPatch(Buffer.from('h'), [splice]).toString('base64')).toBe('aGk=')
+  expect(applyEdit(Buffer.from('h'), ['s', 1, 0, Buffer.from('i')])).toStrictEqual(Buffer.from('hi'))
 })
 
 it('bytes that 0.3.0 has stored are a Uint8Array', () => {

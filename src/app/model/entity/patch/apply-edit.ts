@@ -61,7 +61,7 @@ export function hasSameItems(a: ArrayLike<unknown>, b: ArrayLike<unknown>): bool
 }
 
 /** Like `toSpliced`, for a string or bytes. */
-export function spliceUnits(
+function spliceUnits(
   old: Units,
   { start, deleteCount, value }: { start: number; deleteCount: number; value: Units },
 ): Units {

@@ -1,7 +1,6 @@
-import { isBuffer } from '../../../../client/data/buffers.js'
-import { isEqualValue, isRecord } from '../equality.js'
+import { isRecord } from '../equality.js'
 import { alignItems, alignUnits } from './align.js'
-import { type Patch, type PatchOperation, pointerTo } from './apply.js'
+import { type Patch, type PatchOperation, pointerTo } from './json-patch.js'
 
 /** About what an operation takes as JSON, without its path and value. */
 const OPERATION_BYTES = { add: 32, replace: 36, remove: 26, splice: 64 }
@@ -14,7 +13,7 @@ export interface DiffOptions {
 }
 
 /**
- * Computes a patch from one decoded value to another, which costs about the size of the change. Any part is replaced
+ * Computes a patch from one JSON value to another, which costs about the size of the change. Any part is replaced
  * as a whole if that is smaller. For a given depth, the time is about linear in the size of the values.
  */
 export function diff(before: unknown, after: unknown, { isStandard = false }: DiffOptions = {}): Patch {
@@ -51,7 +50,7 @@ class PatchBuilder {
       if (sizeOf(after, breakEven) >= breakEven) return
       this.patch.length = lengthBefore
       this.#bytes = bytesBefore
-    } else if (isEqualValue(before, after)) return
+    }
     this.#push({ op: 'replace', path, value: after })
   }
 
@@ -59,12 +58,8 @@ class PatchBuilder {
   #compareParts(before: unknown, after: unknown, path: string): boolean {
     if (isRecord(before) && isRecord(after)) this.#compareRecords(before, after, path)
     else if (Array.isArray(before) && Array.isArray(after)) this.#compareArrays(before, after, path)
-    else if (before instanceof Map && after instanceof Map) this.#compareArrays([...before], [...after], path)
-    else if (before instanceof Set && after instanceof Set) this.#compareArrays([...before], [...after], path)
     else if (this.#isStandard) return false
-    else if (typeof before === 'string' && typeof after === 'string') this.#compareUnits(before, after, path)
-    else if (before instanceof Uint8Array && after instanceof Uint8Array && isBuffer(before) === isBuffer(after))
-      this.#compareUnits(before, after, path)
+    else if (typeof before === 'string' && typeof after === 'string') this.#compareTexts(before, after, path)
     else return false
     return true
   }
@@ -118,8 +113,9 @@ class PatchBuilder {
     for (const [n, item] of value.entries()) this.#push({ op: 'add', path: `${path}/${start + n}`, value: item })
   }
 
-  #compareUnits<T extends string | Uint8Array>(before: T, after: T, path: string): void {
-    for (const edit of alignUnits(before, after)) this.#push({ op: 'splice', path, ...edit })
+  #compareTexts(before: string, after: string, path: string): void {
+    for (const edit of alignUnits(before, after))
+      this.#push({ op: 'splice', path, ...edit, value: edit.value as string })
   }
 
   #push(operation: PatchOperation): void {
