@@ -76,6 +76,15 @@ describe('a patch rebuilds the new value, and leaves the old one alone', () => {
     fc.assert(property, { numRuns: 100 })
   })
 
+  it('for windows of a series whose values repeat', () => {
+    const series = fc.array(fc.nat(2), { minLength: 200, maxLength: 200 })
+    const window = fc.tuple(fc.nat(40), fc.integer({ min: 100, max: 200 }))
+    const property = fc.property(series, window, window, (values, first, second) =>
+      expectRoundTrip(values.slice(...first), values.slice(...second)),
+    )
+    fc.assert(property, { numRuns: 50 })
+  })
+
   it('for texts with surrogate pairs', () => {
     const words = [
       '😀',
@@ -109,6 +118,7 @@ describe('a patch costs about the size of the change', () => {
     ['appending to bytes', new Uint8Array(9_000), new Uint8Array(9_003), 20],
     ['sliding a list', lines(0, 1_000), lines(1, 1_001), 30],
     ['sliding a list of few distinct values', flags(0, 1_000), flags(3, 1_003), 100],
+    ['sliding such a list backwards', flags(3, 1_003), flags(0, 1_000), 100],
     ['dropping half of a list', lines(0, 1_000), lines(500, 1_000), 0],
     ['prepending to a list', lines(1, 1_000), lines(0, 1_000), 30],
     ['moving the last row to the top', rows(0, 1_000), [row(999), ...rows(0, 999)], 70],

@@ -5,6 +5,8 @@ import { keyOf } from './align.js'
 export const NEW = -1
 /** How many removed items in a row `matchInOrder` can step over. */
 const GAP_MAX = 8
+/** How far `maybeMatchShifted` looks in each direction. */
+const SHIFT_MAX = 32
 
 /** Matches the keys of a map or object, or the members of a set. */
 export function originsOfKeys(before: readonly unknown[], after: readonly unknown[]): number[] {
@@ -21,7 +23,7 @@ export function originsOfItems(before: readonly unknown[], after: readonly unkno
     matcher.matchInOrder()
     matcher.matchBy(identityOf)
     matcher.matchBy(keyOf)
-  } else if (!matcher.maybeMatchInPlace()) matcher.matchBy(keyOf)
+  } else if (!matcher.maybeMatchShifted() && !matcher.maybeMatchInPlace()) matcher.matchBy(keyOf)
   matcher.matchNeighbours()
   return matcher.origins
 }
@@ -56,6 +58,24 @@ class Matcher {
       this.#match(at, origin)
       next = origin + 1
     }
+  }
+
+  /** Matches a window that has slid over a long series. Its values may repeat, so they do not identify its items. */
+  maybeMatchShifted(): boolean {
+    if (Math.min(this.#before.length, this.#after.length) < 2 * SHIFT_MAX) return false
+    for (let shift = 1; shift <= SHIFT_MAX; shift++)
+      if (this.#maybeMatchShift(shift) || this.#maybeMatchShift(-shift)) return true
+    return false
+  }
+
+  #maybeMatchShift(shift: number): boolean {
+    const start = Math.max(0, -shift)
+    const end = Math.min(this.#after.length, this.#before.length - shift)
+    // A sparse grid matches any shift for long stretches, but its changed cells are at both ends.
+    if (this.#after[end - 1] !== this.#before[end - 1 + shift]) return false
+    for (let at = start; at < end; at++) if (this.#after[at] !== this.#before[at + shift]) return false
+    for (let at = start; at < end; at++) this.#match(at, at + shift)
+    return true
   }
 
   /** Matches the items that have stayed in place, if most have. A changed cell of a grid equals others, but has not moved. */
