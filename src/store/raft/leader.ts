@@ -145,6 +145,13 @@ export function tickHeartbeat(core: RaftCore, leader: Leader): void {
   for (const progress of leader.peers.values()) progress.onHeartbeatInterval()
 }
 
+/** Schedules heartbeats between two intervals, unless they are paused or no follower is waiting for one. */
+export function maybeScheduleHeartbeat(core: RaftCore, leader: Leader): boolean {
+  if (core.clock < leader.heartbeatsPausedUntil || mayLeaderQuiesce(core, leader)) return false
+  leader.heartbeatDue = true
+  return true
+}
+
 /** Check-quorum (thesis 6.2): a majority of the voters has answered within the shortest election timeout. */
 function hasQuorum(core: RaftCore, leader: Leader): boolean {
   const quorumActiveTick = majorityValue(core.configuration, (replica) =>

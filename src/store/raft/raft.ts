@@ -16,6 +16,7 @@ import {
   flushLeaderMessages,
   isReadyToServe,
   isRedundantReply,
+  maybeScheduleHeartbeat,
   mayChangeTo,
   tickHeartbeat,
   ticksUntilHeartbeat,
@@ -230,6 +231,12 @@ export class Raft {
       unquiesceFollower(core)
       if (maySkipPreVote(core)) becomeCandidate(core, { isFromQuiescence: true })
     }
+  }
+
+  /** Makes a leader send heartbeats with its next `Ready`. Call it when ticks fall behind real time. */
+  maybeScheduleHeartbeat(): boolean {
+    const { state } = this.#core
+    return state.role === 'leader' && maybeScheduleHeartbeat(this.#core, state)
   }
 
   /** Ticks until this replica's next timer fires: at least 1, and infinite while it is quiescent. */

@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import type { Holdfast } from '../../../src/client/index.js'
 import { META_RANGE } from '../../../src/common/base/ids.js'
 import { Raft } from '../../../src/store/raft/raft.js'
 import { SimCluster } from '../../../src/testing/simulator/cluster.js'
@@ -28,13 +29,17 @@ async function startQuiescentCluster(limits = { unquiescingMax: 4 }) {
  * Starves nodes of CPU, so that they run only briefly every `everyMs`. Unlike in a long pause, their connections stay
  * open.
  */
-async function starve(cluster: SimCluster, ids: number[], { everyMs, forMs }: { everyMs: number; forMs: number }) {
+async function starve(
+  cluster: SimCluster,
+  ids: number[],
+  { everyMs, forMs, runMs = 0.1 }: { everyMs: number; forMs: number; runMs?: number },
+) {
   for (const id of ids) cluster.node(id).answersKeepalive = () => true
   for (let ms = 0; ms < forMs; ms += everyMs) {
     for (const id of ids) cluster.pause(id)
     await cluster.runFor(everyMs)
     for (const id of ids) cluster.resume(id)
-    await cluster.runFor(0.1)
+    await cluster.runFor(runMs)
   }
 }
 
@@ -196,6 +201,50 @@ sweep(it).each([
     expect([terms(), cluster.violations]).toEqual([expected, []])
   },
 )
+
+describe('a saturated node', () => {
+  const loads = {
+    'occasional puts': { pauseMs: 1_000, call: (db: Holdfast, key: string) => db.put(key, 1) },
+    'occasional gets': { pauseMs: 1_000, call: (db: Holdfast, key: string) => db.get(key) },
+    'constant puts': { pauseMs: 20, call: (db: Holdfast, key: string) => db.put(key, 1) },
+  }
+
+  /** Starves node 1 under a load, and returns how many ranges it led before, and how many held an election. */
+  async function saturate(load: keyof typeof loads, everyMs: number) {
+    const { cluster, rafts, terms } = await startQuiescentCluster({ unquiescingMax: 500 })
+    const { pauseMs, call } = loads[load]
+    const db = cluster.client()
+    const led = rafts(1).filter(({ role }) => role === 'leader').length
+    const before = terms()
+    const forMs = 5_000
+    const endMs = cluster.nowMs + forMs
+    const callers = KEYS.slice(0, 6).map(async (key) => {
+      while (cluster.nowMs < endMs) {
+        await call(db, key)
+        await new Promise<void>((resolve) => cluster.scheduler.schedule(pauseMs, resolve, true))
+      }
+    })
+    // A millisecond is enough for a loop iteration, but not for a second tick.
+    await starve(cluster, [1], { everyMs, forMs, runMs: 1 })
+    await cluster.run(() => Promise.all(callers))
+    expect(led).toBeGreaterThan(0)
+    expect(cluster.violations).toEqual([])
+    return { led, elections: terms().filter((term, at) => term > before[at]!).length }
+  }
+
+  const names = Object.keys(loads) as (keyof typeof loads)[]
+  sweep(it).each(names.flatMap((load) => [190, 130, 400].map((everyMs) => [load, everyMs] as const)))(
+    'keeps its leaderships under %s if it runs every %i ms',
+    async (load, everyMs) => {
+      expect((await saturate(load, everyMs)).elections).toBe(0)
+    },
+  )
+
+  it('loses its leaderships if it stalls for longer than an election timeout', async () => {
+    const { led, elections } = await saturate('occasional puts', 800)
+    expect(elections).toBe(led)
+  })
+})
 
 it('a node that was paused while the leases expired grants pre-votes as soon as it resumes', async () => {
   const { cluster, rafts } = await startQuiescentCluster({ unquiescingMax: 500 })

@@ -35,6 +35,7 @@ import { LockWaits } from '../requests/transactions/lock-waits.js'
 import { TransactionRequests } from '../requests/transactions/requests.js'
 import { Resolver } from '../requests/transactions/resolver.js'
 import { BackgroundComponents } from './background-components.js'
+import { LateHeartbeats } from './late-heartbeats.js'
 import { PeerDispatcher } from './peer-dispatcher.js'
 import { replicaEventHandlers } from './replica-events.js'
 import { nodeStatus } from './stats.js'
@@ -79,6 +80,7 @@ export class StoreComponents {
   readonly transactions: TransactionRequests
   readonly requests: RequestHandler
   readonly nodeHeartbeats: NodeHeartbeats
+  readonly lateHeartbeats: LateHeartbeats
   readonly factory: ReplicaFactory
   readonly recovery: RecoveryHandler
   readonly background: BackgroundComponents
@@ -214,6 +216,7 @@ export class StoreComponents {
       recentReplicas: () => this.recent.values(),
       wake,
     })
+    this.lateHeartbeats = new LateHeartbeats({ limits, recent: this.recent, monotonicMs, markActive })
     this.factory = new ReplicaFactory({
       host,
       incarnation,

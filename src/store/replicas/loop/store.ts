@@ -300,6 +300,7 @@ export class Store {
     this.#handleRequests()
     if (this.#components.ticker.take()) this.#tick(this.#components.ticker.now)
     this.#components.nodeHeartbeats.onIteration()
+    this.#components.lateHeartbeats.onIteration(this.#components.ticker.now, this.#active)
     const active = this.#active
     this.#active = new Set()
     for (const replica of active) if (!this.#isRegistered(replica)) active.delete(replica)
