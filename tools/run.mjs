@@ -74,7 +74,7 @@ const tasks = {
       large: { about: 'YCSB on data ten times the caches, against bare LevelDB', program: 'bench/store/large.js' },
       failover: { about: 'how long writes pause when nodes fail', program: 'bench/cluster/failover.js' },
       ranges: { about: 'the cost of splits and of many ranges', program: 'bench/cluster/ranges.js' },
-      scale: { about: 'CPU time per operation at 3, 6 and 9 nodes', program: 'bench/cluster/scale.js' },
+      scale: { about: 'throughput with more nodes and hosts', program: 'bench/cluster/scale.js' },
       traffic: {
         about: 'simulated messages and rows at up to 100 nodes and hosts',
         program: 'bench/cluster/traffic.js',

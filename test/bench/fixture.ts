@@ -24,6 +24,17 @@ function workload(name: string, perSecond: number) {
   return { name, perSecond, p50Ms: 1, p99Ms: 2, clientCpuUs: 3, serverCpuUs: 4, ratio: null }
 }
 
+function hostRow(size: number, callers: number, perSecondByRound: number[]) {
+  return { size, callers, perSecondByRound, p50Ms: 1, p99Ms: 2, cpuPercents: [15], callersCpuPercent: 5, shards: [64] }
+}
+
+export const scaleResults = {
+  quotaPercent: 15,
+  callersPerProcess: 10,
+  nodes: [],
+  hosts: [hostRow(1, 10, [90, 110]), hostRow(1, 20, [120, 120]), hostRow(2, 20, [160, 200])],
+}
+
 /** etcd and Colyseus were skipped, and PostgreSQL has no figures for 512 callers. */
 export const recordings = {
   store: recording('store', [
@@ -69,4 +80,5 @@ export const recordings = {
     'kill -9: all re-elected, ms': { 1: 100, 1000: 200 },
     'restart: time until ready, ms': { 1: 1_000, 1000: 2_000 },
   }),
+  scale: recording('scale', scaleResults),
 } satisfies Recordings

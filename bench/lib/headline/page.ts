@@ -1,5 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { scaleChart, scaleTable } from '../scale/report.js'
 import { callersOf, functionFigures, headlineFigures, STORE_CALLERS, slowDiskFigures, storeFigure } from './figures.js'
 import type { Environment, Recording, Recordings } from './recordings.js'
 import type { Chart, ChartRenderer } from './svg.js'
@@ -19,7 +20,7 @@ export async function writePage(docsFolder: string, recordings: Recordings, rend
   await writeFile(join(docsFolder, PAGE), page)
 }
 
-function chartsOf({ store, 'slow-disk': slowDisk, functions }: Recordings): Record<string, Chart> {
+function chartsOf({ store, 'slow-disk': slowDisk, functions, scale }: Recordings): Record<string, Chart> {
   const charts: Record<string, Chart> = {}
   if (store !== undefined) {
     const figuresOf = (op: string) =>
@@ -33,12 +34,14 @@ function chartsOf({ store, 'slow-disk': slowDisk, functions }: Recordings): Reco
   }
   if (functions !== undefined)
     charts.functions = { unit: 'Runs per second', figures: functionFigures(functions.results, '') }
+  if (scale !== undefined) charts.scale = scaleChart(scale.results)
   return charts
 }
 
 function blocksOf(recordings: Recordings, charts: Record<string, Chart>): Record<string, string | undefined> {
-  const { store, 'slow-disk': slowDisk, 'state-size': stateSize, functions, large, ranges } = recordings
-  const image = (name: string) => `![${charts[name]!.unit}, as in the headline table](../${imagePath(name)})`
+  const { store, 'slow-disk': slowDisk, 'state-size': stateSize, functions, large, ranges, scale } = recordings
+  const image = (name: string, table = 'the headline table') =>
+    `![${charts[name]!.unit}, as in ${table}](../${imagePath(name)})`
   return {
     headline: toMarkdown(headlineTable(recordings)),
     store: store && `${image('puts')}\n${image('gets')}\n\n${toMarkdown(latencyTable(store.results))}`,
@@ -47,6 +50,7 @@ function blocksOf(recordings: Recordings, charts: Record<string, Chart>): Record
     functions: functions && image('functions'),
     large: large && toMarkdown(workloadTable(large.results)),
     ranges: ranges && toMarkdown(rangesTable(ranges.results)),
+    scale: scale && `${image('scale', 'the table below')}\n\n${toMarkdown(scaleTable(scale.results))}`,
     setup: describeSetup(recordings),
   }
 }

@@ -7,6 +7,7 @@ import type { LargeResults } from '../../store/large.js'
 import type { SlowDiskResults } from '../../store/slow-disk.js'
 import type { TransactionResults } from '../../store/transactions.js'
 import type { RoomsSummary } from '../realtime/report.js'
+import type { ScaleResults } from '../scale/results.js'
 import type { FunctionResults } from '../workflows/comparison.js'
 
 /** A part is one run of a benchmark. This is what each of them passes to `sendResults`. */
@@ -21,6 +22,7 @@ export interface PartResults {
   readonly failover: FailoverResults
   readonly large: LargeResults
   readonly ranges: RangeResults
+  readonly scale: ScaleResults
 }
 
 export type PartName = keyof PartResults
@@ -36,7 +38,7 @@ export const HEADLINE_PARTS = [
   'failover',
 ] as const
 /** Each of these takes several minutes, and has its own section on the page. */
-export const FURTHER_PARTS = ['large', 'ranges'] as const
+export const FURTHER_PARTS = ['large', 'ranges', 'scale'] as const
 export const PART_NAMES: readonly PartName[] = [...HEADLINE_PARTS, ...FURTHER_PARTS]
 
 export interface Invocation {
@@ -61,5 +63,6 @@ export function invocationOf(part: PartName, rounds: number, stores: readonly st
     failover: { program: 'cluster/failover', options: `--faults kill,pause,kill-all --rounds ${shortRounds}` },
     large: { program: 'store/large', options: '--rows 630000 --cache 128' },
     ranges: { program: 'cluster/ranges', options: '--ranges 10000' },
+    scale: { program: 'cluster/scale', options: '--quota 15 --ranges 36' },
   }[part]
 }

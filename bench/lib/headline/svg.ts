@@ -67,9 +67,11 @@ export function layOut({ unit, figures }: Chart) {
 }
 
 function panelOf({ label, values }: Figure, { unit, index, top }: { unit: string; index: number; top: number }) {
+  // A panel that compares no systems has only figures of Holdfast.
+  const isComparison = values.some(({ system }) => system === HOLDFAST)
   const bars = values.map(({ system, value }) => ({
     value,
-    itemStyle: { color: system === HOLDFAST ? COLORS.holdfast : COLORS.others },
+    itemStyle: { color: isComparison && system !== HOLDFAST ? COLORS.others : COLORS.holdfast },
     label: { ...TEXT, show: true, position: 'right', formatter: formatValue(value) },
   }))
   return {
