@@ -318,6 +318,23 @@ describe('the cost of watchers', () => {
     expect((await watcher.take(50)).flat()).toEqual(values.map((value) => `a=${value}`))
   })
 
+  it('a range that stays watched keeps no changes in memory beyond their retention', async () => {
+    const { cluster, put, watch, queueLengths } = await startCluster({
+      limits: { historyRetentionMs: 4_000, readPinMs: 2_000 },
+    })
+    const watcher = watch()
+    await watcher.next()
+    const bytes: number[] = []
+    for (let second = 0; second < 30; second++) {
+      await put('x', 'a')
+      await watcher.take(1)
+      await cluster.runFor(1_000)
+      bytes.push(sum(queueLengths('bytes of recent changes')))
+    }
+    expect(bytes.at(-1)).toBeGreaterThan(0)
+    expect(bytes.at(-1)).toBeLessThanOrEqual(Math.max(...bytes.slice(0, 20)))
+  })
+
   it('a thousand watchers share one copy of a change, and do not delay other calls of their client', async () => {
     const { cluster, put, watch, currentCursor, queueLengths } = await startCluster({
       limits: { clientRequestsInFlightMax: 8 },
@@ -337,7 +354,7 @@ describe('the cost of watchers', () => {
     await put(1, 'a')
     expect(cluster.nowMs - beforeMs).toBeLessThan(20)
     expect((await cluster.run(() => batches)).flatMap(formatChanges)).toEqual(watchers.map(() => 'a=1'))
-    expect(sum(queueLengths('bytes of recent changes'))).toBeLessThan(200)
+    expect(sum(queueLengths('bytes of recent changes'))).toBeLessThan(400)
   })
 
   it('watchers beyond the limits on waiting requests and disk reads are all served eventually', async () => {

@@ -5,6 +5,8 @@ import { bytesOfChange, type StoredChange } from '../../../../common/protocol/ch
 
 /** Trimming shifts the whole array, so it trims to this fraction of the limit to run less often. */
 const TRIM_TARGET_FRACTION = 0.75
+/** The heap memory of a typed array and its own `ArrayBuffer`. For a small value, this is most of a change's size. */
+const VALUE_OVERHEAD_BYTES = 192
 
 /** An in-memory buffer of a range's latest changes, in version order. It serves all watchers that keep up. */
 export class RecentChanges {
@@ -33,8 +35,9 @@ export class RecentChanges {
       if (change.version <= this.#after) continue
       // A value may be a view of a much larger buffer, which it would keep alive.
       const value = change.value === null ? null : new Uint8Array(change.value)
-      this.#changes.splice(this.#firstAbove(change.version), 0, { ...change, value })
-      this.#bytes += bytesOfChange(change)
+      const { key, version, codec, expiresAt } = change
+      this.#changes.splice(this.#firstAbove(version), 0, { key, version, codec, value, expiresAt })
+      this.#bytes += memoryOf(change)
     }
   }
 
@@ -42,13 +45,22 @@ export class RecentChanges {
   maybeTrim(bytesMax: number): boolean {
     if (this.#bytes <= bytesMax) return false
     let count = 0
-    while (this.#bytes > bytesMax * TRIM_TARGET_FRACTION) {
-      this.#bytes -= bytesOfChange(this.#changes[count]!)
+    let bytesLeft = this.#bytes
+    while (bytesLeft > bytesMax * TRIM_TARGET_FRACTION) {
+      bytesLeft -= memoryOf(this.#changes[count]!)
       count++
     }
-    this.#after = this.#changes[count - 1]!.version
-    this.#changes.splice(0, count)
+    this.#dropOldest(count)
     return true
+  }
+
+  /**
+   * Drops the changes below the range's GC threshold. Otherwise a rarely written range would grow its buffer for days,
+   * and serve deleted values from it after their retention has ended.
+   */
+  dropBelow(gcThreshold: Version): void {
+    const count = firstWhere(this.#changes, ({ version }) => version >= gcThreshold)
+    if (count > 0) this.#dropOldest(count)
   }
 
   /** The version of the `count`th change above `after`, or null if there are fewer. */
@@ -73,9 +85,20 @@ export class RecentChanges {
     }
   }
 
+  #dropOldest(count: number): void {
+    for (const change of this.#changes.splice(0, count)) {
+      this.#bytes -= memoryOf(change)
+      this.#after = change.version
+    }
+  }
+
   #firstAbove(after: Version): number {
     return firstWhere(this.#changes, ({ version }) => version > after)
   }
+}
+
+function memoryOf(change: StoredChange): number {
+  return bytesOfChange(change) + (change.value === null ? 0 : VALUE_OVERHEAD_BYTES)
 }
 
 /** Binary search for the first item that satisfies the predicate. Returns the array's length if none does. */

@@ -179,6 +179,7 @@ export class Watches {
     for (const [replica, watched] of [...this.#watched]) {
       for (const poll of this.#take(watched, (each) => each.untilMs <= nowMs || !isAwaited(each))) this.#serve(poll)
       if (this.#revalidate(replica) !== watched) continue
+      watched.recent.dropBelow(replica.machine.bookkeeping.gcThreshold)
       if (nowMs - watched.requestedMs > WATCHED_WAITS * changesWaitMs) this.#watched.delete(replica)
       else if (nowMs - watched.advancedAtMs >= changesIdleMs) this.#deps.advance(replica, nextVersion(replica.clock))
     }
