@@ -80,6 +80,7 @@ const tasks = {
         program: 'bench/cluster/traffic.js',
       },
       rebalance: { about: 'latency while all nodes are replaced', program: 'bench/cluster/rebalance.js' },
+      soak: { about: 'whether memory levels off in a million mixed operations', program: 'bench/cluster/soak.js' },
       backup: { about: 'backup and restore speed, with leaders being killed', program: 'bench/cluster/backup.js' },
       entities: { about: 'entities compared with plain puts and stateless code', program: 'bench/app/entities.js' },
       'state-size': { about: 'the CPU time of a command on 1 KiB and on 50 KB', program: 'bench/app/state-size.js' },
