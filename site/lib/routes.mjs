@@ -25,7 +25,9 @@ export function routeOf(path) {
   if (FIXED_ROUTES.has(path)) return FIXED_ROUTES.get(path)
   if (isApiReport(path)) return `${API}/index.md`
   // Static hosts hide names that begin with a dot.
-  const route = path.replace(/^docs\//, '').replaceAll(/(^|\/)\./g, '$1')
+  const visible = path.replace(/^docs\//, '').replaceAll(/(^|\/)\./g, '$1')
+  // VitePress would take a name such as `[id]`, from a Next.js app, for a dynamic route of its own.
+  const route = visible.replaceAll(/[[\]]/g, '')
   if (isImage(path)) return route
   if (isFolder(path)) return `${route}/index.md`
   if (path.endsWith('.md')) return route.replace(/README\.md$/, 'index.md').toLowerCase()
