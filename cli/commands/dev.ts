@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import type { ClusterStatus, Holdfast } from '../../src/client/index.js'
 import { HoldfastError } from '../../src/common/base/errors.js'
+import { pluralize } from '../../src/common/base/placement.js'
 import { compileEarly } from '../../src/common/process/compile-early.js'
 import { expectAppFile } from '../../src/platform/deploy/bundle.js'
 import { localCommand } from '../command.js'
@@ -205,7 +206,7 @@ async function serve(
   stop: AbortSignal,
 ): Promise<void> {
   const endpoints = state.nodes.map(({ port }) => `127.0.0.1:${port}`)
-  log(`starting ${state.nodes.length} nodes in ${directory.folder}`)
+  log(`starting ${pluralize(state.nodes.length, 'node')} in ${directory.folder}`)
   await supervisor.startAll(stop)
   if (stop.aborted) return
   if (!state.initialised) {

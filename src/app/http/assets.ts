@@ -30,7 +30,8 @@ export class Assets {
     const text = String(location)
     this.#folder = text.startsWith('file:') ? fileURLToPath(text) : resolve(text)
     if (!statSync(this.#folder, { throwIfNoEntry: false })?.isDirectory()) {
-      const advice = 'to deploy one that Git ignores, list it in .holdfastignore, as in !dist'
+      const advice =
+        'build the page first, and to deploy a folder that Git ignores, list it in .holdfastignore, as in !dist'
       throw invalidArgument('assets', text, `an existing folder, such as new URL('public', import.meta.url); ${advice}`)
     }
     if (existsSync(join(this.#folder, 'package.json')))

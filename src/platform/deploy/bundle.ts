@@ -12,7 +12,7 @@ import type { Bundle } from './types.js'
 export interface BundleOptions {
   /**
    * Receives the path of every file that the app imports or names, even if the build then fails. The path of a named
-   * folder ends with a slash.
+   * folder ends with a slash, unless it does not exist yet.
    */
   readonly onFile?: (path: string) => void
   /**

@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { homedir } from 'node:os'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, dirname, extname, join, relative } from 'node:path'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { RELEASE_FILES_MAX } from '../file-index.js'
 import { type CompiledApp, outputPathOf } from './compile.js'
@@ -221,7 +221,8 @@ class Selector {
   async #followReferences(module: string): Promise<void> {
     if (!SCRIPT.test(module)) return
     const folder = dirname(module)
-    const { specifiers, strings, prefixes } = await referencesOf(module)
+    const { specifiers, strings, paths, prefixes } = await referencesOf(module)
+    for (const path of paths) this.#reportMissingFolder(join(folder, path))
     for (const specifier of specifiers) {
       if (/^[./#]/.test(specifier)) this.#addRequired(specifier, module)
       else if (!isBuiltin(specifier)) this.#addDependency(packageNameOf(specifier), folder)
@@ -305,6 +306,14 @@ class Selector {
     const innermost = new Set([...files.map((file) => dirname(file)), ...this.#emptyFolders])
     for (const folder of new Set([...innermost].flatMap(ancestorsOf)))
       if (isWithin(folder, top)) this.#options.onFile(`${folder}/`)
+  }
+
+  /** A folder of assets may not be built yet. Reports the first missing part of its path, whose parent can be watched. */
+  #reportMissingFolder(path: string): void {
+    const folder = path.replace(/\/$/, '')
+    if (extname(folder) !== '' || !isWithin(folder, this.#root)) return
+    const missing = ancestorsOf(folder).findLast((each) => locate(each) === null)
+    if (missing !== undefined) this.#options.onFile(missing)
   }
 
   /** Adds the files below a folder that are not excluded, and returns them. */

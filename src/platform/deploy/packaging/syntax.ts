@@ -10,6 +10,8 @@ export interface References {
   readonly specifiers: ReadonlySet<string>
   /** Its other strings. Any of them may name a file or a package. */
   readonly strings: ReadonlySet<string>
+  /** Those of the strings that certainly name a path, as in `new URL('public', import.meta.url)`. */
+  readonly paths: ReadonlySet<string>
   /** How each of its computed specifiers begins, such as `./plugins/`. An unknown beginning is empty. */
   readonly prefixes: ReadonlySet<string>
 }
@@ -44,6 +46,7 @@ export async function referencesOf(file: string): Promise<References> {
   const { parseSync, Visitor } = await loadRolldown()
   const specifiers = new Set<string>()
   const strings = new Set<string>()
+  const paths = new Set<string>()
   const prefixes = new Set<string>()
   // A node is visited before its children, so it can claim a string before that is taken for an ordinary one.
   const claimed = new Set<ESTree.Node>()
@@ -69,12 +72,16 @@ export async function referencesOf(file: string): Promise<References> {
       const segments = args.flatMap((arg) => (isString(arg) ? [arg.value] : []))
       if (segments.length > 1) strings.add(segments.join('/'))
     },
+    NewExpression({ arguments: [path, base] }) {
+      if (isString(path) && base?.type === 'MemberExpression' && base.object.type === 'MetaProperty')
+        paths.add(path.value)
+    },
     Literal(node) {
       if (isString(node) && !claimed.has(node)) strings.add(node.value)
     },
     TemplateElement: ({ value }) => void strings.add(value.raw),
   }).visit(parseSync(file, readFileSync(file, 'utf8')).program)
-  return { specifiers, strings, prefixes }
+  return { specifiers, strings, paths, prefixes }
 }
 
 /** Recognizes `require.resolve`, `import.meta.resolve`, `createRequire(…)`, and names such as `_require`. */
