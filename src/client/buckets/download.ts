@@ -82,6 +82,18 @@ class Download implements BucketStream {
     }
   }
 
+  toReadableStream(): ReadableStream<Uint8Array> {
+    const chunks = this[Symbol.asyncIterator]()
+    return new ReadableStream({
+      async pull(controller) {
+        const next = await chunks.next()
+        if (next.done) controller.close()
+        else controller.enqueue(next.value)
+      },
+      cancel: () => this.close(),
+    })
+  }
+
   async close(): Promise<void> {
     this.#isUsed = true
     await this.#snapshot?.close()

@@ -110,6 +110,8 @@ export interface BucketEntry<T = unknown> extends BucketInfo {
  * closes itself when the loop ends. Close it yourself if you do not iterate.
  */
 export interface BucketStream extends BucketInfo, AsyncIterable<Uint8Array> {
+  /** Returns the bytes as a web stream, as in `new Response(file.toReadableStream())`. Cancelling it calls `close`. */
+  toReadableStream(): ReadableStream<Uint8Array>
   /** Lets the cluster discard this version. A stream that is not read for an hour does so by itself. */
   close(): Promise<void>
   /** Calls `close`, for `await using`. */

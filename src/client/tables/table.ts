@@ -5,7 +5,7 @@ import {
   ONE_OPTIONS_OBJECT,
 } from '../../common/base/arguments.js'
 import { type AnyQuery, checkQuery, PAGE_ROWS } from '../../common/base/index-keys.js'
-import type { Schema } from '../../common/base/schema.js'
+import type { Accepting, Schema } from '../../common/base/schema.js'
 import type { ClientCore } from '../core.js'
 import { HoldfastClient } from '../holdfast.js'
 import { sdkObservers } from '../observers.js'
@@ -32,10 +32,11 @@ export function table<
   Row extends object,
   const Key extends readonly KeyField<Row>[],
   const Indexes extends IndexDefinitions<Row> = Record<never, never>,
+  Input = Row,
 >(
   name: string,
-  definition: TableDefinition<Row, Key, Indexes> & { readonly schema: Schema<Row> },
-): Table<Row, Key, Indexes>
+  definition: TableDefinition<Row, Key, Indexes> & { readonly schema: Schema<Row> & Accepting<Input> },
+): Table<Row, Key, Indexes, unknown extends Input ? Row : Input>
 /**
  * Defines a table with an explicit row type. The second call lets TypeScript infer the types of the key and indexes.
  *

@@ -115,12 +115,12 @@ export interface TableReader<Row, Key extends readonly unknown[], Indexes extend
  * Unique indexes are checked when the transaction commits, so rows can swap their values. If two rows still share values
  * then, the transaction fails with a {@link UniqueViolationError}. Until then, the index lists only the earlier row.
  */
-export interface TableWriter<Row, Key extends readonly unknown[], Indexes extends IndexDefinitions<Row>>
+export interface TableWriter<Row, Key extends readonly unknown[], Indexes extends IndexDefinitions<Row>, Input = Row>
   extends TableReader<Row, Key, Indexes> {
-  /** Adds a row. Its primary key must be new. */
-  insert(row: Row): Promise<void>
+  /** Adds a row. Its primary key must be new. Fields for which the schema has a default can be left out. */
+  insert(row: Row | Input): Promise<void>
   /** Adds a row, or replaces the one with the same primary key. */
-  put(row: Row): Promise<void>
+  put(row: Row | Input): Promise<void>
   /**
    * Replaces a row with the result of `change`, which must keep the primary key and may be called several times.
    * Stored fields that the schema does not know are kept, provided that `change` passes them on.
@@ -163,8 +163,8 @@ export interface MigrateOptions {
   readonly onProgress?: ((progress: MigrationProgress) => void) | undefined
 }
 
-/** A table, as returned by {@link table}. It is not tied to a client. */
-export interface Table<Row, Key extends readonly unknown[], Indexes extends IndexDefinitions<Row>> {
+/** A table, as returned by {@link table}. It is not tied to a client. `Input` is what its schema accepts. */
+export interface Table<Row, Key extends readonly unknown[], Indexes extends IndexDefinitions<Row>, Input = Row> {
   /** The name of the table. */
   readonly name: string
   /** All keys of the table, to pass to `db.snapshot`. */
@@ -179,9 +179,9 @@ export interface Table<Row, Key extends readonly unknown[], Indexes extends Inde
    */
   migrate(db: Holdfast, options?: MigrateOptions): Promise<void>
   /** Uses the table with one transaction per call. */
-  in(db: Holdfast, options?: TransactionOptions): TableWriter<Row, Key, Indexes>
+  in(db: Holdfast, options?: TransactionOptions): TableWriter<Row, Key, Indexes, Input>
   /** Uses the table within a transaction. */
-  in(tx: Transaction | Holdfast): TableWriter<Row, Key, Indexes>
+  in(tx: Transaction | Holdfast): TableWriter<Row, Key, Indexes, Input>
   /** Reads the table in a snapshot that covers {@link Table.span}. */
   in(snapshot: Snapshot): TableReader<Row, Key, Indexes>
 }

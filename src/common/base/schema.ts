@@ -17,6 +17,15 @@ export interface Schema<T = unknown> {
   }
 }
 
+/**
+ * A Standard Schema that accepts a `T`.
+ * @inline
+ */
+export interface Accepting<T> {
+  /** The part of the standard that carries the type. */
+  readonly '~standard': { readonly types?: { readonly input: T } | undefined }
+}
+
 export interface StandardResult {
   readonly value?: unknown
   readonly issues?: readonly { message: string; path?: readonly (PropertyKey | { key: unknown })[] }[]

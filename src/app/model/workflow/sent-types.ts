@@ -2,15 +2,7 @@
  * The types of what callers send to a run. Where a schema has a default or a transform, they differ from the parsed
  * values that the workflow receives.
  */
-
-/**
- * A Standard Schema that accepts a `T`.
- * @inline
- */
-export interface Accepting<T> {
-  /** The part of the standard that carries the type. */
-  readonly '~standard': { readonly types?: { readonly input: T } | undefined }
-}
+import type { Accepting } from '../../../common/base/schema.js'
 
 /**
  * Lets the compiler infer what the schema in the option `input` accepts.

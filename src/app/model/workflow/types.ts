@@ -1,8 +1,8 @@
 import type { Duration } from '../../../common/base/duration.js'
-import type { Schema } from '../../../common/base/schema.js'
+import type { Accepting, Schema } from '../../../common/base/schema.js'
 import type { Entity } from '../entity/types.js'
 import type { Limits, Priority } from '../limit/types.js'
-import type { Accepting, Sent } from './sent-types.js'
+import type { Sent } from './sent-types.js'
 
 /**
  * A task definition, whatever its arguments and result.
