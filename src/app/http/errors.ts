@@ -35,16 +35,19 @@ const statuses: Partial<Record<ErrorCode, number>> = {
   UNAUTHENTICATED: 401,
   PERMISSION_DENIED: 403,
   NOT_FOUND: 404,
+  CONDITION_FAILED: 409,
   TOO_LARGE: 413,
   OUTCOME_UNKNOWN: 504,
 }
 
-/**
- * Whether the message must be hidden from clients. It may quote an exception, which could reveal entity state or
- * another caller's arguments.
- */
+/** These messages may quote an exception, which could reveal entity state or another caller's arguments. */
+const QUOTES_EXCEPTIONS: readonly ErrorCode[] = ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL']
+/** These may quote stored keys, such as that of the user who already has an email address. */
+const QUOTES_KEYS: readonly ErrorCode[] = ['CONDITION_FAILED', 'CONFLICT', 'DATA_LOSS']
+
+/** Whether the message must be hidden from clients. */
 function hasPrivateMessage(error: RejectedError | HoldfastError): boolean {
-  return error instanceof HoldfastError && ['COMMAND_FAILED', 'SUSPENDED', 'INTERNAL'].includes(error.code)
+  return error instanceof HoldfastError && (QUOTES_EXCEPTIONS.includes(error.code) || QUOTES_KEYS.includes(error.code))
 }
 
 /** Returns the error to tell a client about, and logs the original if the client does not get its message. */

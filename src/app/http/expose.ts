@@ -30,8 +30,6 @@ export type RunOperation =
   | 'complete'
   | 'restart'
 
-export const DEFAULT_OPERATIONS = ['start', 'result'] as const
-
 /** The permission that each operation requires at the gateway of a cluster with TLS. */
 export const RUN_PERMISSIONS = {
   start: 'call',
@@ -111,8 +109,8 @@ export interface ExposeWorkflowOptions<
 > extends ExposeOptions {
   /**
    * What clients may do with runs. In an app with `authenticate`, `list`, `override`, `complete` and `restart` need
-   * `authorize`.
-   * @defaultValue `['start', 'result']`
+   * `authorize`, and so does an exposure without `start`.
+   * @defaultValue none if you list `signals`, `updates` or `published`, and otherwise `['start', 'result']`
    */
   readonly operations?: readonly Operation[] | undefined
   /**
@@ -188,11 +186,11 @@ export function expose<
   liveViews: Pick<(L & LiveTypes)['views'], LiveView>
   liveInput: true extends HasInput ? { value: (L & LiveTypes)['input'] } : object
 }>
-/** Serves a workflow or function over HTTP. By default, clients can only start runs and read their results. */
+/** Serves a workflow or function over HTTP. If you list none of its parts, clients can start runs and read their results. */
 export function expose<
   Target extends Workflow<never, unknown, unknown, unknown, unknown>,
   Signal extends keyof NonNullable<Target['signalTypes']> & string = never,
-  Operation extends RunOperation = 'start' | 'result',
+  Operation extends RunOperation = never,
   Update extends keyof NonNullable<Target['updateTypes']> & string = never,
   Published extends keyof NonNullable<Target['publishedTypes']> & string = never,
 >(
@@ -211,7 +209,7 @@ export function expose<
   }
   /** A page reads these like views without parameters. */
   published: { [Name in Published]: (state: never) => NonNullable<Target['publishedTypes']>[Name] }
-  operations: Record<Operation, true>
+  operations: Record<[Operation | Signal | Update | Published] extends [never] ? 'start' | 'result' : Operation, true>
 }>
 export function expose(
   target: Entity,
@@ -261,15 +259,28 @@ function expectWorkflowExposure(definition: EntityDefinition, options: ExposeWor
   }
 }
 
+/** Whoever lists only a published value does not mean to let clients start runs too (decision 0171). */
+export function operationsOf({ operations, signals, updates, published }: Exposure): readonly RunOperation[] {
+  if (operations !== undefined) return operations
+  const listsParts = [signals, updates, published].some((names) => names !== undefined)
+  return listsParts ? [] : ['start', 'result']
+}
+
 /** With these, a visitor could see everybody's runs, or declare the payment step of their own run completed. */
 const OPERATOR_OPERATIONS: readonly RunOperation[] = ['list', 'override', 'complete', 'restart']
 
-/** Visitors need no permission of the cluster, so only a hook can keep them from acting as operators. */
-export function expectSafeForVisitors({ definition, operations = [], authorize }: Exposure): void {
+/** Visitors need no permission of the cluster, so a hook must guard what the ownership of runs does not. */
+export function expectSafeForVisitors(exposure: Exposure): void {
+  const { category, type } = definitionOf(exposure.definition)
+  if (category !== 'workflow' || exposure.authorize !== undefined) return
+  const missingHook = (what: string) =>
+    invalidArgument(`the option authorize of ${type}`, undefined, `a function that decides who may use ${what}`)
+  const operations = operationsOf(exposure)
   const operation = operations.find((each) => OPERATOR_OPERATIONS.includes(each))
-  if (operation === undefined || authorize !== undefined) return
-  const expected = `a function that decides who may use the operation ${operation}, which every visitor could otherwise`
-  throw invalidArgument(`the option authorize of ${definitionOf(definition).type}`, authorize, expected)
+  if (operation !== undefined) throw missingHook(`the operation ${operation}, which every visitor could otherwise`)
+  if (operations.includes('start')) return
+  const advice = "check id or isOwner in it, or add 'start' to operations if clients start their own runs"
+  throw missingHook(`a run, because one that your code starts without an owner is open to every visitor; ${advice}`)
 }
 
 function expectLiveExposure(definition: EntityDefinition, live: Exposure['live'] = {}): void {

@@ -12,7 +12,7 @@ export async function serveFetch(exchange: Exchange, handler: FetchHandler, cont
   const { shared, transport } = exchange
   const { url, method, headers } = exchange.request
   // Anybody can reach these routes, so the body is read within the limits first.
-  const body = ['GET', 'HEAD'].includes(method) ? null : await exchange.readBody()
+  const body = ['GET', 'HEAD'].includes(method) ? null : await exchange.readBody().catch(throwWithAdvice)
   const closed = new AbortController()
   void transport.closed.then(() => closed.abort())
   const request = new Request(url, { method, headers, body, signal: closed.signal })
@@ -21,6 +21,11 @@ export async function serveFetch(exchange: Exchange, handler: FetchHandler, cont
   // A handler that never returns must not keep its request in the memory budget after the client has left.
   await Promise.race([sent, transport.closed])
   void sent.catch(shared.logError)
+}
+
+function throwWithAdvice(error: unknown): never {
+  if (!(error instanceof HoldfastError && error.code === 'TOO_LARGE')) throw error
+  throw new HoldfastError('TOO_LARGE', `${error.message}; the server can stream larger ones with fromNodeHandler()`)
 }
 
 /** It does not use `instanceof`, because some frameworks replace the global class. */

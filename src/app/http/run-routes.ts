@@ -12,7 +12,7 @@ import type { Run, RunSummary } from '../model/workflow/run-types.js'
 import type { RunStatus } from '../model/workflow/types.js'
 import type { RunHandle } from '../runtime/caller/run.js'
 import { toErrorResponse } from './errors.js'
-import { DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { type Exposure, operationsOf, RUN_PERMISSIONS, type RunOperation } from './expose.js'
 import { serveOutput } from './output-route.js'
 import { servePublished } from './published-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
@@ -40,7 +40,8 @@ interface RunRoute extends Pick<Route, 'method' | 'path'>, RouteDescription {
 }
 
 export function runRoutes(workflow: WorkflowDefinition, exposure: Exposure): Route[] {
-  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [] } = exposure
+  const operations = operationsOf(exposure)
+  const { signals = [], updates = [], published = [] } = exposure
   const { priority, labels, reuseId } = exposure
   const startSignals = operations.includes('start') ? signals : []
   const { type } = workflow

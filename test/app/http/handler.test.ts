@@ -302,7 +302,7 @@ describe('access', () => {
 })
 
 describe('schemas', () => {
-  const exposed = [CART, expose(double), expose(review, { signals: ['verdict'] })]
+  const exposed = [CART, expose(double), expose(review, { operations: ['start', 'result'], signals: ['verdict'] })]
   it.each([
     ['/cart/a/add', [{ quantity: 'many' }], 'quantity'],
     ['/-/runs/double', { n: 'one' }, 'n'],
@@ -358,7 +358,7 @@ describe('schemas', () => {
 
 describe('runs', () => {
   it('are started, signaled and awaited', async () => {
-    const request = clientOf({ expose: [expose(review, { signals: ['verdict'] })] })
+    const request = clientOf({ expose: [expose(review, { operations: ['start', 'result'], signals: ['verdict'] })] })
     const run = '/-/runs/review/r%2F1'
     expect((await request(`${run}/result`)).status).toBe(404)
     for (const wait of ['', '?wait=5ms']) {
@@ -370,7 +370,7 @@ describe('runs', () => {
   })
 
   it('can be cancelled', async () => {
-    const request = clientOf({ expose: [expose(review, { operations: ['cancel', 'result'] })] })
+    const request = clientOf({ expose: [expose(review, { operations: ['cancel', 'result'], authorize: () => true })] })
     const run = `/-/runs/review/${(await app.start(review)).id}`
     expect((await request(`${run}/cancel`, post())).status).toBe(200)
     expect(await request(`${run}/result`)).toMatchObject({ status: 409, json: { code: 'CANCELLED' } })

@@ -30,7 +30,7 @@ afterAll(async () => {
   await cluster.stop()
 })
 
-const EXPOSED = [chat, waiting, grandparent].map((each) => expose(each, { operations: ['output'] }))
+const EXPOSED = [chat, waiting, grandparent].map((each) => expose(each, { operations: ['start', 'output'] }))
 
 function get(path: string, headers: Record<string, string> = {}, options: Partial<HttpHandlerOptions> = {}) {
   const api = app.httpHandler({ expose: EXPOSED, ...options })

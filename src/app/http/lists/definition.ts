@@ -26,5 +26,10 @@ export function isListExposure(exposure: Exposure): exposure is ListExposure {
 export function expectPrefix({ name, on }: IndexSpec, prefix: unknown): asserts prefix is unknown[] {
   if (Array.isArray(prefix) && prefix.length <= on.length && !prefix.includes(undefined) && !prefix.includes(null))
     return
-  throw invalidArgument(`the prefix of ${name}`, prefix, `leading values of ${on.join(', ')}, none of them missing`)
+  const expected = `leading values of ${on.join(', ')}, none of them missing`
+  const hasNull = Array.isArray(prefix) && prefix.includes(null)
+  const advice = hasNull
+    ? "; an index leaves out entities with a null field, so store a value such as '' to list them"
+    : ''
+  throw invalidArgument(`the prefix of ${name}`, prefix, expected + advice)
 }

@@ -8,7 +8,7 @@ import { sizeOf } from '../../model/entity/patch/diff.js'
 import { EditWriter, NO_EDIT, replacementText } from '../../model/entity/patch/edit-writer.js'
 import type { WorkflowDefinition } from '../../model/workflow/definition.js'
 import type { Action } from '../access.js'
-import { DEFAULT_OPERATIONS, type Exposure, RUN_PERMISSIONS } from '../expose.js'
+import { type Exposure, operationsOf, RUN_PERMISSIONS } from '../expose.js'
 import { openOutput, publicFieldsOf } from '../operations.js'
 import {
   cancelRun,
@@ -28,7 +28,8 @@ const RESULT_WAIT_MS = 10_000
 const SUCCESSOR_POLL_MS = 2_000
 
 export function runEndpoints(workflow: WorkflowDefinition, exposure: Exposure): OwnEndpoint[] {
-  const { operations = DEFAULT_OPERATIONS, signals = [], updates = [], published = [] } = exposure
+  const operations = operationsOf(exposure)
+  const { signals = [], updates = [], published = [] } = exposure
   const { priority, labels, reuseId } = exposure
   const change = (serve: (request: SocketRequest, exposed: ExposedWorkflow) => Promise<unknown>) => ({
     permission: 'call' as const,

@@ -1108,10 +1108,13 @@ export class Activation implements ActiveEntity {
     }
   }
 
-  #logDeadLetter({ message: { id, name, type, to }, reason }: DeadLetterMessage): void {
+  #logDeadLetter({ message: { id, name, type, to }, code, reason }: DeadLetterMessage): void {
     const [app, senderType] = this.key.shard
     const what = `the message ${id} (${name} to ${type}/${to}) was dead-lettered: ${reason}`
-    this.shard.host.ports.logger.log('warn', `${what}. See: holdfast dead-letter list ${senderType} --app ${app}`)
+    const isLate = code === 'FINISHED' && this.shard.definition.category === 'entity'
+    const advice = isLate ? ` If the run may end first, ignore this code in the onRejected of ${senderType}.` : ''
+    const command = `holdfast dead-letter list ${senderType} --app ${app}`
+    this.shard.host.ports.logger.log('warn', `${what}.${advice} See: ${command}`)
   }
 
   #logError(error: HoldfastError): void {

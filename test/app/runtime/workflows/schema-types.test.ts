@@ -16,7 +16,7 @@ const subscription = workflow('subscription', schemas, async (ctx, order) => {
 const echo = fn('echo', { input: Order }, (_, order) => order)
 const relay = graph('relay', { input: Order }, (w, order) => w.run(echo, order))
 const parent = workflow('parent', (ctx) => ctx.child(echo, SENT))
-const exposure = expose(subscription, { signals: ['end'], updates: ['change'] })
+const exposure = expose(subscription, { operations: ['start', 'result'], signals: ['end'], updates: ['change'] })
 
 describe('a schema with a default and a transform', () => {
   it('takes the unparsed input, signals and updates of a workflow', () =>
