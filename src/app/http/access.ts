@@ -44,8 +44,11 @@ const CHANGED_INPUT = 'authorize changed its input, which is only a copy; check 
 /** Every other operation concerns one run, and is subject to its owner. */
 const OWNERLESS_OPERATIONS = ['command', 'view', 'input', 'list']
 
-/** Whose run a request concerns, from the caller's point of view. */
-type Ownership = 'own' | 'foreign' | 'none' | 'missing'
+/** In an app with logins, this owner tells the runs of anonymous visitors from those of the app's own code. */
+const ANONYMOUS_OWNER = '(anonymous)'
+
+/** Whose run a request concerns, from the caller's point of view. With `none`, ownership protects nothing. */
+type Ownership = 'own' | 'foreign' | 'app' | 'none' | 'missing'
 
 export interface Action extends Omit<HttpAccess, 'caller' | 'address' | 'isOwner'> {
   /** The action reads a view that is computed for each caller. */
@@ -147,15 +150,23 @@ export class Access {
       const ownership = await this.#ownershipOf(action)
       if (!(await this.#isAuthorized(action, ownership))) {
         const who = this.caller ?? 'an anonymous caller'
-        throw new HoldfastError('PERMISSION_DENIED', `${who} is not authorized for ${action.name ?? action.operation}`)
+        const problem = `${who} is not authorized for ${action.name ?? action.operation}`
+        const lacksRule = ownership === 'app' && this.#policy.authorize === undefined
+        const advice = lacksRule ? '; start the run with an owner, or pass authorize to expose()' : ''
+        throw new HoldfastError('PERMISSION_DENIED', problem + advice)
       }
       if (ownership === 'missing') throw runNotFound(action.id)
     })
   }
 
+  /** The owner of the runs that this caller starts. */
+  get runOwner(): string | null {
+    return this.caller ?? (this.#policy.authenticate === undefined ? null : ANONYMOUS_OWNER)
+  }
+
   /** Treats a run as the caller's, because the request first starts it with that owner, which fails if it has another. */
   claimRun(id: string): void {
-    this.#run = { id, owner: this.caller }
+    this.#run = { id, owner: this.runOwner }
   }
 
   /** Repeats all checks, for a request that has been open for a while. */
@@ -222,7 +233,8 @@ export class Access {
     const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(type, id)
     if (owner === undefined) return 'missing'
     this.#run = { id, owner }
-    if (owner === null) return 'none'
+    if (owner === ANONYMOUS_OWNER) return 'none'
+    if (owner === null) return authenticate === undefined ? 'none' : 'app'
     return owner === this.caller ? 'own' : 'foreign'
   }
 
@@ -235,7 +247,7 @@ export class Access {
     const isForeign = ownership === 'foreign'
     // Starting the run would use up another caller's idempotency key.
     if (isForeign && action.operation === 'start') return false
-    if (authorize === undefined) return !isForeign
+    if (authorize === undefined) return !isForeign && ownership !== 'app'
     const verdict = await callAccessHook(this.shared, 'authorize', async () => {
       const hasChanged = watchForChanges(action.input)
       const result = await authorize({

@@ -109,7 +109,7 @@ export interface ExposeWorkflowOptions<
 > extends ExposeOptions {
   /**
    * What clients may do with runs. In an app with `authenticate`, `list`, `override`, `complete` and `restart` need
-   * `authorize`, and so does an exposure without `start`.
+   * `authorize`, and so does access to a run that your own code has started without an `owner`.
    * @defaultValue none if you list `signals`, `updates` or `published`, and otherwise `['start', 'result']`
    */
   readonly operations?: readonly Operation[] | undefined
@@ -273,14 +273,10 @@ const OPERATOR_OPERATIONS: readonly RunOperation[] = ['list', 'override', 'compl
 export function expectSafeForVisitors(exposure: Exposure): void {
   const { category, type } = definitionOf(exposure.definition)
   if (category !== 'workflow' || exposure.authorize !== undefined) return
-  const missingHook = (what: string) =>
-    invalidArgument(`the option authorize of ${type}`, undefined, `a function that decides who may use ${what}`)
-  const operations = operationsOf(exposure)
-  const operation = operations.find((each) => OPERATOR_OPERATIONS.includes(each))
-  if (operation !== undefined) throw missingHook(`the operation ${operation}, which every visitor could otherwise`)
-  if (operations.includes('start')) return
-  const advice = "check id or isOwner in it, or add 'start' to operations if clients start their own runs"
-  throw missingHook(`a run, because one that your code starts without an owner is open to every visitor; ${advice}`)
+  const operation = operationsOf(exposure).find((each) => OPERATOR_OPERATIONS.includes(each))
+  if (operation === undefined) return
+  const expected = `a function that decides who may use the operation ${operation}, which every visitor could otherwise`
+  throw invalidArgument(`the option authorize of ${type}`, undefined, expected)
 }
 
 function expectLiveExposure(definition: EntityDefinition, live: Exposure['live'] = {}): void {

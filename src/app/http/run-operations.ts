@@ -64,7 +64,7 @@ export async function prepareStart(
   // with its run, so a retry that outlives that run cannot wait for the result of another caller's.
   const reuseId = request.id === '' ? undefined : policy
   const signal = message && { ...message, idempotencyKey: key?.text }
-  const options = { fairnessKey: caller ?? undefined, priority, owner: caller, reuseId, signal }
+  const options = { fairnessKey: caller ?? undefined, priority, owner: access.runOwner, reuseId, signal }
   // Only the key tells a retry from a new start once the run has been deleted or replaced.
   const run = (context.app.getRun(workflow.type, id) as RunHandle).withCallKey(key)
   access.claimRun(id)

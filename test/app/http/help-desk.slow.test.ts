@@ -74,10 +74,22 @@ describe.each(['signals', 'updates', 'published'])('an exposure that lists only 
     ]
     expect(answers).toMatchObject(Array(4).fill({ code: 'NOT_FOUND' }))
   })
+})
 
-  it('needs authorize, because runs without an owner would be public', () => {
-    expect(() => app.httpHandler({ authenticate, expose: [expose(sla, parts)] })).toThrow('open to every visitor')
-  })
+it.each([
+  ['the app', () => app.start(sla, undefined, { id: 'r1' }), 'r1', [403, 403, 403]],
+  ['an entity', () => undefined, 'acme%3A1', [403, 403, 403]],
+  ['the app for an owner', () => app.start(sla, undefined, { id: 'r2', owner: AGENT }), 'r2', [200, 403, 403]],
+  ['a user', (url: string) => fetch(url, { method: 'PUT', headers: { from: AGENT } }), 'r3', [200, 403, 403]],
+  ['a guest', (url: string) => fetch(url, { method: 'PUT' }), 'r4', [200, 200, 200]],
+])('without authorize, a run that %s has started is closed to all but its owners', async (_, start, id, statuses) => {
+  const exposure = expose(sla, { operations: ['start'], published: ['due'] })
+  const gateway = await openApp(cluster, { ...GATEWAY, expose: [exposure] })
+  onTestFinished(() => gateway.close())
+  const url = `${gateway.url}/-/runs/sla/${id}`
+  await start(url)
+  const read = async (from: string) => (await fetch(`${url}/published/due`, { headers: { from } })).status
+  await expect.poll(() => Promise.all([AGENT, STRANGER, ''].map(read))).toEqual(statuses)
 })
 
 it("a page's types have the default operations only if no part is listed", () => {
