@@ -60,12 +60,13 @@ export async function bundleApp(file: string, options: BundleOptions = {}): Prom
 
 /** The selection can find more modules to compile, such as workers, which in turn import more files. */
 async function collect(source: string, options: Required<BundleOptions>) {
-  const compiler = new Compiler(source, options)
-  let compiled = await compiler.compileApp()
+  const loadedByPath = new Set<string>()
   for (;;) {
+    // Such a module gets another name, so those that import it are compiled again too.
+    const compiled = await new Compiler(source, { ...options, loadedByPath }).compileApp()
     const selection = await selectFiles(compiled, options)
-    if (selection.uncompiled.length === 0) return { compiled, selection }
-    compiled = await compiler.compileAlso(selection.uncompiled)
+    if (selection.loadedByPath.every((file) => loadedByPath.has(file))) return { compiled, selection }
+    for (const file of selection.loadedByPath) loadedByPath.add(file)
   }
 }
 

@@ -25,6 +25,19 @@ const DECORATED = `const twice = (method: any, { name }: any) => () => [name, me
   export class A { @twice hi() { return 1 }\n @plusOne accessor n = 1 }
   console.log(new A().hi(), new A().n, A.name)`
 
+const JOBS = { 'jobs/a.ts': WORD, 'jobs/b.ts': "export { word } from './a.js'" }
+const AUTOLOAD = `module.exports = (pattern) => {
+  const [folder] = pattern.split('/*')
+  for (const name of require('fs').readdirSync(folder))
+    if (/\\.m?js$/.test(name)) console.log(name, require(folder + '/' + name).word)
+}`
+const loadFiles = (home: string) => `import { readdirSync } from 'node:fs'
+  async function load(folder: string) {
+    for (const entry of readdirSync(folder, { withFileTypes: true }))
+      if (entry.isFile()) console.log(entry.name, (await import(folder + entry.name)).word)
+  }
+  load(${home} + '/jobs/')`
+
 const SHAPES: Record<string, Shape> = {
   'a worker in TypeScript': {
     files: {
@@ -58,6 +71,45 @@ const SHAPES: Record<string, Shape> = {
         const folder = new URL('./jobs/', import.meta.url)
         for (const name of readdirSync(folder)) if (name.endsWith('.js')) console.log((await import(folder + name)).word)`,
       'jobs/a.ts': WORD,
+    },
+  },
+  'a folder whose regular files it loads': { files: { 'app.ts': loadFiles('import.meta.dirname'), ...JOBS } },
+  'such a folder in a CommonJS project': { type: 'commonjs', files: { 'app.ts': loadFiles('__dirname'), ...JOBS } },
+  'a module that loads its siblings': {
+    type: 'commonjs',
+    files: {
+      'app.ts': "import './jobs/index'",
+      'jobs/index.ts': `import { readdirSync } from 'node:fs'
+        import { basename, join } from 'node:path'
+        for (const name of readdirSync(__dirname))
+          if (name !== basename(__filename) && name.endsWith('.js')) console.log(require(join(__dirname, name)).word)`,
+      ...JOBS,
+    },
+  },
+  'a folder that a library loads': {
+    files: { 'app.ts': "import load from 'autoload'\nload(import.meta.dirname + '/jobs')", ...JOBS },
+  },
+  'a pattern that a library loads': {
+    type: 'commonjs',
+    files: { 'app.ts': "import load from 'autoload'\nload(__dirname + '/jobs/*{.ts,.js}')", ...JOBS },
+  },
+  'a computed import of a .cts file': {
+    files: {
+      'app.ts': "for (const n of 'a') console.log((await import('./jobs/' + n + '.cjs')).word)",
+      'jobs/a.cts': WORD,
+    },
+  },
+  'a script that asks whether it is the program': {
+    type: 'commonjs',
+    files: {
+      'app.ts': "import './seed'\nimport { fork } from 'node:child_process'\nfork(__dirname + '/seed.js')",
+      'seed.ts': `${WORD}\nconsole.log('é require.main === module', require.main === module)`,
+    },
+  },
+  'an ES module that asks whether it is the program': {
+    files: {
+      'app.ts': "import { fork } from 'node:child_process'\nfork(import.meta.dirname + '/seed.js')",
+      'seed.ts': 'console.log(process.argv[1] === import.meta.filename)',
     },
   },
   'a computed require': {
@@ -132,6 +184,7 @@ it.each(Object.entries(SHAPES))('a release behaves like tsc and node with %s', a
   const config = { compilerOptions: { ...OPTIONS, ...shape.options, outDir: 'dist' }, include: ['src'] }
   project.write('package.json', JSON.stringify({ name: 'shop', type: shape.type ?? 'module' }))
   project.write('tsconfig.json', JSON.stringify(config))
+  project.write('node_modules/autoload/index.js', AUTOLOAD)
   project.link('node_modules/typescript', dirname(createRequire(import.meta.url).resolve('typescript/package.json')))
   const [entry] = Object.entries(shape.files).map(([name, content]) => project.write(`src/${name}`, content))
   const release = await cache.fetch(await releaseSourceOf(entry!, { cwd: project.path }), Promise.resolve())

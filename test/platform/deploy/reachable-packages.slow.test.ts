@@ -21,10 +21,10 @@ function projectWith(files: Files): ProjectFolder {
   return project
 }
 
-async function isDeployed(files: Files): Promise<boolean> {
+async function isDeployed(files: Files, wanted = 'node_modules/other/index.js'): Promise<boolean> {
   const { path } = projectWith({ ...PROJECT, ...files })
   const { code } = await bundleApp(join(path, 'app.ts'), { cwd: path })
-  return decodeIndex(code).files.some((file) => file.path === 'node_modules/other/index.js')
+  return decodeIndex(code).files.some((file) => file.path === wanted)
 }
 
 describe('a dependency of the project', () => {
@@ -60,6 +60,53 @@ describe('a dependency of the project', () => {
   ])('is deployed if %s', async (_, files) => {
     expect(await isDeployed(files)).toBe(true)
   })
+})
+
+describe('a frontend framework', () => {
+  const next = 'node_modules/next/index.js'
+  const site = {
+    'package.json': '{"dependencies":{"used":"1","next":"1","next-auth":"1"}}',
+    'node_modules/next-auth/package.json': '{"peerDependencies":{"next":"1"}}',
+    'node_modules/next-auth/index.js': '',
+    'app/page.tsx': "import 'next'",
+    [next]: '',
+  }
+
+  it.each<[string, Files]>([
+    ['a string has its name', { 'app.ts': "emit('next')" }],
+    [
+      'that is a development dependency',
+      { 'app.ts': "emit('next')", 'package.json': '{"devDependencies":{"next":"1"}}' },
+    ],
+    ['a translation has its name', { 'app.ts': "f('en.json')", 'en.json': '{"next":"Next"}' }],
+    ['the app imports a computed name', { 'app.ts': 'import(process.env.PLUGIN)' }],
+    ["a string names the pages' folder", { 'app.ts': "f(import.meta.url, 'app')" }],
+    [
+      'a package has an optional adapter for it',
+      {
+        'node_modules/used/package.json': '{"peerDependenciesMeta":{"next":{"optional":true}}}',
+        'node_modules/used/adapter.js': "require('next')",
+      },
+    ],
+  ])('is left out if %s', async (_, files) => {
+    expect(await isDeployed({ ...site, ...files }, next)).toBe(false)
+  })
+
+  it.each<[string, Files]>([
+    ['the app imports it', { 'app.ts': "import 'next'" }],
+    ['the app resolves it', { 'app.ts': "require.resolve('next')" }],
+    ['the app imports its add-on', { 'app.ts': "import 'next-auth'" }],
+    ['.holdfastignore asks for it', { '.holdfastignore': '!node_modules/next' }],
+  ])('is deployed if %s', async (_, files) => {
+    expect(await isDeployed({ ...site, ...files }, next)).toBe(true)
+  })
+})
+
+it.each([
+  ['by its name', "f(__dirname, 'jobs', '.js'); read('jobs/a.ts')"],
+  ['by its extension', "list(__dirname, 'jobs').filter((name) => /\\.ts$/.test(name))"],
+])('a source in a listed folder stays if the app looks for it %s', async (_, code) => {
+  expect(await isDeployed({ 'app.ts': code, 'jobs/a.ts': '' }, 'jobs/a.ts')).toBe(true)
 })
 
 it('a file is read again only after it has changed', async () => {

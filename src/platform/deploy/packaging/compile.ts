@@ -10,6 +10,8 @@ import { stripVTControlCharacters } from 'node:util'
 import type { ImportKind, Plugin } from 'rolldown'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { hasDecorators, lowerDecorators } from './decorators.js'
+import { translateMainCheck } from './main-check.js'
+import { adapterOf, outputPathOf } from './outputs.js'
 import { installedPackageOf, isProvided, packageNameOf } from './packages.js'
 import { displayPath } from './paths.js'
 import { isCommonJs, isDeclaredEsm, loadRolldown } from './syntax.js'
@@ -35,6 +37,8 @@ export interface CompiledApp {
   readonly outputs: ReadonlyMap<string, Uint8Array>
   /** The source file and all that compiled modules import, including files of packages. */
   readonly modules: ReadonlySet<string>
+  /** The files that have an output. */
+  readonly compiled: ReadonlySet<string>
   /** The JSON files that compiled modules contain. */
   readonly inlined: ReadonlySet<string>
   readonly warnings: readonly string[]
@@ -43,12 +47,15 @@ export interface CompiledApp {
 interface CompilerOptions {
   readonly onFile: (path: string) => void
   readonly embedsSources: boolean
+  /** The TypeScript files that the app may load by their paths, whether or not it imports them. */
+  readonly loadedByPath: ReadonlySet<string>
 }
 
 export class Compiler {
   readonly #embedsSources: boolean
   readonly #onFile: (path: string) => void
   readonly #source: string
+  readonly #loadedByPath: ReadonlySet<string>
   readonly #outputs = new Map<string, CompiledModule>()
   readonly #inlined = new Set<string>()
   /** For each module that has been found, whether it is CommonJS. */
@@ -58,7 +65,8 @@ export class Compiler {
   readonly #problems = new Set<string>()
   readonly #warnings: string[] = []
 
-  constructor(source: string, { onFile, embedsSources }: CompilerOptions) {
+  constructor(source: string, { onFile, embedsSources, loadedByPath }: CompilerOptions) {
+    this.#loadedByPath = loadedByPath
     this.#embedsSources = embedsSources
     this.#source = source
     this.#onFile = onFile
@@ -72,17 +80,14 @@ export class Compiler {
       const what = `${displayPath(source)} cannot be bundled; fix this and deploy again`
       throw new HoldfastError('INVALID_ARGUMENT', `${what}:\n${problems.join('\n')}`)
     }
-    const entry = outputPathOf(source)
+    const entry = outputPathOf(source, this.#loadedByPath)
     // A CommonJS file was compiled only to check it. It runs as it is, because other modules may require it too.
     if ((await isCommonJs(source)) && COMMONJS_EXPORT.test(this.#outputs.get(entry)!.code)) {
       const code = `export { default as 'module.exports' } from ${JSON.stringify(toUrl(`./${basename(source)}`))}`
       this.#outputs.set(entry, { source, code })
     }
-    return this.#result()
-  }
-
-  /** Adds modules that the app may load by their paths. That is a guess, so their problems are only warnings. */
-  async compileAlso(files: readonly string[]): Promise<CompiledApp> {
+    // That the app loads these is a guess, so their problems are only warnings.
+    const files = [...this.#loadedByPath]
     for (const file of files) this.#modules.set(file, isCommonJs(file))
     for (const problem of await this.#compileAll(files))
       this.#warnings.push(`a module that the app may load by its path cannot be compiled: ${problem}`)
@@ -102,24 +107,37 @@ export class Compiler {
     const source = this.#source
     const types = await findImportedTypes(this.#outputs)
     const outputs = new Map<string, Uint8Array>()
-    for (const [path, { code }] of this.#outputs)
-      outputs.set(path, Buffer.from(withExtraExports(code, types.get(path))))
+    const compiled = new Set<string>()
+    for (const [path, module] of this.#outputs) {
+      compiled.add(module.source)
+      outputs.set(path, Buffer.from(withExtraExports(module.code, types.get(path))))
+      const adapter = this.#loadedByPath.has(module.source) ? await adapterOf(module) : null
+      if (adapter !== null) outputs.set(adapter.path, Buffer.from(adapter.text))
+    }
     const modules = new Set([source, ...this.#modules.keys()])
-    return { source, entry: outputPathOf(source), outputs, modules, inlined: this.#inlined, warnings: this.#warnings }
+    return {
+      source,
+      entry: outputPathOf(source, this.#loadedByPath),
+      outputs,
+      modules,
+      compiled,
+      inlined: this.#inlined,
+      warnings: this.#warnings,
+    }
   }
 
   /** Returns the path that the compiled module will have. */
   #enqueue(file: string): string {
     if (!this.#queued.has(file)) this.#queue.push(file)
     this.#queued.add(file)
-    return outputPathOf(file)
+    return outputPathOf(file, this.#loadedByPath)
   }
 
   async #compile(file: string): Promise<void> {
     try {
       let code = await this.#build(file, [])
       if (await hasDecorators(code)) code = await this.#build(file, [lowerDecorators(file)])
-      this.#outputs.set(outputPathOf(file), { source: file, code })
+      this.#outputs.set(outputPathOf(file, this.#loadedByPath), { source: file, code })
     } catch (error) {
       const { errors = [error as Error] } = error as { errors?: Error[] }
       for (const { message } of errors) this.#problems.add(plain(message))
@@ -138,7 +156,7 @@ export class Compiler {
         target: 'node20.19',
         define: { __dirname: 'import.meta.dirname', __filename: 'import.meta.filename' },
       },
-      plugins: [...plugins, this.#imports(file), rawText(this.#onFile)],
+      plugins: [...plugins, translateMainCheck(file), this.#imports(file), rawText(this.#onFile)],
       onLog: (level, { code, exporter, message }) => {
         if (code === 'UNRESOLVED_IMPORT')
           this.#problems.add(`${displayPath(file)} imports ${exporter}, which cannot be found: install it with npm`)
@@ -205,11 +223,6 @@ function withExtraExports(code: string, types: Iterable<string> = []): string {
   )
   const end = code.lastIndexOf('\n//# sourceMappingURL=')
   return end < 0 ? code + lines.join('') : code.slice(0, end) + lines.join('') + code.slice(end)
-}
-
-/** An ES module in JavaScript keeps its name, so that an import with a computed path gets the same instance. */
-export function outputPathOf(file: string): string {
-  return /\.m?js$/.test(file) && isDeclaredEsm(file) ? file : `${file}.mjs`
 }
 
 /**

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import { IGNORE_FILE } from './exclusions.js'
 import { FileCache } from './file-cache.js'
-import { packageNameOf } from './packages.js'
+import { findPackage, isOptionalPeer, packageNameOf, readPackageJson, runtimeDependencies } from './packages.js'
 
 const SPECIFIER = /\b(?:(?:require|import|require\.resolve)\s*\(|from|import)\s*['"`]([\w@.#][\w@./-]*)['"`]/g
 /** Examples in comments often import frameworks. */
@@ -11,7 +11,21 @@ const COMMENT_LINE = /^[ \t]*(?:\/\/|\* ).*/gm
 const PACKAGE_RULE = /^(!?)\/?node_modules\/((?:@[\w.-]+\/)?[\w.-]+)\/?\s*$/gm
 const SETTINGS_FILE = /(?<!\/package|[-.]lock)\.(json[c5]?|ya?ml|toml)$/
 
+const FRAMEWORKS = new Set(['next', 'nuxt', '@sveltejs/kit', 'astro', 'gatsby', 'expo', 'react-native', 'electron'])
+
 const scans = new FileCache<string[]>()
+
+/** A frontend framework is a program of its own, and nobody's plugin. It is also too large to deploy on a guess. */
+export function isFramework(name: string): boolean {
+  return FRAMEWORKS.has(name)
+}
+
+/** Whether a dependency of a project is a framework's add-on, as `next-auth` is. */
+export function needsFramework(name: string, project: string): boolean {
+  const found = findPackage(name, project)
+  const json = found === null ? {} : readPackageJson(found.real)
+  return runtimeDependencies(json).some((each) => isFramework(each) && !isOptionalPeer(json, each))
+}
 
 /** Lists what a JavaScript file seems to import. Parsing whole packages and browser bundles would take too long. */
 export async function scanSpecifiers(file: string): Promise<string[]> {

@@ -13,7 +13,7 @@ export interface PackageJson {
   readonly devDependencies?: Dependencies
   readonly optionalDependencies?: Dependencies
   readonly peerDependencies?: Dependencies
-  readonly peerDependenciesMeta?: Dependencies
+  readonly peerDependenciesMeta?: Readonly<Record<string, { readonly optional?: boolean }>>
   readonly os?: string | readonly string[]
   readonly cpu?: string | readonly string[]
   readonly libc?: string | readonly string[]
@@ -58,6 +58,10 @@ export function runtimeDependencies(json: PackageJson): string[] {
   const { dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } = json
   const declared = { ...dependencies, ...optionalDependencies, ...peerDependencies, ...peerDependenciesMeta }
   return [...Object.keys(declared), ...(GENERATED_DEPENDENCIES.get(json.name ?? '') ?? [])]
+}
+
+export function isOptionalPeer(json: PackageJson, name: string): boolean {
+  return json.peerDependenciesMeta?.[name]?.optional === true
 }
 
 /** Lists the node_modules folders in which code in `folder` looks for packages. Not all of them exist. */

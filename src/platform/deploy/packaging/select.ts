@@ -8,12 +8,21 @@ import { homedir } from 'node:os'
 import { basename, dirname, extname, join, relative } from 'node:path'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { RELEASE_FILES_MAX } from '../file-index.js'
-import { type CompiledApp, outputPathOf } from './compile.js'
-import { engineOf, namesInSettings, readPackageRules, scanSpecifiers } from './dependencies.js'
+import type { CompiledApp } from './compile.js'
+import {
+  engineOf,
+  isFramework,
+  namesInSettings,
+  needsFramework,
+  readPackageRules,
+  scanSpecifiers,
+} from './dependencies.js'
 import { Exclusions, IGNORE_FILE } from './exclusions.js'
+import { listedFoldersOf } from './listed-folders.js'
 import {
   findPackage,
   installedPackageOf,
+  isOptionalPeer,
   isProvided,
   linkedPackagesIn,
   packageNameOf,
@@ -41,8 +50,8 @@ export interface Selection {
   readonly links: ReadonlyMap<string, string>
   /** The folders of the selected packages. */
   readonly packages: ReadonlySet<string>
-  /** The TypeScript files that the app may load by their paths, and that the compiler has not seen. */
-  readonly uncompiled: readonly string[]
+  /** The TypeScript files that the app may load by their paths. */
+  readonly loadedByPath: readonly string[]
   readonly warnings: readonly string[]
 }
 
@@ -81,10 +90,11 @@ class Selector {
   readonly #namedFiles = new Set<string>()
   /** TypeScript files that may be loaded under the name that `tsc` would give them. */
   readonly #loadedByPath = new Set<string>()
-  /** How the paths of computed imports begin. */
+  /** How the paths of computed imports begin, including those that a library may make. */
   readonly #importPrefixes = new Set<string>()
   /** Whether the code has a computed import that could load anything. */
   #hasOpenImport = false
+  #readsSources = false
   #cwd: string
 
   constructor(app: CompiledApp, options: SelectOptions) {
@@ -106,7 +116,8 @@ class Selector {
       await this.#addIndirectDependencies()
       // Such a dependency may be a workspace, with modules and files of its own.
     } while (this.#modules.size + this.#projects.size > ownCount)
-    const links = new Map([...this.#resolveLinks(), ...this.#linksToOutputs()])
+    const links = this.#resolveLinks()
+    this.#removeReplacedSources()
     const warnings = [...this.#warnings.values()]
     return {
       cwd: this.#cwd,
@@ -114,7 +125,7 @@ class Selector {
       emptyFolders: this.#emptyFolders,
       links,
       packages: this.#packages,
-      uncompiled: [...this.#loadedByPath].filter((file) => !this.#app.modules.has(file)),
+      loadedByPath: [...this.#loadedByPath],
       warnings,
     }
   }
@@ -136,7 +147,7 @@ class Selector {
 
   /** Adds the dependencies of the project that something other than the app's modules may load. */
   async #addIndirectDependencies(): Promise<void> {
-    if (this.#hasOpenImport) this.#reach([...this.#unreached])
+    if (this.#hasOpenImport) this.#reach([...this.#unreached].filter((name) => !needsFramework(name, this.#root)))
     const ownFiles = new Set([...this.#namedFiles, ...this.#app.inlined, ...this.#modules])
     for (const file of ownFiles) {
       if (this.#unreached.size === 0) return
@@ -155,6 +166,7 @@ class Selector {
     }
   }
 
+  /** Acts on a sign that the app may use these packages. */
   #reach(names: readonly string[]): void {
     for (const name of names) if (this.#unreached.has(name)) this.#addDependency(name, this.#root)
   }
@@ -166,11 +178,11 @@ class Selector {
     if (locate(source)?.path === source) this.#loadedByPath.add(source)
   }
 
-  /** Node.js resolves links, so a module has one instance under both of its names. */
-  #linksToOutputs(): (readonly [string, string])[] {
-    return [...this.#loadedByPath]
-      .map((file) => [emittedPathOf(file), outputPathOf(file)] as const)
-      .filter(([, output]) => this.#app.outputs.has(output))
+  /** Code that lists a folder often accepts both extensions, and would find each module twice. */
+  #removeReplacedSources(): void {
+    if (this.#readsSources) return
+    for (const file of this.#loadedByPath)
+      if (this.#app.compiled.has(file) && !this.#named.has(file)) this.#files.delete(file)
   }
 
   /** A module that the app imports is always deployed, with the package or project around it. */
@@ -193,9 +205,11 @@ class Selector {
     this.#packages.add(folder)
     if (installedPackageOf(folder) === null) this.#projects.add(folder)
     else this.#addInstalledFolder(folder)
-    for (const name of runtimeDependencies(readPackageJson(folder))) {
+    const json = readPackageJson(folder)
+    for (const name of runtimeDependencies(json)) {
+      if (isFramework(name) && isOptionalPeer(json, name)) continue
       if (folder !== this.#root) this.#addDependency(name, folder)
-      else if (!isProvided(name)) this.#unreached.add(name)
+      else if (!isProvided(name) && !isFramework(name)) this.#unreached.add(name)
     }
   }
 
@@ -212,7 +226,7 @@ class Selector {
   #addRequired(specifier: string, importer: string): void {
     const file = resolveRequired(specifier, importer)
     if (file !== null && !this.#modules.has(file)) this.#addModule(file)
-    const isCompiled = this.#app.outputs.has(outputPathOf(importer)) && importer !== this.#app.source
+    const isCompiled = this.#app.compiled.has(importer) && importer !== this.#app.source
     if (file !== null || isCompiled || !/\.[cm]?js$/.test(importer)) return
     // JavaScript that runs as it is may require TypeScript.
     for (const suffix of ['', '.js', '/index.js']) this.#noteMissing(join(dirname(importer), specifier + suffix))
@@ -221,8 +235,11 @@ class Selector {
   async #followReferences(module: string): Promise<void> {
     if (!SCRIPT.test(module)) return
     const folder = dirname(module)
-    const { specifiers, strings, paths, prefixes } = await referencesOf(module)
+    const references = await referencesOf(module)
+    const { specifiers, strings, paths, prefixes } = references
     for (const path of paths) this.#reportMissingFolder(join(folder, path))
+    for (const listed of listedFoldersOf(module, references)) this.#importPrefixes.add(listed)
+    this.#readsSources ||= references.readsSources
     for (const specifier of specifiers) {
       if (/^[./#]/.test(specifier)) this.#addRequired(specifier, module)
       else if (!isBuiltin(specifier)) this.#addDependency(packageNameOf(specifier), folder)
@@ -235,7 +252,8 @@ class Selector {
     const { devDependencies = {} } = readPackageJson(projectOf(module) ?? folder)
     for (const text of strings) {
       if (text.length > PATH_LENGTH_MAX) continue
-      if (Object.hasOwn(devDependencies, packageNameOf(text))) this.#addDependency(packageNameOf(text), folder)
+      const name = packageNameOf(text)
+      if (Object.hasOwn(devDependencies, name) && !isFramework(name)) this.#addDependency(name, folder)
       this.#followPath(text, module)
     }
   }

@@ -14,6 +14,11 @@ export interface References {
   readonly paths: ReadonlySet<string>
   /** How each of its computed specifiers begins, such as `./plugins/`. An unknown beginning is empty. */
   readonly prefixes: ReadonlySet<string>
+  /** Whether it uses its own location, such as `__dirname`. */
+  readonly locatesItself: boolean
+  readonly listsFiles: boolean
+  /** Whether it looks for the extension of TypeScript, and not for that of JavaScript. */
+  readonly readsSources: boolean
 }
 
 /** Loads the compiler, which nothing but a deploy needs. */
@@ -48,6 +53,8 @@ export async function referencesOf(file: string): Promise<References> {
   const strings = new Set<string>()
   const paths = new Set<string>()
   const prefixes = new Set<string>()
+  const identifiers = new Set<string>()
+  const patterns: string[] = []
   // A node is visited before its children, so it can claim a string before that is taken for an ordinary one.
   const claimed = new Set<ESTree.Node>()
   const claim = (node: ESTree.Node | null | undefined, isLoaded: boolean) => {
@@ -67,7 +74,10 @@ export async function referencesOf(file: string): Promise<References> {
     TSExternalModuleReference: ({ expression }) => claim(expression, true),
     CallExpression({ callee, arguments: args }) {
       if (callee.type === 'Identifier' && callee.name === 'require') return load(args[0])
-      if (isLoader(callee) && !isString(args[0])) load(args[0])
+      if (isLoader(callee)) {
+        if (!isString(args[0])) load(args[0])
+        else if (/^[\w@]/.test(args[0].value)) specifiers.add(args[0].value)
+      }
       // These may be the segments of a path, as in join(__dirname, '..', 'logo.png').
       const segments = args.flatMap((arg) => (isString(arg) ? [arg.value] : []))
       if (segments.length > 1) strings.add(segments.join('/'))
@@ -78,10 +88,22 @@ export async function referencesOf(file: string): Promise<References> {
     },
     Literal(node) {
       if (isString(node) && !claimed.has(node)) strings.add(node.value)
+      if ('regex' in node) patterns.push(node.regex.pattern)
     },
+    Identifier: ({ name }) => void identifiers.add(name),
+    MetaProperty: ({ meta, property }) => void identifiers.add(`${meta.name}.${property.name}`),
     TemplateElement: ({ value }) => void strings.add(value.raw),
   }).visit(parseSync(file, readFileSync(file, 'utf8')).program)
-  return { specifiers, strings, paths, prefixes }
+  const mentions = (extension: RegExp) => [...strings, ...patterns].some((text) => extension.test(text))
+  return {
+    specifiers,
+    strings,
+    paths,
+    prefixes,
+    locatesItself: ['__dirname', '__filename', 'import.meta'].some((name) => identifiers.has(name)),
+    listsFiles: [...identifiers].some((name) => /^(readdir|opendir|glob)(Sync)?$/.test(name)),
+    readsSources: mentions(/(?<!\.d\\?)\.[cm]?tsx?\b/) && !mentions(/\b[cm]?js\b/),
+  }
 }
 
 /** Recognizes `require.resolve`, `import.meta.resolve`, `createRequire(…)`, and names such as `_require`. */

@@ -36,7 +36,10 @@ export class Child {
 
   constructor(env: Readonly<Record<string, string>> = {}) {
     // V8 sizes its heap for the machine, and would let garbage grow to four times the live data before collecting it.
-    const args = ['--heap-growing-percent=100', join(serverRoot, 'dist/src/platform/runner/node/child/main.js')]
+    const heap = '--heap-growing-percent=100'
+    // A release of a CommonJS project has ES modules named .js, about which its author can do nothing.
+    const warnings = '--disable-warning=MODULE_TYPELESS_PACKAGE_JSON'
+    const args = [heap, warnings, join(serverRoot, 'dist/src/platform/runner/node/child/main.js')]
     const child = spawnNodeGroup(args, env, ['pipe'])
     child.stdio.at(WATCHDOG_FD)?.on('data', (reports: Buffer) => {
       this.isInputAtFault = reports.at(-1) === 1

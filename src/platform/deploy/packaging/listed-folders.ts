@@ -1,0 +1,34 @@
+/** Finds the folders from which modules may be loaded without an import that names them, as routes and migrations are. */
+import { readdirSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { locate } from './paths.js'
+import type { References } from './syntax.js'
+
+/** Captures the folder of a pattern such as `/models/*.{ts,js}`. */
+const SCRIPT_GLOB = /^((?:[\w.-]*\/)*)[\w.-]*\*\S*\b[cm]?js\b/
+const PAGE_FILE = /\.(html|css|[jt]sx|vue|svelte|astro)$/
+
+/** Each path ends with a slash. `tsc` moves modules to another folder, so they find each other by relative paths. */
+export function listedFoldersOf(
+  module: string,
+  { strings, prefixes, locatesItself, listsFiles }: References,
+): string[] {
+  if (!locatesItself) return []
+  const home = dirname(module)
+  const globbed = [...strings].flatMap((text) => SCRIPT_GLOB.exec(text)?.[1] ?? []).map((text) => join(home, text, '/'))
+  const named = [...strings]
+    .map((text) => join(home, text, '/'))
+    .filter((path) => !module.startsWith(path) && locate(path)?.stats.isDirectory())
+  const listsSiblings = listsFiles && prefixes.has('') && named.length === 0
+  return [...globbed, ...named.filter((folder) => !hasPages(folder)), ...(listsSiblings ? [`${home}/`] : [])]
+}
+
+/** The TypeScript of a frontend is not for Node.js, and its folder may be served to the public. */
+function hasPages(folder: string): boolean {
+  try {
+    return readdirSync(folder).some((name) => PAGE_FILE.test(name))
+  } catch {
+    // An unreadable folder, such as a database's volume, is an error only if it is deployed.
+    return false
+  }
+}
