@@ -7,6 +7,7 @@ import { storeOf } from './view-store.js'
 
 /** Longer than a server's default timeout, whose error says more. */
 const TIMEOUT_MS = 15_000
+const RETRY_DELAYS_MS = [50, 250, 1_000]
 const REJECTED = 409
 
 /** The headers that describe the request for the page, or its connection, and not the visitor. */
@@ -14,13 +15,14 @@ const NOT_FORWARDED =
   /^(:|content-|if-|(host|origin|accept|accept-encoding|connection|keep-alive|upgrade|te|trailer|transfer-encoding|expect|last-event-id)$)/i
 
 /**
- * Reads a view, a list or a published value for a page that is being rendered on a server. It makes one HTTP request
+ * Reads a view, a list or a published value for a page that is being rendered on a server. It makes an HTTP request
  * with the visitor's headers, so `authenticate` and `authorize` apply as they do to the page's socket. Render the `value`
  * of the result, or pass the whole result to `useView`, which keeps it live.
  *
  * @param source - The result of `client.entity`, `client.lists` or `client.getRun`. The client opens no socket.
  * @param view - The name of the view, or an array of its name and its arguments.
  * @throws ClientError with the server's code, such as `PERMISSION_DENIED`, or `UNAVAILABLE` without an answer in 15 s.
+ * Within that time, an unavailable server is asked three more times.
  */
 export function preloadView<Views, Name extends keyof Views & string>(
   source: { readonly '~views'?: Views },
@@ -39,7 +41,7 @@ export async function preloadView(
   const forwarded = entries
     .filter(([name, value]) => value !== undefined && !NOT_FORWARDED.test(name))
     .map(([name, value]): [string, string] => [name, String(value)])
-  const json = await get(urlOf(String(url), JSON.parse(key)), forwarded)
+  const json = await getWithRetries(urlOf(String(url), JSON.parse(key)), forwarded)
   // Cloning turns a Buffer, which frameworks cannot send to a page, into the Uint8Array that the page's watch gets.
   return { key, value: structuredClone(fromJson(json)) }
 }
@@ -66,11 +68,26 @@ function encodeSegment(segment = ''): string {
   return encodeURIComponent(segment)
 }
 
-async function get(url: URL, headers: [string, string][]): Promise<unknown> {
+/** A deploy or a crash closes connections that `fetch` keeps alive. A socket would reconnect, so a page should not fail. */
+async function getWithRetries(url: URL, headers: [string, string][]): Promise<unknown> {
+  const signal = AbortSignal.timeout(TIMEOUT_MS)
+  for (const delayMs of RETRY_DELAYS_MS) {
+    try {
+      return await get(url, headers, signal)
+    } catch (error) {
+      const isTransient = error instanceof ClientError && error.code === 'UNAVAILABLE' && !error.isRejection
+      if (!isTransient || signal.aborted) throw error
+    }
+    await new Promise((resolve) => setTimeout(resolve, delayMs))
+  }
+  return get(url, headers, signal)
+}
+
+async function get(url: URL, headers: [string, string][], signal: AbortSignal): Promise<unknown> {
   const unavailable = (problem: string) =>
     clientError('UNAVAILABLE', `${url.origin}${url.pathname} ${problem}; check that the app is served there`)
   // A framework may cache what `fetch` returns, and a redirect would take the visitor's headers elsewhere.
-  const init = { headers, cache: 'no-store', redirect: 'manual', signal: AbortSignal.timeout(TIMEOUT_MS) } as const
+  const init = { headers, cache: 'no-store', redirect: 'manual', signal } as const
   const response = await fetch(url, init).catch((error: Error) => {
     // Next.js throws an error of its own through `fetch` to stop prerendering a page.
     if (!['TypeError', 'TimeoutError'].includes(error.name)) throw error

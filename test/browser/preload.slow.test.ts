@@ -1,4 +1,7 @@
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { once } from 'node:events'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import {
   createApp,
@@ -86,6 +89,42 @@ it.each<[string, () => Promise<{ value: unknown }>, unknown]>([
   expect((await preload()).value).toEqual(expected)
 })
 
+it('keeps concurrent visitors of one client apart', async () => {
+  const visitors = Array.from({ length: 20 }, (_, at) => (at % 2 === 0 ? 'ann' : 'bob'))
+  const results = await Promise.all(visitors.map((name) => preloadView(client.lists('note'), 'mine', as(name))))
+  expect(results.map(({ value }) => value.rows.length)).toEqual(visitors.map((name) => (name === 'ann' ? 1 : 0)))
+})
+
+it("limits each visitor's address on its own if the rendering server is trusted", async () => {
+  const clientLimits = { perAddress: { callsPerSecond: 1 } }
+  const options = { name: 'notes', http: '127.0.0.1:0', trustedProxies: ['127.0.0.1'], clientLimits }
+  const gateway = await createApp(cluster.db, { ...config, ...options })
+  onTestFinished(() => gateway.close())
+  const from = (address: string) =>
+    preloadView(note, 'author', { url: gateway.url!, headers: { cookie: 'ann', 'x-forwarded-for': address } })
+  const flood = await Promise.allSettled(Array.from({ length: 40 }, (_, at) => from(`10.6.6.${at}, 192.0.2.1`)))
+  expect(flood).toContainEqual({ status: 'rejected', reason: expect.objectContaining({ code: 'OVERLOADED' }) })
+  expect(await from('192.0.2.2')).toHaveProperty('value', 'ann')
+})
+
+it.each<[string, (response: ServerResponse) => unknown, number]>([
+  ['asks again after a lost connection', (response) => response.destroy(), 2],
+  ['asks again after a host has stopped', (response) => response.writeHead(503).end('{"code":"UNAVAILABLE"}'), 2],
+  ['does not repeat a request over a limit', (response) => response.writeHead(429).end('{"code":"OVERLOADED"}'), 1],
+])('%s', async (_, fail, expected) => {
+  let requests = 0
+  const server = createServer((_, response) => {
+    requests++
+    if (requests === 1) fail(response)
+    else response.end('"ann"')
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await Promise.allSettled([preloadView(note, 'author', { url })])
+  expect(requests).toBe(expected)
+})
+
 it('preloads a later page of a list', async () => {
   const { cursor } = (await preloadView(client.lists('note'), 'mine', as('ann'))).value
   const { rows } = (await preloadView(client.lists('note'), ['mine', { cursor }], as('ann'))).value
@@ -112,6 +151,7 @@ it.each<[string, () => Promise<unknown>, object]>([
   ],
   ['the id ..', () => preloadView(client.entity('note', '..'), 'author', as('ann')), { code: 'INVALID_ARGUMENT' }],
   ['a live view', () => preloadView(connect().entity('note', 'b').live, 'author', as()), { code: 'INVALID_ARGUMENT' }],
+  ['a command', () => preloadView(connect().entity('note', 'b'), ['write', 'eve'], as('ann')), { code: 'NOT_FOUND' }],
   ['a relative URL', () => preloadView(note, 'author', { url: '/' }), { code: 'INVALID_ARGUMENT' }],
   ['no server', () => preloadView(note, 'author', { url: 'http://127.0.0.1:2' }), { code: 'UNAVAILABLE' }],
 ])('fails for %s', async (_, preload, expected) => {
