@@ -1,6 +1,7 @@
 import { BlockList, isIP, isIPv6 } from 'node:net'
 import { invalidArgument } from '../../../common/base/arguments.js'
 import type { Logger } from '../../../common/base/ports.js'
+import { isLoopback } from '../../../common/process/addresses.js'
 
 /** Validates the option `trustedProxies`, and returns the subnets that it lists. */
 export function parseProxies(entries: readonly string[]): BlockList {
@@ -38,7 +39,7 @@ export class TrustedProxies {
   clientAddress({ peer, forwardedFor }: Hops): string | null {
     let address = parseHop(peer ?? '')
     if (forwardedFor === undefined) return address
-    if (this.#isEmpty) this.#warnOnce(address)
+    if (!this.#hasWarned && !this.includes(address) && !isLocal(forwardedFor)) this.#warn(address)
     for (const hop of forwardedFor.split(',').reverse()) {
       const previous = this.includes(address) ? parseHop(hop.trim()) : null
       if (previous === null) break
@@ -47,8 +48,7 @@ export class TrustedProxies {
     return address
   }
 
-  #warnOnce(peer: string | null): void {
-    if (this.#hasWarned) return
+  #warn(peer: string | null): void {
     this.#hasWarned = true
     const advice =
       'if that is a proxy of yours, list it in trustedProxies, or all its visitors share the limits of one address'
@@ -71,6 +71,11 @@ export function networkOf(address: string): string {
   const zeros = Array<string>(8 - head.length - tail.length).fill('0')
   const groups = [...head, ...zeros, ...tail].slice(0, 4)
   return groups.map((group) => Number.parseInt(group, 16)).join(':')
+}
+
+/** A development server forwards only the requests of its own machine, which would share their limits anyway. */
+function isLocal(forwardedFor: string): boolean {
+  return forwardedFor.split(',').every((hop) => isLoopback(parseHop(hop.trim()) ?? ''))
 }
 
 /** Removes the port that some proxies add, a zone, and the prefix of an IPv4 address on a dual-stack listener. */

@@ -21,6 +21,17 @@ it('warns once of a proxy that is not listed', () => {
   expect(lines).toEqual([expect.stringContaining('list it in trustedProxies')])
 })
 
+it.each([
+  ['warns of a rendering server if only the proxy in front of it is listed', ['10.0.0.1'], '192.0.2.1', 1],
+  ['does not warn of a listed proxy', ['127.0.0.1'], '6.6.6.6, 192.0.2.1', 0],
+  ['does not warn of a development server', [], '::ffff:127.0.0.1', 0],
+])('%s', (_, trusted, forwardedFor, count) => {
+  const lines: string[] = []
+  const proxies = new TrustedProxies(trusted, { log: (_, line) => void lines.push(line) })
+  proxies.clientAddress({ peer: '127.0.0.1', forwardedFor })
+  expect(lines).toHaveLength(count)
+})
+
 it.each<[object, string]>([
   [{ trustedProxies: ['localhost'] }, 'localhost'],
   [{ trustedProxies: ['10.0.0.0/33'] }, '/33'],
