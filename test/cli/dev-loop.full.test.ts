@@ -1,4 +1,6 @@
 // Edits and debugs an app under a real `holdfast dev`. Each test continues where the previous one ended.
+import { once } from 'node:events'
+import { get } from 'node:http'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
@@ -61,7 +63,8 @@ const call = async (command: string) =>
       `entity call alarm/a ${command} --app shop -e ${endpoint} --timeout 1m`.split(' '),
     )
   ).out
-const breakAt = (line: number) => attachDebugger(/can attach to shop at (\S+)/.exec(dev.out)![1]!, { file, line })
+const inspectorAddress = () => /can attach to shop at (\S+)/.exec(dev.out)![1]!
+const breakAt = (line: number) => attachDebugger(inspectorAddress(), { file, line })
 
 beforeAll(async () => {
   project.write('package.json', '{"name":"shop","type":"module"}')
@@ -71,6 +74,15 @@ beforeAll(async () => {
 afterAll(async () => {
   await stop()
   project.remove()
+})
+
+it.each([
+  ['answers a local debugger', 'localhost', 200],
+  ['refuses a website whose name resolves to loopback', 'evil.example.com', 400],
+])('the inspector %s', async (_, host, status) => {
+  const request = get(`http://${inspectorAddress()}/json/list`, { headers: { host }, agent: false })
+  const [response] = await once(request, 'response')
+  expect(response.resume().statusCode).toBe(status)
 })
 
 it('a long pause in a task costs neither the host nor the attempt', async () => {

@@ -3,16 +3,18 @@
 import { afterAll, beforeAll, describe } from 'vitest'
 import { CHROMIUM } from '../support/chromium.js'
 import { bundlersSuite } from './frameworks/bundlers.js'
-import { jestSuite } from './frameworks/jest.js'
+import { nestSuite } from './frameworks/nest.js'
 import { nextSuite } from './frameworks/next.js'
 import { svelteKitSuite } from './frameworks/sveltekit.js'
 import { packTarballs } from './frameworks/tarballs.js'
+import { typeScript7Suite } from './frameworks/typescript.js'
 import { removeProjects } from './projects.js'
 
 beforeAll(packTarballs)
 afterAll(removeProjects)
 
 describe('bundlers', bundlersSuite)
-describe('Jest in a CommonJS project', jestSuite)
+describe('NestJS', nestSuite)
+describe('TypeScript 7', typeScript7Suite)
 describe.runIf(CHROMIUM)('the template next', nextSuite)
 describe.runIf(CHROMIUM)('SvelteKit', svelteKitSuite)

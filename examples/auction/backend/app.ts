@@ -11,6 +11,8 @@ export { Auction }
 export default defineApp({
   authenticate: (request) => userOf(request.headers),
   publicOrigins: process.env.SITE_ORIGIN?.split(',') ?? ['http://127.0.0.1:3000', 'http://localhost:3000'],
+  // The addresses of your reverse proxy and of Next.js. Without them, all visitors share the limits of one address.
+  trustedProxies: process.env.TRUSTED_PROXIES?.split(','),
   expose: [
     expose(Auction, {
       commands: ['bid', 'pay'],

@@ -4,6 +4,7 @@
  * @module holdfast/express-session
  */
 
+import '../../common/process/bundled-require.js'
 import expressSession, { type SessionData } from 'express-session'
 import type { Holdfast } from '../../client/index.js'
 import { callBack } from './callback.js'

@@ -32,6 +32,7 @@ import type { HostMetrics } from '../runtime/base/metrics.js'
 import type { Assignment } from '../runtime/base/ports.js'
 import { APP_OPTION_TYPES, openApp, pauseFollowerOf, stopHostingOf, workerTimeouts } from '../runtime/host/app.js'
 import { inCleanContext } from './async-context.js'
+import { refuseHostInFrameworkWorker } from './framework-worker.js'
 import { hostLimits } from './host-limits.js'
 import { GrpcHostNetwork } from './host-network.js'
 import { openTracer } from './monitoring/opentelemetry.js'
@@ -188,6 +189,7 @@ export function createApp(db: Holdfast, options: CreateAppOptions): Promise<Runn
     const { core } = connectionOf(db)
     expectOptions(options, OPTION_TYPES)
     const names = hostedNames(listedDefinitions(options))
+    if (names.length > 0) refuseHostInFrameworkWorker(options.name)
     if (names.length === 0 || options.replaceHost === false) return (await startApp(db, options, hostLimits())).app
     const cluster = core.ready().then(
       (hello) => hello.cluster,

@@ -1,3 +1,4 @@
+import '../process/bundled-require.js'
 import { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import type { PeerCertificate, TLSSocket } from 'node:tls'

@@ -1,3 +1,4 @@
+import '../process/bundled-require.js'
 import net from 'node:net'
 import * as grpc from '@grpc/grpc-js'
 import type { Logger } from '../base/ports.js'

@@ -1,3 +1,4 @@
+import '../process/bundled-require.js'
 import type { LookupAddress } from 'node:dns'
 import dns from 'node:dns/promises'
 import { isIP } from 'node:net'

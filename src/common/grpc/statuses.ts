@@ -1,3 +1,4 @@
+import '../process/bundled-require.js'
 import * as grpc from '@grpc/grpc-js'
 import { type ErrorCode, errorCatalogue, HoldfastError, isErrorCode } from '../base/errors.js'
 import { WireError } from '../protocol/wire/reader.js'

@@ -10,7 +10,7 @@ interface TemplateVisit {
 
 const statusOf = (page: Page, path: string) => page.evaluate(async (url) => (await fetch(url)).status, path)
 
-/** What a visitor does first in each template that serves its own page. */
+/** What a visitor does first in each template that serves its own page. test/packages/frameworks deploys `next`. */
 export const OTHER_TEMPLATES: Record<Exclude<TemplateName, 'shop' | 'next'>, TemplateVisit> = {
   minimal: {
     needsGrant: false,

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createApp, fn, type RunningApp } from '../../../src/app/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
-import { Project, readPage } from '../projects.js'
+import { Project } from '../projects.js'
 import { TARBALLS } from './tarballs.js'
 
 const CALLER = `
@@ -19,8 +19,6 @@ connect({ timeout: '1m' })
   .then((result) => process.stdout.write(renderToString(createElement(Page)) + ' ' + result, () => process.exit()))
 `
 
-/** Without it, no ES module of esbuild can contain a CommonJS package that uses Node's modules, not even react-dom. */
-const BANNER = /`(--banner:js=.*?)`/.exec(readPage('reference/store.md'))![1]
 const ESBUILD = 'esbuild caller.mjs --bundle --minify --platform=node'
 
 /** Bundles a caller in a project without the SDK's optional peers, and runs it in a folder without any packages. */
@@ -50,7 +48,7 @@ export function bundlersSuite(): void {
 
   it.each([
     ['esbuild, as CommonJS,', `${ESBUILD} --outfile=$OUT/esbuild.cjs`, 'esbuild.cjs'],
-    ['esbuild, as an ES module,', `${ESBUILD} --format=esm ${BANNER} --outfile=$OUT/esbuild.mjs`, 'esbuild.mjs'],
+    ['esbuild, as an ES module,', `${ESBUILD} --format=esm --outfile=$OUT/esbuild.mjs`, 'esbuild.mjs'],
     ['Rolldown', 'rolldown caller.mjs --platform node --format cjs --dir $OUT', 'caller.js'],
     [
       'webpack',

@@ -1,13 +1,24 @@
+import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { createProject } from '../../../cli/new/project.js'
 import { TEMPLATES } from '../../../cli/new/templates.js'
+import { NGINX } from '../../app/http/nginx.js'
+import { ProductionFixture } from '../../deploy/production.js'
 import { Project } from '../projects.js'
+import { deploySite } from './next-production.js'
 import { Site } from './site.js'
 import { TARBALLS } from './tarballs.js'
 
 const MORE_LOTS = ['Walnut armchair', 'Film camera, 1974', 'Road bicycle', 'Copper kettle', 'Star atlas', 'Floor lamp']
+
+/** Next.js loads the module of a dynamic route in a second process too, to look for static paths. */
+const HOSTING_PAGE = `
+import { connect } from 'holdfast'
+import { createApp, fn } from 'holdfast/app'
+await createApp(await connect(), { name: 'inside', workflows: [fn('ping', () => 'pong')] })
+export default function Page() { return null }`
 
 const POLL = { timeout: 30_000, interval: 100 }
 
@@ -64,17 +75,54 @@ export function nextSuite(): void {
   describe.each([
     ['next dev', 'npm start --'],
     ['next build and next start', 'npm run preview --'],
-  ])('under %s', (_, command) => pageTests((site) => site.start(project, command, /Ready in/)))
+  ])('under %s', (_, command) => {
+    const site = new Site()
+    beforeAll(() => site.start(project, command, /Ready in/))
+    pageTests(site)
+
+    it('stops Next.js on Ctrl-C', async () => {
+      await site.stop()
+      await expect(fetch(site.origin)).rejects.toThrow()
+    })
+  })
+
+  describe.runIf(NGINX)('in production, behind nginx', () => {
+    const fixture = new ProductionFixture()
+    const site = new Site()
+    beforeAll(() => deploySite(fixture, project, site), 300_000)
+    afterAll(() => fixture.clear())
+    pageTests(site)
+
+    it('renders every page during a deploy and a rollback', async () => {
+      const page = await logIn(await site.visit(), 'Cy', 'acme')
+      const file = join(project.path, 'my-app/backend/app.ts')
+      appendFileSync(file, "console.log('second release')")
+      let isDone = false
+      const script = `holdfast deploy ${file} --app auction --min-healthy-time 0; holdfast rollback auction`
+      const changed = fixture.shell(script).finally(() => {
+        isDone = true
+      })
+      while (!isDone) expect(await (await page.request.get('/')).text()).toContain('<h3>Brass desk lamp</h3>')
+      await changed
+    })
+  })
+
+  it('refuses a second host in a worker of Next.js', async () => {
+    const site = new Site()
+    onTestFinished(() => site.stop())
+    project.write('my-app/app/hosting/[id]/page.tsx', HOSTING_PAGE)
+    await site.start(project, 'npm start --', /Ready in/)
+    await fetch(`${site.origin}/hosting/a`)
+    await expect.poll(() => site.output, POLL).toContain('would become another host of inside')
+  })
 }
 
 /** Each test continues where the one before it ended. */
-function pageTests(start: (site: Site) => Promise<void>): void {
-  const site = new Site()
+function pageTests(site: Site): void {
   let ann: Page
   let bob: Page
   let lampUrl: string
 
-  beforeAll(() => start(site))
   beforeEach(({ onTestFailed }) => onTestFailed(() => console.error(site.output, site.pageErrors)))
   afterAll(() => site.stop())
 
@@ -151,13 +199,8 @@ function pageTests(start: (site: Site) => Promise<void>): void {
     await titlesOf(eve).toEqual(['Teapot'])
   })
 
-  it('has logged no error in a page, and no warning of Next.js', () => {
+  it('has logged no error in a page, and no warning', () => {
     expect(site.pageErrors).toEqual([])
-    expect(site.output).not.toMatch(/⚠|⨯|encountered \d+ warning/)
-  })
-
-  it('stops Next.js on Ctrl-C', async () => {
-    await site.stop()
-    await expect(fetch(site.origin)).rejects.toThrow()
+    expect(site.output).not.toMatch(/⚠|⨯|encountered \d+ warning|X-Forwarded-For/)
   })
 }

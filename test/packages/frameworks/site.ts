@@ -7,7 +7,7 @@ import { choosePorts } from '../../../cli/dev/ports.js'
 import { launchChromium } from '../../support/chromium.js'
 import type { Project } from '../projects.js'
 
-/** A framework that runs under `holdfast dev` in a project's folder my-app, and a browser that visits it. */
+/** A framework that runs in a project's folder my-app, and a browser that visits it. */
 export class Site {
   origin = ''
   /** What the terminal shows. */
@@ -22,10 +22,17 @@ export class Site {
     const { port } = (await choosePorts({ nodes: 1, port: 0 }))[0]!
     this.origin = `http://127.0.0.1:${port}`
     const envFile = project.write('backend.env', `SITE_ORIGIN=${this.origin}`)
-    const quiet = { NO_COLOR: '1', NEXT_TELEMETRY_DISABLED: '1', NUXT_TELEMETRY_DISABLED: '1' }
-    const env = { ...project.env, ...quiet, NODE_ENV: undefined, TEST: undefined, PORT: String(port) }
+    await this.launch(project, `${command} --port 0 --nodes 1 --reset --env-file ${envFile}`, ready, {
+      PORT: String(port),
+    })
+  }
+
+  /** Runs a command that serves `origin`. */
+  async launch(project: Project, command: string, ready: RegExp, variables: NodeJS.ProcessEnv): Promise<void> {
+    const quiet = { NO_COLOR: '1', NEXT_TELEMETRY_DISABLED: '1' }
+    const env = { ...project.env, ...quiet, NODE_ENV: undefined, TEST: undefined, ...variables }
     const options = { cwd: join(project.path, 'my-app'), env, shell: true, detached: true }
-    const child = spawn(`${command} --port 0 --nodes 1 --reset --env-file ${envFile}`, options)
+    const child = spawn(command, options)
     const closed = once(child, 'close')
     this.#interrupt = async () => {
       if ((child.exitCode ?? child.signalCode) === null) process.kill(-child.pid!, 'SIGINT')
@@ -38,12 +45,12 @@ export class Site {
     const hasFailed = () => child.exitCode !== null || this.output.includes('waiting for changes')
     await vi.waitUntil(() => ready.test(this.output) || hasFailed(), { timeout: 280_000, interval: 200 })
     if (hasFailed()) throw new Error(`${command} has failed:\n${this.output}`)
-    this.#browser = await launchChromium()
   }
 
   /** Opens the home page as a new visitor. */
   async visit(): Promise<Page> {
-    const page = await this.#browser!.newPage({ baseURL: this.origin, viewport: { width: 1_180, height: 740 } })
+    this.#browser ??= await launchChromium()
+    const page = await this.#browser.newPage({ baseURL: this.origin, viewport: { width: 1_180, height: 740 } })
     page.on('pageerror', (error) => this.pageErrors.push(error.message))
     page.on('console', (message) => {
       if (message.type() === 'error') this.pageErrors.push(message.text())

@@ -1,4 +1,5 @@
 /** Implements the port of a session with the package `ws`. */
+import '../../../common/process/bundled-require.js'
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'

@@ -1,3 +1,4 @@
+import '../../../common/process/bundled-require.js'
 import type { ChildProcess } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
@@ -18,7 +19,8 @@ const SAMPLE_INTERVAL_MS = 100
 /** A process that left the group may keep the pipes open for ever. */
 const OUTPUT_TIMEOUT_MS = 1_000
 /** The options of Node.js that affect how modules load. Others, such as `--eval` or `--inspect`, must not be inherited. */
-const LOADER_OPTION = /^(-r|-C|--(import|require|loader|conditions|preserve-symlinks|experimental-[\w-]+))(=|$)/
+const LOADER_OPTION =
+  /^(-r|-C|--(import|require|loader|conditions|preserve-symlinks|disable-warning|experimental-[\w-]+))(=|$)/
 
 export type Notice = Extract<FromSubprocess, { kind: 'log' | 'progress' | 'chunk' }>
 

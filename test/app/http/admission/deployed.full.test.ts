@@ -23,9 +23,7 @@ import { type Answer, type Target, TRANSPORTS, Visitor } from './visitor.js'
 
 /** Only Linux answers on all of 127.0.0.0/8. */
 const hasAddresses = process.platform === 'linux'
-/** The visitors of the template next log in and create entities through Next.js, which the checkout does not install. */
-type SelfServed = Exclude<TemplateName, 'next'>
-const NAMES = Object.keys(TEMPLATES).filter((name) => name !== 'next') as SelfServed[]
+const NAMES = Object.keys(TEMPLATES) as TemplateName[]
 /** The shop runs a Fastify server of its own, which has no sockets, and accepts its own connections. */
 const WITH_GATEWAY: TemplateName[] = NAMES.filter((name) => name !== 'shop')
 /** Generous, because the attacker shares the honest visitor's process, and the server's cores. */
@@ -59,13 +57,16 @@ const statusOf = async (app: string) => (await readAppStatus(cluster.db, app, Da
 /** How a template's page uses its app. */
 interface Site {
   readonly login?: (name: string) => [path: string, body: string]
+  /** These two do what a web framework would do beside the app. */
+  readonly cookie?: (name: string) => string
+  readonly prepare?: () => Promise<unknown>
   readonly view: (user: string) => Target
   readonly command: (user: string) => Target
   /** A rejection by the entity itself, which also shows that the visitor is served. */
   readonly rejection?: string
 }
 
-const SITES: Record<SelfServed, Site> = {
+const SITES: Record<TemplateName, Site> = {
   minimal: {
     view: () => ({ type: 'counter', id: 'visits', name: 'count' }),
     command: () => ({ type: 'counter', id: 'visits', name: 'add', args: '[1]' }),
@@ -86,6 +87,13 @@ const SITES: Record<SelfServed, Site> = {
     view: (id) => ({ type: 'cart', id, name: 'contents' }),
     command: (id) => ({ type: 'cart', id, name: 'setQuantity', args: '["mug", 1]' }),
   },
+  next: {
+    cookie: (name) => `auction=${name}.acme.token`,
+    prepare: () => cli('entity call auction/lamp@acme open "Lamp" 3600 --app next --timeout 1m'),
+    view: () => ({ type: 'auction', id: 'lamp@acme', name: 'page' }),
+    command: () => ({ type: 'auction', id: 'lamp@acme', name: 'bid', args: '[1]' }),
+    rejection: 'TOO_LOW',
+  },
 }
 
 /** Logs a new visitor in, from an address of its own. */
@@ -95,7 +103,7 @@ async function arrive(url: string, site: Site) {
   // The shop allows only letters in a name.
   const name = `guest${visitors}`.replace(/\d/g, (digit) => 'abcdefghij'[Number(digit)]!)
   const response = site.login && (await new Visitor(url, { localAddress }).send('POST', ...site.login(name)))
-  const cookie = response?.headers['set-cookie']?.[0]?.split(';')[0] ?? ''
+  const cookie = response?.headers['set-cookie']?.[0]?.split(';')[0] ?? site.cookie?.(name) ?? ''
   const { user = name } = (response?.statusCode === 200 ? await json(response) : {}) as { user?: string }
   return {
     visitor: new Visitor(url, { localAddress, headers: { cookie } }),
@@ -137,7 +145,7 @@ const ATTACKS: Attack[] = [
   },
   {
     what: '1,010 event streams of one guest',
-    templates: ['agent', 'game', 'shop'],
+    templates: ['agent', 'game', 'shop', 'next'],
     run: ({ visitor, view }) => repeat(1_010, () => TRANSPORTS['an event stream'](visitor, view)),
   },
   {
@@ -182,7 +190,8 @@ describe.runIf(hasAddresses).each(NAMES)('the template %s', (name) => {
   let url: string
 
   beforeAll(async () => {
-    await deploy(join(root, TEMPLATES[name].folder, 'app.ts'), name)
+    await deploy(join(root, TEMPLATES[name].folder, TEMPLATES[name].entry), name)
+    await site.prepare?.()
     url = runner.urls.get(name)!
     if (hasGateway) return undefined
     const app = await createApp(cluster.db, { name })
