@@ -32,6 +32,7 @@ describe('a dependency of the project', () => {
     ['nothing uses it', {}],
     ['only the frontend imports it', { 'app/page.tsx': "import 'other'", 'next.config.js': "require('other')" }],
     ["a string happens to name the frontend's folder", { 'app.ts': "f('app')", 'app/route.ts': "import 'other'" }],
+    ['only a helper of tests imports it', { 'app.ts': "f(__dirname, mode === 'test')", 'test/a.ts': "import 'other'" }],
     ['the app imports only its types', { 'app.ts': "import type { A } from 'other'" }],
     ['the app reads package.json', { 'app.ts': "export { default } from './package.json'" }],
     ['a computed import stays in a folder', { 'app.ts': "import('./locales/' + name)", 'locales/de.js': '' }],

@@ -6,6 +6,8 @@ import type { References } from './syntax.js'
 
 /** Captures the folder of a pattern such as `/models/*.{ts,js}`. */
 const SCRIPT_GLOB = /^((?:[\w.-]*\/)*)[\w.-]*\*\S*\b[cm]?js\b/
+/** Such a string is a value of NODE_ENV, and its folder would bring in the test tools. */
+const TEST_MODE = /^(test|testing|e2e)$/
 const PAGE_FILE = /\.(html|css|[jt]sx|vue|svelte|astro)$/
 
 /** Each path ends with a slash. `tsc` moves modules to another folder, so they find each other by relative paths. */
@@ -17,6 +19,7 @@ export function listedFoldersOf(
   const home = dirname(module)
   const globbed = [...strings].flatMap((text) => SCRIPT_GLOB.exec(text)?.[1] ?? []).map((text) => join(home, text, '/'))
   const named = [...strings]
+    .filter((text) => !TEST_MODE.test(text))
     .map((text) => join(home, text, '/'))
     .filter((path) => !module.startsWith(path) && locate(path)?.stats.isDirectory())
   const listsSiblings = listsFiles && prefixes.has('') && named.length === 0
