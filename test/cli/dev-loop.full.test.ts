@@ -147,3 +147,23 @@ it.each([
   const deployed = await createApp(db, { name })
   expect(await deployed.invoke('run', null).finally(() => deployed.close())).toBe('ran')
 })
+
+it('a worker of a CommonJS project runs without a warning', async () => {
+  project.write('old/package.json', '{"name":"old","type":"commonjs"}')
+  project.write('old/worker.ts', "import { parentPort } from 'node:worker_threads'\nparentPort!.postMessage('ran')")
+  const entry = project.write(
+    'old/app.ts',
+    `import { once } from 'node:events'
+    import { text } from 'node:stream/consumers'
+    import { Worker } from 'node:worker_threads'
+    import { fn } from 'holdfast/app'
+    export const run = fn('run', { isolated: true }, () => {
+      const worker = new Worker(__dirname + '/worker.js', { stderr: true })
+      return Promise.all([once(worker, 'message'), text(worker.stderr)])
+    })`,
+  )
+  const argv = `deploy ${entry} --app old --min-healthy-time 0 -e ${endpoint}`.split(' ')
+  expect(await new CliHarness(connect).run(argv)).toMatchObject({ exit: 0 })
+  const deployed = await createApp(db, { name: 'old' })
+  expect(await deployed.invoke('run', null).finally(() => deployed.close())).toEqual([['ran'], ''])
+})
