@@ -4,7 +4,8 @@
  * @module holdfast/rate-limiter-flexible
  */
 
-import '../common/process/bundled-require.js'
+// The SDK loads first, because it lets a CommonJS package load in an ES module that esbuild has bundled.
+import '../client/index.js'
 import { RateLimiterRes, type RateLimiterStoreAbstract } from 'rate-limiter-flexible'
 // @ts-expect-error The package declares the base class of its stores in its index, but exports it only from this file.
 import UntypedStoreLimiter from 'rate-limiter-flexible/lib/RateLimiterStoreAbstract.js'

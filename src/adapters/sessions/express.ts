@@ -4,7 +4,8 @@
  * @module holdfast/express-session
  */
 
-import '../../common/process/bundled-require.js'
+// The SDK loads first, because it lets a CommonJS package load in an ES module that esbuild has bundled.
+import '../../client/index.js'
 import expressSession, { type SessionData } from 'express-session'
 import type { Holdfast } from '../../client/index.js'
 import { callBack } from './callback.js'
