@@ -50,7 +50,7 @@ await runCommand(
       'short retention. The last fifth runs between two heap snapshots, which name what grew. Needs Linux.',
     settings: {
       operations: { value: 1_000_000, min: 100, max: 1_000_000_000, about: 'number of API calls' },
-      concurrency: { value: 256, min: 1, max: 1_024, about: 'scenarios that run at a time' },
+      concurrency: { value: 128, min: 1, max: 1_024, about: 'scenarios that run at a time' },
       snapshots: { value: '', about: 'folder in which to keep the heap snapshots, for Chrome DevTools' },
     },
     secondsMax: ({ operations }) => Math.min(300 + operations / 100, 7 * 86_400),
@@ -102,12 +102,12 @@ async function sampleMemory({ db, mix, processes }: Soak, { operations, concurre
     rows.push(row)
     process.stderr.write(`sample ${sample} of ${SAMPLES}: ${row.join(', ')}\n`)
   }
-  console.log('Memory in MB: live heap without code / live buffers / resident')
+  console.log('Memory in MB: live heap without code / live buffers / resident (of which outside the heap)')
   printTable(['operations', 'seconds', 'ranges', ...processes.map(({ name }) => name)], rows)
 }
 
-function formatSample({ heap, external, resident }: MemorySample): string {
-  return `${(heap / 1e6).toFixed(1)} / ${(external / 1e6).toFixed(1)} / ${Math.round(resident / 1e6)}`
+function formatSample({ heap, external, resident, native }: MemorySample): string {
+  return `${(heap / 1e6).toFixed(1)} / ${(external / 1e6).toFixed(1)} / ${Math.round(resident / 1e6)} (${Math.round(native / 1e6)})`
 }
 
 async function compareSnapshots({ mix, processes }: Soak, load: Load, folder: string): Promise<void> {

@@ -15,7 +15,7 @@ it.runIf(process.platform === 'linux')(
   { timeout: 300_000 },
   async () => {
     const { stdout } = await run(process.execPath, [PROGRAM, '--operations', '1000', '--concurrency', '16'])
-    expect(stdout).toMatch(/│ 800 .*(│ [\d.]+ \/ [\d.]+ \/ [1-9]\d* +){5}│/)
+    expect(stdout).toMatch(/│ 800 .*(│ [\d.]+ \/ [\d.]+ \/ [1-9]\d* \(-?\d+\) +){5}│/)
     expect(stdout).not.toMatch(/│ 0 +│\n/)
     expect(stdout).toContain('What grew most in 200 further operations')
     expect(stdout).toContain('no violations')

@@ -13,11 +13,13 @@ export function connectionScenarios(cluster: ProcessCluster, url: string): Scena
   const openPage = (user: string): Page => connect(url, { WebSocket, token: () => user, timeout: '1m' })
   const lastingPage = openPage('regular')
   lastingPage.entity('tally', 't0').watch('count', () => {})
+  // A page's commands to one entity run one by one. Under this load, they would wait for longer than the retention.
+  const command = (n: number) => lastingPage.entity('tally', `t${n % 20}`).add()
   const scrape = (n: number) => NodeMetrics.scrape(cluster.nodes[n % cluster.nodes.length]!.httpAddress)
   return [
     { name: 'new client', weight: 3, operations: 2, run: (n) => useClient(cluster, n) },
     { name: 'new socket', weight: 8, operations: 6, run: (n) => visit(openPage(`visitor${n}`), n) },
-    { name: 'socket command', weight: 40, operations: 1, run: () => lastingPage.entity('tally', 't0').add() },
+    { name: 'socket command', weight: 40, operations: 1, run: command },
     { name: 'metrics scrape', weight: 2, operations: 1, run: scrape },
   ]
 }

@@ -4,7 +4,7 @@ import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { getHeapCodeStatistics, setFlagsFromString, writeHeapSnapshot } from 'node:v8'
+import { getHeapCodeStatistics, getHeapStatistics, setFlagsFromString, writeHeapSnapshot } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { anonymousBytes } from '../process-stats.js'
 
@@ -19,6 +19,8 @@ export interface MemorySample {
   readonly external: number
   /** Resident memory before the collection, without mapped files. */
   readonly resident: number
+  /** The part of `resident` outside the JavaScript heap: buffers, LevelDB, threads, and what `malloc` holds back. */
+  readonly native: number
 }
 
 interface ProbeRequest {
@@ -35,6 +37,7 @@ export async function serveProbe(): Promise<void> {
     socket.once('data', async (data) => {
       const { snapshotPath }: ProbeRequest = JSON.parse(data.toString())
       const resident = anonymousBytes(process.pid)
+      const native = resident - getHeapStatistics().total_physical_size
       collectGarbage()
       // Finalizers run in a later turn, and release more.
       await nextTurn()
@@ -43,7 +46,7 @@ export async function serveProbe(): Promise<void> {
       const code = getHeapCodeStatistics()
       const heap = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
       if (snapshotPath !== undefined) writeHeapSnapshot(snapshotPath)
-      socket.end(JSON.stringify({ heap, external, resident } satisfies MemorySample))
+      socket.end(JSON.stringify({ heap, external, resident, native } satisfies MemorySample))
     })
   })
   await once(server.listen(socketOf(process.pid)).unref(), 'listening')
