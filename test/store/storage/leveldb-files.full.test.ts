@@ -746,3 +746,13 @@ describe("LevelDB's log files", () => {
 })
 
 const logsIn = (path: string): string[] => readdirSync(path).filter((name) => name.endsWith('.log'))
+
+test('a sync writes no empty value, whose native copy would leak', async () => {
+  const { db } = await openDb()
+  const marker = await syncDb(db)
+  await db.close()
+  const level = new ClassicLevel<Uint8Array, Uint8Array>(directory, { keyEncoding: 'view', valueEncoding: 'view' })
+  const value = await level.get(markerKey(marker))
+  await level.close()
+  expect(value?.length).toBeGreaterThan(0)
+})

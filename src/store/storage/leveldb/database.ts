@@ -44,6 +44,8 @@ const BUSY_TABLES = 8
 const MARKERS_REFERENCED = 2
 /** Number of sync markers kept. */
 const MARKERS_KEPT = 16
+/** Nothing reads this. It is not empty, because classic-level never frees its native copy of an empty value. */
+const MARKER_VALUE = Uint8Array.of(0)
 /** Interval between attempts to reopen the database if the disk became full while it was closed. */
 const DISK_FULL_RETRY_MS = 200
 
@@ -371,7 +373,7 @@ export class LevelDb implements StateDb {
   /** Writes the marker after all earlier writes, then syncs LevelDB's log files. */
   async #sync(marker: number): Promise<void> {
     const { directory, syncer, corruptionFile } = this.#deps
-    await this.#write([{ key: markerKey(marker), value: new Uint8Array() }])
+    await this.#write([{ key: markerKey(marker), value: MARKER_VALUE }])
     await corruptionFile.flushed
     try {
       await syncLogFiles(directory, syncer)

@@ -1,6 +1,6 @@
 import { readUint56, writeUint56 } from '../../../common/protocol/log/bytes.js'
 
-// Reserved keys sort after all records and have empty values. There are two kinds:
+// Reserved keys sort after all records, and their values are ignored. There are two kinds:
 //   sync marker:      FF FF FF FF, then the marker's number (7 bytes, at most 53 bits)
 //   directory token:  FF FF FF FF FF, then the token
 //
