@@ -33,10 +33,11 @@ it('a comparison of heap snapshots names the leaked objects and the field that r
     }
     globalThis.tracker = new Tracker()
     for (const name of ['before', 'after']) {
-      for (let n = 0; n < 10_000; n++) tracker.add()
-      v8.writeHeapSnapshot(name)
+      setImmediate(() => { for (let n = 0; n < 10_000; n++) tracker.add() })
+      setImmediate(() => v8.writeHeapSnapshot(name))
     }`
-  await run(process.execPath, ['--eval', program], { cwd: folder })
+  // The stack or a running optimization would be a shorter path to the array.
+  await run(process.execPath, ['--no-opt', '--eval', program], { cwd: folder })
   const [largest] = growthBetween(await readCensus(join(folder, 'before')), await readCensus(join(folder, 'after')))
   expect(largest).toMatchObject({ type: 'Visit', count: 10_000, retainer: 'Tracker.#visits' })
 })
