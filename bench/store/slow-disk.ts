@@ -17,7 +17,7 @@ interface Row extends Measurement {
 
 export interface SlowDiskResults {
   readonly delayMs: number
-  /** How many syncs a lone put waits for, one after another, by system. */
+  /** How many syncs a lone put waits for at most, by system. */
   readonly serialSyncs: Readonly<Record<string, number>>
   readonly rows: readonly Row[]
 }
@@ -62,7 +62,7 @@ await runCommand(
       ['system', 'concurrency', 'puts per second', 'p50 ms', 'p99 ms'],
       rows.map(({ system, concurrency, perSecond, p50Ms, p99Ms }) => [system, concurrency, perSecond, p50Ms, p99Ms]),
     )
-    printTable(['system', 'syncs in sequence for a lone put'], Object.entries(serialSyncs))
+    printTable(['system', 'syncs that a lone put waits for, at most'], Object.entries(serialSyncs))
     await sendResults<SlowDiskResults>({ delayMs, serialSyncs, rows })
     return null
   },

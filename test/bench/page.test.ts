@@ -34,7 +34,7 @@ describe('the performance page', () => {
     ['no figure for rooms that missed their tick rate', '| Game rooms per core | too slow |  |'],
     ['the latency of each store', '| put, 1 caller | 1.5 / 12.3 | 1.5 / 12.3 |'],
     ['the delay that was emulated', '| Puts/s with 2 ms added to each sync, 1 caller | 40 | PostgreSQL 30 |'],
-    ['how many syncs each store waits for', '| syncs in sequence for a lone put | 1 | 2 |'],
+    ['the latencies with that delay', '| p50 / p99, ms, with syncs +2 ms | Holdfast | PostgreSQL |'],
     ['the CPU time of a command on a large state', '| CPU µs per entity command, state of 50 KB | 30 | stateless 40 |'],
     ['a column for each number of ranges', '| memory of the largest node, MB | 50 | 150 |'],
     ['the versions of only those systems that have figures', 'The other systems were PostgreSQL 15.0, DBOS 5.0.0.'],

@@ -45,17 +45,10 @@ export function latencyTable(results: PartResults['store']): Table {
   }
 }
 
-export function slowDiskTable({ delayMs, serialSyncs, rows }: PartResults['slow-disk']): Table {
-  const stores = storesIn(rows)
+export function slowDiskTable({ delayMs, rows }: PartResults['slow-disk']): Table {
   return {
-    headings: [`With ${delayMs} ms added to each sync`, ...stores.map(([, name]) => name)],
-    rows: [
-      ...SLOW_DISK_CALLERS.map((callers) => [
-        `${callersOf(callers)}, p50 / p99, ms`,
-        ...latencyCells(rows, 'put', callers),
-      ]),
-      ['syncs in sequence for a lone put', ...stores.map(([id]) => String(serialSyncs[id]))],
-    ],
+    headings: [`p50 / p99, ms, with syncs +${delayMs} ms`, ...storesIn(rows).map(([, name]) => name)],
+    rows: SLOW_DISK_CALLERS.map((callers) => [`put, ${callersOf(callers)}`, ...latencyCells(rows, 'put', callers)]),
   }
 }
 

@@ -48,6 +48,8 @@ export class SyncDelay {
   /**
    * Returns how many syncs a lone write waits for, one after another. Throws if any write escapes the delay, as it would
    * with O_DSYNC or without a sync. Leaves the delay at zero.
+   *
+   * The count is an upper bound, because with so long a delay, periodic background syncs can hold up most writes.
    */
   async countSerialSyncs(system: string, write: (n: number) => PromiseLike<unknown>): Promise<number> {
     await this.set(PROBE.delayMs)
