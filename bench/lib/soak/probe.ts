@@ -1,6 +1,6 @@
 // Lets the benchmark measure the memory of its processes. Each answers on a Unix socket, named after its process id.
 import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
+import { connect, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { setImmediate as nextTurn } from 'node:timers/promises'
@@ -33,21 +33,21 @@ const socketOf = (pid: number) => join(process.env[PROBE_FOLDER]!, `${pid}.sock`
 export async function serveProbe(): Promise<void> {
   setFlagsFromString('--expose-gc')
   const collectGarbage: () => void = runInNewContext('gc')
+  const answer = async (socket: Socket, { snapshotPath }: ProbeRequest) => {
+    const resident = anonymousBytes(process.pid)
+    const native = resident - getHeapStatistics().total_physical_size
+    collectGarbage()
+    // Finalizers run in a later turn, and release more.
+    await nextTurn()
+    collectGarbage()
+    const { heapUsed, external } = process.memoryUsage()
+    const code = getHeapCodeStatistics()
+    const heap = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
+    if (snapshotPath !== undefined) writeHeapSnapshot(snapshotPath)
+    socket.end(JSON.stringify({ heap, external, resident, native } satisfies MemorySample))
+  }
   const server = createServer((socket) => {
-    socket.once('data', async (data) => {
-      const { snapshotPath }: ProbeRequest = JSON.parse(data.toString())
-      const resident = anonymousBytes(process.pid)
-      const native = resident - getHeapStatistics().total_physical_size
-      collectGarbage()
-      // Finalizers run in a later turn, and release more.
-      await nextTurn()
-      collectGarbage()
-      const { heapUsed, external } = process.memoryUsage()
-      const code = getHeapCodeStatistics()
-      const heap = heapUsed - code.code_and_metadata_size - code.bytecode_and_metadata_size
-      if (snapshotPath !== undefined) writeHeapSnapshot(snapshotPath)
-      socket.end(JSON.stringify({ heap, external, resident, native } satisfies MemorySample))
-    })
+    socket.once('data', (data) => void answer(socket, JSON.parse(data.toString())))
   })
   await once(server.listen(socketOf(process.pid)).unref(), 'listening')
 }
