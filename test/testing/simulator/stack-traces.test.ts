@@ -28,7 +28,7 @@ describe('a simulation in which a task throws', () => {
     ['a CommonJS module', ''],
   ])('gives the same run in any directory, for %s', async (_, scheme) => {
     const outcomes = []
-    for (const directory of ['/ci', '/home/ada/projects/shop']) {
+    for (const directory of ['/runtime', '/home/ada/projects/shop']) {
       outcomes.push(await failIn(directory, `${scheme}${directory}/src/charge.js`))
     }
     expect(outcomes[0]!.stack).toMatch(/^ {4}at (\w+ \()?src\/charge\.js:1/)

@@ -32,6 +32,11 @@ function replaceFormatter(): void {
     if (typeof stack !== 'string') return stack
     return stack
       .replace(NODE_INTERNAL_FRAME, '')
-      .replace(/\n {4}at .*/g, (frame) => frame.replace(url, '').replace(directory, ''))
+      .replace(/\n {4}at .*/g, (frame) => withoutDirectory(frame.replace(url, ''), directory))
   }
+}
+
+/** Only the start of a path counts, because a short directory such as /app/ also occurs inside other paths. */
+function withoutDirectory(frame: string, directory: string): string {
+  return frame.replace(`(${directory}`, '(').replace(` ${directory}`, ' ')
 }
