@@ -37,8 +37,14 @@ function visit(row: unknown): number {
   slowVisits++
   const before = process.cpuUsage()
   const endMs = performance.now() + 25
-  while (performance.now() < endMs || process.cpuUsage(before).user < 25_000);
+  while (performance.now() < endMs || cpuMsSince(before) < 25);
   return 0
+}
+
+/** System time counts too, because on some machines it is most of the cost of asking. */
+function cpuMsSince(before: NodeJS.CpuUsage): number {
+  const { user, system } = process.cpuUsage(before)
+  return (user + system) / 1_000
 }
 
 const Sheet = entity(
@@ -242,7 +248,7 @@ describe('the limit cpuMsPerSecond', () => {
   it.each(TO_ENTITIES.filter((name) => WATCHES.includes(name)))(
     "counts what the changes of others cost in a caller's watch through %s",
     async (transport) => {
-      const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 10 } } })
+      const { visitor } = await startGateway({ clientLimits: { perCaller: { cpuMsPerSecond: 20 } } })
       const { address, eve } = newOffice()
       await TRANSPORTS[transport](visitor(eve, address), { type: 'sheet', id: eve, name: 'row', args: '["slow"]' })
       for (let edits = 0; edits < 20; edits++) await app.entity(Sheet, eve).edit()
