@@ -64,6 +64,7 @@ function withStartAction(
     .option('--signal-value <json>', 'the value of that signal')
     .option('--idempotency-key <key>', 'makes that signal safe to repeat')
     .addOption(labelOption('a label by which the run and its children can be found'))
+    .option('--owner <caller>', 'the signed-in user who may use the run')
     .option('--fairness-key <key>', 'the key by which waiting work takes turns, such as a tenant')
     .option('--priority <n>', 'from 1 (first) to 5 (last); the default is 3', integer({ min: 1, max: 5 }))
     .addOption(appOption())
@@ -71,11 +72,14 @@ function withStartAction(
       if (workflow.includes('/'))
         throw invalidArgument('the workflow', workflow, "its name; pass the run's id with --id")
       const input = parseValue('the input', text)
-      const { id, fairnessKey, priority, reuseId } = options
+      const { id, owner, fairnessKey, priority, reuseId } = options
       const labels = parseLabels(options.label)
       const signal = signalOf(options)
       return withAppOf(context, options, ['workflow', workflow], async (app) =>
-        report(await app.start(workflow, input, { id, fairnessKey, priority, labels, reuseId, signal }), options),
+        report(
+          await app.start(workflow, input, { id, owner, fairnessKey, priority, labels, reuseId, signal }),
+          options,
+        ),
       )
     })
 }

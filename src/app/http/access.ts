@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { AppVerb } from '../../common/access/permissions.js'
 import { ANYBODY, type Principal } from '../../common/access/principal.js'
+import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
@@ -47,8 +48,11 @@ const OWNERLESS_OPERATIONS = ['command', 'view', 'input', 'list']
 /** In an app with logins, this owner tells the runs of anonymous visitors from those of the app's own code. */
 const ANONYMOUS_OWNER = '(anonymous)'
 
-/** Whose run a request concerns, from the caller's point of view. With `none`, ownership protects nothing. */
-type Ownership = 'own' | 'foreign' | 'app' | 'none' | 'missing'
+/**
+ * Whose run a request concerns, from the caller's point of view. With `none`, ownership protects nothing. A `reserved` run
+ * is missing too, but only this caller can start it.
+ */
+type Ownership = 'own' | 'foreign' | 'app' | 'none' | 'missing' | 'reserved'
 
 export interface Action extends Omit<HttpAccess, 'caller' | 'address' | 'isOwner'> {
   /** The action reads a view that is computed for each caller. */
@@ -155,7 +159,7 @@ export class Access {
         const advice = lacksRule ? '; start the run with an owner, or pass authorize to expose()' : ''
         throw new HoldfastError('PERMISSION_DENIED', problem + advice)
       }
-      if (ownership === 'missing') throw runNotFound(action.id)
+      if (ownership === 'missing' || ownership === 'reserved') throw runNotFound(action.id)
     })
   }
 
@@ -229,8 +233,10 @@ export class Access {
     if (OWNERLESS_OPERATIONS.includes(operation)) return 'none'
     // Without hooks, the callers at a gateway with TLS are users of the cluster, whose permissions cover all runs.
     if (guard && authenticate === undefined && authorize === undefined && operation !== 'start') return 'none'
-    if (isReservedId(id)) return isReservedFor(id, this.caller) ? 'own' : 'foreign'
+    if (operation === 'start' && isReservedId(id)) return isReservedFor(id, this.caller) ? 'own' : 'foreign'
+    // The stored owner decides, because the app may start a run under any id that a visitor has made up.
     const owner = this.#run?.id === id ? this.#run.owner : await this.shared.readRunOwner(type, id)
+    if (owner === undefined && isReservedId(id)) return isReservedFor(id, this.caller) ? 'reserved' : 'foreign'
     if (owner === undefined) return 'missing'
     this.#run = { id, owner }
     if (owner === ANONYMOUS_OWNER) return 'none'
@@ -243,7 +249,7 @@ export class Access {
     ownership: Ownership,
   ): Promise<boolean> {
     const { authorize } = this.#policy
-    const isOwner = ownership === 'own'
+    const isOwner = ownership === 'own' || ownership === 'reserved'
     const isForeign = ownership === 'foreign'
     // Starting the run would use up another caller's idempotency key.
     if (isForeign && action.operation === 'start') return false
@@ -273,6 +279,7 @@ export class Access {
     const { caller, expiresAt } =
       typeof result === 'object' ? result : { caller: result, expiresAt: Number.POSITIVE_INFINITY }
     expectCaller(caller)
+    if (caller === ANONYMOUS_OWNER) throw invalidArgument('the caller', caller, 'another name, or null for a guest')
     this.#expiresAtMs = Number(expiresAt)
     return caller
   }

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { exposed, serveFile, sla, Ticket } from '../../../docs/snippets/http/help-desk.js'
+import { generatedRunId } from '../../../src/app/http/run-ids.js'
 import { entity, expose, exposeList, type RunningApp } from '../../../src/app/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
@@ -11,6 +12,7 @@ import { Visitor } from './admission/visitor.js'
 import { openApp } from './fixtures.js'
 
 const [AGENT, CUSTOMER, STRANGER] = ['acme:agent:ann', 'acme:customer:cat', 'ac:agent:eve']
+const FORGED_ID = generatedRunId(STRANGER, 'x')
 const authenticate = ({ headers }: Request) => headers.get('from') || null
 const CarelessTicket = entity(
   'careless',
@@ -80,6 +82,12 @@ it.each([
   ['the app', () => app.start(sla, undefined, { id: 'r1' }), 'r1', [403, 403, 403]],
   ['an entity', () => undefined, 'acme%3A1', [403, 403, 403]],
   ['the app for an owner', () => app.start(sla, undefined, { id: 'r2', owner: AGENT }), 'r2', [200, 403, 403]],
+  [
+    'the app under a forged id',
+    () => app.start(sla, undefined, { id: FORGED_ID, owner: AGENT }),
+    FORGED_ID,
+    [200, 403, 403],
+  ],
   ['a user', (url: string) => fetch(url, { method: 'PUT', headers: { from: AGENT } }), 'r3', [200, 403, 403]],
   ['a guest', (url: string) => fetch(url, { method: 'PUT' }), 'r4', [200, 200, 200]],
 ])('without authorize, a run that %s has started is closed to all but its owners', async (_, start, id, statuses) => {
@@ -90,6 +98,10 @@ it.each([
   await start(url)
   const read = async (from: string) => (await fetch(`${url}/published/due`, { headers: { from } })).status
   await expect.poll(() => Promise.all([AGENT, STRANGER, ''].map(read))).toEqual(statuses)
+})
+
+it('no user can have the name that owns the runs of guests', async () => {
+  expect(await (await request('(anonymous)', '/ticket/acme%3A1/status')).text()).toContain('another name')
 })
 
 it("a page's types have the default operations only if no part is listed", () => {

@@ -16,3 +16,16 @@ export function ownerForStart({ id, state }: RunContext, owner: string | null | 
   if (owner === undefined || stored === undefined || owner === stored) return owner ?? stored
   throw rejection('ALREADY_STARTED', `run ${id} was already started by somebody else; use another id`)
 }
+
+/**
+ * A start that has replaced an owned run must name that owner. Otherwise a visitor could use an id first, and so come to
+ * own what the app starts under it.
+ */
+export function expectOwnerNamed(
+  { id, state }: RunContext,
+  { owner, requested }: Record<'owner' | 'requested', string | null | undefined>,
+): void {
+  const isNewRun = state.run === undefined
+  if (!isNewRun || typeof owner !== 'string' || requested !== undefined) return
+  throw rejection('ALREADY_STARTED', `run ${id} has an owner, which an id keeps; pass that owner, or use another id`)
+}

@@ -6,7 +6,7 @@ import { hasReceived } from './functions/signals.js'
 import type { Graph } from './graph.js'
 import { maybeReplace, policyForChild, replaceForRestart } from './id-reuse.js'
 import type { LargeStarts } from './large-start.js'
-import { ownerForStart } from './owner.js'
+import { expectOwnerNamed, ownerForStart } from './owner.js'
 import type { RunEntityState } from './run.js'
 import { runOptionsOf } from './start-options.js'
 import type { IdReuse, Labels, RunOptions, StartSignal } from './types.js'
@@ -43,6 +43,7 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const owner = ownerForStart(ctx, requestedOwner)
       const isRepeated = signal !== undefined && hasReceived((ctx.state as RunEntityState).run, signal)
       const labels = maybeReplaceKeepingLabels(ctx, isRepeated ? 'never' : reuseId, requestedLabels)
+      expectOwnerNamed(ctx, { owner, requested: requestedOwner })
       if (signal === undefined || ctx.state.run === undefined)
         startRoot(ctx, given, { fairnessKey, priority, owner, labels }, graph)
       if (signal !== undefined) sendSignal(ctx, signal)
@@ -62,6 +63,7 @@ export function startCommands({ largeStarts, buildRoot, buildChild, sendSignal }
       const owner = ownerForStart(ctx, inherited.owner)
       const policy = ctx.state.run && policyForChild(ctx.state.run, link, reuseId)
       const labels = maybeReplaceKeepingLabels(ctx, policy, inherited.labels)
+      expectOwnerNamed(ctx, { owner, requested: inherited.owner })
       const { input, built } = largeStarts.resolve(ctx, given, 'child')
       start(ctx, input, key, () => ({ ...inherited, owner, labels, ...(built ?? buildChild(input, pins)) }), link)
     },

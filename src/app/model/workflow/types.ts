@@ -126,7 +126,7 @@ export interface SchedulingOptions {
    * The caller to whom the run and its children belong. By default, no other client of HTTP or a socket may use them. If
    * the run exists with another owner, the start is rejected with `ALREADY_STARTED`. Null stands for no owner.
    *
-   * @defaultValue a new run has no owner, and an existing one may have any
+   * @defaultValue a new run has no owner, and cannot replace a run that has one; an existing run may have any
    */
   readonly owner?: string | null | undefined
 }

@@ -31,6 +31,7 @@ export async function startPage(request: ConsoleRequest): Promise<Page> {
     { name: 'signal', label: 'Signal', hint: 'Optional. The run gets this signal, whether it is new or exists.' },
     { name: 'data', label: 'Data of the signal', kind: 'json', hint: 'JSON, or empty.' },
     { name: 'labels', label: 'Labels', hint: 'Optional, as in tenant=acme, plan=pro. Runs can be searched by them.' },
+    { name: 'owner', label: 'Owner', hint: 'Optional. The signed-in user who may use the run.' },
     { name: 'fairnessKey', label: 'Fairness key', hint: 'Optional. Queued tasks take turns by this key.' },
     {
       name: 'priority',
@@ -50,6 +51,7 @@ export async function startRun(request: ConsoleRequest): Promise<Content> {
   const reuseId = request.optional('reuseId') as IdReuse | undefined
   const options = {
     id: request.optional('id'),
+    owner: request.optional('owner'),
     fairnessKey: request.optional('fairnessKey'),
     priority,
     labels: request.labels(),

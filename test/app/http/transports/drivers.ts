@@ -21,7 +21,7 @@ export interface Driver {
 export function sdkDriver(app: App, id: string): Driver {
   const run = app.getRun('tab', id)
   return {
-    start: (input, signal) => app.start('tab', input, { id, signal, reuseId: 'ifEnded' }),
+    start: (input, signal) => app.start('tab', input, { id, signal, owner: 'ann', reuseId: 'ifEnded' }),
     signal: (name, data, question) => run.signal(name, data, { question }),
     update: (name, data) => run.update(name, data),
     query: (name) => run.query(name),
@@ -80,7 +80,7 @@ export function cliDriver(cli: CliHarness, id: string): Driver {
   return {
     start(input, signal) {
       const flags = signal ? `--signal ${signal.name} --signal-value ${text(signal.data)}` : ''
-      return run(`start tab ${input} --id ${id} --reuse-id ifEnded ${flags}`)
+      return run(`start tab ${input} --id ${id} --owner ann --reuse-id ifEnded ${flags}`)
     },
     signal: (name, data, question) =>
       run(`signal tab/${id} ${name} ${text(data)} ${question ? `--question ${question}` : ''}`),
@@ -112,6 +112,7 @@ export function consoleDriver(url: string, id: string): Driver {
       open('start', {
         id,
         input: text(input),
+        owner: 'ann',
         reuseId: 'ifEnded',
         signal: signal?.name ?? '',
         data: text(signal?.data),

@@ -25,7 +25,7 @@ describe('a run that replaces another', () => {
   it('keeps the owner of the id', () =>
     withHost([draft], async ({ app }) => {
       await app.invoke(draft, 'first', { id: 'a', owner: 'ann' })
-      await app.invoke(draft, 'second', REUSE)
+      expect(await errorOf(app.start(draft, 'second', REUSE))).toMatch(/pass that owner/)
       expect(await errorOf(app.start(draft, 'third', { ...REUSE, owner: null }))).toMatch(/somebody else/)
       await app.invoke(draft, 'third', { ...REUSE, owner: 'ann' })
     }))
@@ -35,6 +35,7 @@ describe('a run that replaces another', () => {
     return withHost([draft, editor], async ({ app }) => {
       await app.invoke(draft, 'first', { id: 'a', owner: 'ann' })
       expect(await errorOf(app.invoke(editor, undefined, { owner: 'bob' }))).toMatch(/somebody else/)
+      expect(await errorOf(app.invoke(editor, undefined))).toMatch(/pass that owner/)
       await app.invoke(editor, undefined, { owner: 'ann' })
     })
   })

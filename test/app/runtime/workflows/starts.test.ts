@@ -43,10 +43,10 @@ it.each<[string, (app: App) => Promise<unknown>]>([
     'a run that reuses an id',
     async (app) => {
       await app.invoke(greet, 'Hello', { id: 'a', owner: 'ann' })
-      await app.invoke(greet, 'Hi', { id: 'a', reuseId: 'ifEnded' })
+      await app.invoke(greet, 'Hi', { id: 'a', reuseId: 'ifEnded', owner: 'ann' })
     },
   ],
-])('%s inherits the owner', (_, run) =>
+])('%s has the owner', (_, run) =>
   withHost([greet, parent], async ({ app }) => {
     await run(app)
     const owners: unknown[] = []
