@@ -278,6 +278,8 @@ class Simulation {
     if (outages === 0) return
     const timeoutMs = REPAIR_MS * this.#timeScale + this.#snapshotTransferMs
     const isRestored = await this.#cluster.runWhile(() => this.#injector.hasLostData, timeoutMs)
+    // If no log is retained during a snapshot, a replica may catch up only once the writes stop. `#awaitRecovery` checks that.
+    if (!isRestored && this.#cluster.limits.logRetainedForSnapshotsBytes === 0) return
     if (isRestored) await checkMajorities(this.#cluster, { outages, timeoutMs, random: this.#random.fork('outages') })
     else reportTimeout(this.#cluster, `lost data was not restored in ${timeoutMs} ms: ${this.#cluster.whyNotRecovered}`)
   }
