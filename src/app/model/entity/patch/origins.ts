@@ -71,7 +71,7 @@ class Matcher {
   #maybeMatchShift(shift: number): boolean {
     const start = Math.max(0, -shift)
     const end = Math.min(this.#after.length, this.#before.length - shift)
-    // A sparse grid matches any shift for long stretches, but its changed cells are at both ends.
+    // Compare the last item first. In an array of mostly equal values, the loop would run long before it fails.
     if (this.#after[end - 1] !== this.#before[end - 1 + shift]) return false
     for (let at = start; at < end; at++) if (this.#after[at] !== this.#before[at + shift]) return false
     for (let at = start; at < end; at++) this.#match(at, at + shift)

@@ -22,7 +22,7 @@ export class LegacyMergeGuards {
     this.#unindexedMergers = null
   }
 
-  /** Every replica must have existed, because a range that has merged no longer looks like the child of its parent. */
+  /** Waits until all replicas have stored part of the log, because 0.3.0 cannot create a missing one after a merge. */
   mayAbsorb({ raft }: Replica): boolean {
     return raft.allPersisted !== NO_INDEX || this.#deps.buggify('merge without a node')
   }
