@@ -4,7 +4,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import ts from 'typescript'
-import { afterAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { realClock } from '../../../src/client/real-ports.js'
 import { BundleCache } from '../../../src/platform/runner/node/bundle-cache.js'
 import { ProjectFolder } from '../../support/project-folder.js'
@@ -170,15 +170,39 @@ const SHAPES: Record<string, Shape> = {
   },
 }
 
+/** No analysis can tell that these load their folder `jobs`. */
+const HIDDEN_FOLDERS: Record<string, Shape> = {
+  'the environment names': {
+    files: { 'app.ts': "import load from 'autoload'\nload(import.meta.dirname + process.env.FOLDER)", ...JOBS },
+  },
+  'the settings of a CommonJS project name': {
+    type: 'commonjs',
+    files: {
+      'app.ts': "import load from 'autoload'\nimport { folder } from './settings'\nload(__dirname + folder)",
+      'settings.ts': "export const folder = '/jobs'",
+      ...JOBS,
+    },
+  },
+  'also has pages': {
+    files: { 'app.ts': "import load from 'autoload'\nload(import.meta.dirname + '/jobs')", 'jobs/a.html': '', ...JOBS },
+  },
+  'the app also imports from': {
+    files: {
+      'app.ts': "import './jobs/b.js'\nimport load from 'autoload'\nload(import.meta.dirname + process.env.FOLDER)",
+      ...JOBS,
+    },
+  },
+}
+
 const OPTIONS = { module: 'nodenext', target: 'es2022', lib: ['es5'], types: [], allowJs: true, rootDir: 'src' }
 const cache = new BundleCache({ clock: realClock })
 afterAll(() => cache.close())
 
 async function outputOf(file: string, cwd: string): Promise<string> {
-  return (await promisify(execFile)(process.execPath, [file], { cwd, env: {} })).stdout
+  return (await promisify(execFile)(process.execPath, [file], { cwd, env: { FOLDER: '/jobs' } })).stdout
 }
 
-it.each(Object.entries(SHAPES))('a release behaves like tsc and node with %s', async (_, shape) => {
+function createProject(shape: Shape) {
   const project = new ProjectFolder()
   onTestFinished(() => project.remove())
   const config = { compilerOptions: { ...OPTIONS, ...shape.options, outDir: 'dist' }, include: ['src'] }
@@ -187,11 +211,37 @@ it.each(Object.entries(SHAPES))('a release behaves like tsc and node with %s', a
   project.write('node_modules/autoload/index.js', AUTOLOAD)
   project.link('node_modules/typescript', dirname(createRequire(import.meta.url).resolve('typescript/package.json')))
   const [entry] = Object.entries(shape.files).map(([name, content]) => project.write(`src/${name}`, content))
-  const release = await cache.fetch(await releaseSourceOf(entry!, { cwd: project.path }), Promise.resolve())
+  return {
+    project,
+    async runRelease(): Promise<string> {
+      const release = await cache.fetch(await releaseSourceOf(entry!, { cwd: project.path }), Promise.resolve())
+      return outputOf(release.file, release.cwd)
+    },
+    async runWithTsc(): Promise<string> {
+      const { fileNames, options } = ts.parseJsonConfigFileContent(config, ts.sys, project.path)
+      ts.createProgram(fileNames, options).emit()
+      const output = await outputOf(join(project.path, 'dist/app.js'), project.path)
+      expect(output).not.toBe('')
+      return output
+    },
+  }
+}
 
-  const { fileNames, options } = ts.parseJsonConfigFileContent(config, ts.sys, project.path)
-  ts.createProgram(fileNames, options).emit()
-  const expected = await outputOf(join(project.path, 'dist/app.js'), project.path)
-  expect(expected).not.toBe('')
-  expect(await outputOf(release.file, release.cwd)).toBe(expected)
+it.each(Object.entries(SHAPES))('a release behaves like tsc and node with %s', async (_, shape) => {
+  const { runRelease, runWithTsc } = createProject(shape)
+  expect(await runRelease()).toBe(await runWithTsc())
+})
+
+describe.each(Object.entries(HIDDEN_FOLDERS))('a folder of modules that %s', (_, shape) => {
+  const rule = '!/src/jobs/*.ts'
+
+  it('fails to load, with the rule that would compile it', async () => {
+    await expect(createProject(shape).runRelease()).rejects.toThrow(`write ${rule} in the .holdfastignore`)
+  })
+
+  it('behaves like tsc and node with that rule', async () => {
+    const { project, runRelease, runWithTsc } = createProject(shape)
+    project.write('.holdfastignore', rule)
+    expect(await runRelease()).toBe(await runWithTsc())
+  })
 })

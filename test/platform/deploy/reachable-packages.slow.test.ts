@@ -33,6 +33,7 @@ describe('a dependency of the project', () => {
     ['only the frontend imports it', { 'app/page.tsx': "import 'other'", 'next.config.js': "require('other')" }],
     ["a string happens to name the frontend's folder", { 'app.ts': "f('app')", 'app/route.ts': "import 'other'" }],
     ['only a helper of tests imports it', { 'app.ts': "f(__dirname, mode === 'test')", 'test/a.ts': "import 'other'" }],
+    ['.holdfastignore merely deploys its importer', { 'web/a.ts': "import 'other'", '.holdfastignore': '!web/**' }],
     ['the app imports only its types', { 'app.ts': "import type { A } from 'other'" }],
     ['the app reads package.json', { 'app.ts': "export { default } from './package.json'" }],
     ['a computed import stays in a folder', { 'app.ts': "import('./locales/' + name)", 'locales/de.js': '' }],
@@ -108,6 +109,22 @@ it.each([
   ['by its extension', "list(__dirname, 'jobs').filter((name) => /\\.ts$/.test(name))"],
 ])('a source in a listed folder stays if the app looks for it %s', async (_, code) => {
   expect(await isDeployed({ 'app.ts': code, 'jobs/a.ts': '' }, 'jobs/a.ts')).toBe(true)
+})
+
+it('sources that the app bundles by itself get no stubs', async () => {
+  expect(await isDeployed({ 'app.ts': "build('web/main.ts')", 'web/main.ts': '', 'web/a.ts': '' }, 'web/a.js')).toBe(
+    false,
+  )
+})
+
+it.each<[string, Files, boolean]>([
+  ['does not exist', {}, true],
+  ['Git ignores', { 'dist/migrations/1.js': '', '.gitignore': 'dist' }, true],
+  ['is deployed', { 'dist/migrations/1.js': '' }, false],
+])('a pattern into a build that %s gets a warning if it can match nothing', async (_, files, warns) => {
+  const { path } = projectWith({ ...PROJECT, 'app.ts': "migrate('dist/migrations/*{.ts,.js}')", ...files })
+  const { warnings } = await bundleApp(join(path, 'app.ts'), { cwd: path })
+  expect(warnings).toEqual(warns ? [expect.stringContaining('the release has no folder dist')] : [])
 })
 
 it('a file is read again only after it has changed', async () => {

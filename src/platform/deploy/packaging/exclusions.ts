@@ -4,7 +4,7 @@ import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs
 import { homedir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import ignore, { type Ignore } from 'ignore'
-import { ancestorsOf, isWithin, locate } from './paths.js'
+import { ancestorsOf, emittedPathOf, isWithin, locate } from './paths.js'
 
 export const IGNORE_FILE = '.holdfastignore'
 const SECRET_NAME = /\.(env|key|p12|pfx|jks|keystore|tfvars(\.json)?|tfstate)(~|\.(bak|backup|old|orig|local))?$/i
@@ -66,6 +66,12 @@ export class Exclusions {
   of(path: string): Exclusion | null {
     const verdict = this.#verdictOf(path)
     return typeof verdict === 'string' ? null : verdict
+  }
+
+  /** Whether a rule such as `!jobs/*.ts` selects a TypeScript file. One such as `!src/**` only deploys it. */
+  asksToCompile(source: string): boolean {
+    const isRequested = (path: string) => this.#isListed(IGNORE_FILE, path, false) === false
+    return isRequested(source) && !isRequested(emittedPathOf(source))
   }
 
   #verdictOf(path: string): Verdict {

@@ -22,7 +22,7 @@ const LARGEST_SHOWN = 5
 const knownHashes = new FileCache<string[]>()
 
 interface SourceFile extends Omit<IndexedFile, 'chunks'> {
-  /** The content of a compiled module, which is not on disk. */
+  /** The content of a compiled module or a stub, which is not on disk. */
   readonly content: Uint8Array | undefined
 }
 
@@ -32,8 +32,9 @@ interface SourceFile extends Omit<IndexedFile, 'chunks'> {
  * @throws HoldfastError `TOO_LARGE` if they exceed the size of a release.
  */
 export async function indexFiles(selection: Selection, { entry, outputs }: CompiledApp) {
-  const paths = [...new Set([...selection.files, ...outputs.keys()])].sort()
-  const sources = paths.map((path) => describeFile(path, outputs.get(path)))
+  const generated = new Map([...selection.stubs, ...outputs])
+  const paths = [...new Set([...selection.files, ...generated.keys()])].sort()
+  const sources = paths.map((path) => describeFile(path, generated.get(path)))
   checkSize(sources)
   const all = [...paths, ...selection.emptyFolders, ...selection.links.keys()].map((path) => dirname(path))
   const base = ancestorsOf(selection.cwd).find((folder) => all.every((path) => isWithin(path, folder)))!

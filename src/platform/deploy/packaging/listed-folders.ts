@@ -6,6 +6,7 @@ import type { References } from './syntax.js'
 
 /** Captures the folder of a pattern such as `/models/*.{ts,js}`. */
 const SCRIPT_GLOB = /^((?:[\w.-]*\/)*)[\w.-]*\*\S*\b[cm]?js\b/
+const BUILD_FOLDER = /^(?:\.\/)?(dist|build|out)\//
 /** Such a string is a value of NODE_ENV, and its folder would bring in the test tools. */
 const TEST_MODE = /^(test|testing|e2e)$/
 const PAGE_FILE = /\.(html|css|[jt]sx|vue|svelte|astro)$/
@@ -24,6 +25,11 @@ export function listedFoldersOf(
     .filter((path) => !module.startsWith(path) && locate(path)?.stats.isDirectory())
   const listsSiblings = listsFiles && prefixes.has('') && named.length === 0
   return [...globbed, ...named.filter((folder) => !hasPages(folder)), ...(listsSiblings ? [`${home}/`] : [])]
+}
+
+/** Returns `dist` for a pattern such as `dist/migrations/*.js`, and null for one that does not look into a build. */
+export function buildFolderOf(pattern: string): string | null {
+  return SCRIPT_GLOB.test(pattern) ? (BUILD_FOLDER.exec(pattern)?.[1] ?? null) : null
 }
 
 /** The TypeScript of a frontend is not for Node.js, and its folder may be served to the public. */

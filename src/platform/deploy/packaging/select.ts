@@ -18,7 +18,7 @@ import {
   scanSpecifiers,
 } from './dependencies.js'
 import { Exclusions, IGNORE_FILE } from './exclusions.js'
-import { listedFoldersOf } from './listed-folders.js'
+import { buildFolderOf, listedFoldersOf } from './listed-folders.js'
 import {
   findPackage,
   installedPackageOf,
@@ -32,6 +32,7 @@ import {
   searchPathsOf,
 } from './packages.js'
 import { ancestorsOf, displayPath, emittedPathOf, isWithin, locate, sourceOfMissing } from './paths.js'
+import { stubOf } from './stubs.js'
 import { referencesOf } from './syntax.js'
 
 const SCRIPT = /\.([cm]?[jt]s|[jt]sx)$/
@@ -52,6 +53,8 @@ export interface Selection {
   readonly packages: ReadonlySet<string>
   /** The TypeScript files that the app may load by their paths. */
   readonly loadedByPath: readonly string[]
+  /** What the app gets if it loads any other TypeScript file in that way, by the path that `tsc` would emit. */
+  readonly stubs: ReadonlyMap<string, Uint8Array>
   readonly warnings: readonly string[]
 }
 
@@ -92,6 +95,8 @@ class Selector {
   readonly #loadedByPath = new Set<string>()
   /** How the paths of computed imports begin, including those that a library may make. */
   readonly #importPrefixes = new Set<string>()
+  /** Patterns such as `dist/*.js`, each with a module that has it. */
+  readonly #buildPatterns = new Map<string, string>()
   /** Whether the code has a computed import that could load anything. */
   #hasOpenImport = false
   #readsSources = false
@@ -107,6 +112,7 @@ class Selector {
   }
 
   async run(): Promise<Selection> {
+    this.#options.onFile(join(this.#root, IGNORE_FILE))
     for (const file of this.#app.modules) this.#addModule(file)
     for (const [name, isDeployed] of this.#packageRules) if (isDeployed) this.#addDependency(name, this.#root)
     let ownCount: number
@@ -118,6 +124,7 @@ class Selector {
     } while (this.#modules.size + this.#projects.size > ownCount)
     const links = this.#resolveLinks()
     this.#removeReplacedSources()
+    this.#checkBuildPatterns()
     const warnings = [...this.#warnings.values()]
     return {
       cwd: this.#cwd,
@@ -126,6 +133,7 @@ class Selector {
       links,
       packages: this.#packages,
       loadedByPath: [...this.#loadedByPath],
+      stubs: this.#createStubs(),
       warnings,
     }
   }
@@ -140,8 +148,12 @@ class Selector {
     for (const file of this.#files) {
       const hasPrefix = prefixes.some((prefix) => file.startsWith(prefix)) && installedPackageOf(file) === null
       if (hasPrefix) this.#namedFiles.add(file)
+      if (!isOwnTypeScript(file)) continue
       const mayBeImported = hasPrefix || (this.#hasOpenImport && this.#namedFiles.has(file))
-      if (mayBeImported && TYPESCRIPT.test(file)) this.#noteMissing(emittedPathOf(file))
+      if (mayBeImported) this.#noteMissing(emittedPathOf(file))
+      if (!this.#exclusions.asksToCompile(file)) continue
+      this.#loadedByPath.add(file)
+      this.#options.onFile(`${dirname(file)}/`)
     }
   }
 
@@ -183,6 +195,34 @@ class Selector {
     if (this.#readsSources) return
     for (const file of this.#loadedByPath)
       if (this.#app.compiled.has(file) && !this.#named.has(file)) this.#files.delete(file)
+  }
+
+  #createStubs(): Map<string, Uint8Array> {
+    // The app may pass such a file to a bundler of its own, which would prefer the stubs around it to their sources.
+    const readAsSource = [...this.#named.keys()].filter(isOwnTypeScript).map((file) => dirname(file))
+    const sourceFolders = readAsSource.filter((folder) => !isWithin(this.#app.source, folder))
+    const stubs = new Map<string, Uint8Array>()
+    for (const file of this.#files) {
+      if (!isOwnTypeScript(file) || file === this.#app.source) continue
+      const path = emittedPathOf(file)
+      const isTaken = this.#app.outputs.has(path) || (locate(path) !== null && this.#exclusions.of(path) === null)
+      if (isTaken || this.#files.has(path) || sourceFolders.some((folder) => isWithin(file, folder))) continue
+      const project = ancestorsOf(file).find((folder) => this.#projects.has(folder)) ?? this.#root
+      stubs.set(path, Buffer.from(stubOf(file, project)))
+    }
+    return stubs
+  }
+
+  /** A pattern that matches nothing is no error for the library that gets it. */
+  #checkBuildPatterns(): void {
+    const files = [...this.#files]
+    for (const [pattern, module] of this.#buildPatterns) {
+      const folder = join(this.#cwd, buildFolderOf(pattern)!)
+      if (files.some((file) => isWithin(file, folder))) continue
+      const problem = `${displayPath(module)} names ${pattern}, but the release has no folder ${basename(folder)}`
+      const advice = 'modules are compiled beside their sources, so begin the pattern with the folder of that module'
+      this.#warnings.set(pattern, `${problem}; ${advice}, as in __dirname + '/migrations/*.js'`)
+    }
   }
 
   /** A module that the app imports is always deployed, with the package or project around it. */
@@ -254,6 +294,7 @@ class Selector {
       if (text.length > PATH_LENGTH_MAX) continue
       const name = packageNameOf(text)
       if (Object.hasOwn(devDependencies, name) && !isFramework(name)) this.#addDependency(name, folder)
+      if (buildFolderOf(text) !== null) this.#buildPatterns.set(text, module)
       this.#followPath(text, module)
     }
   }
@@ -387,6 +428,10 @@ class Selector {
     for (const path of links.keys()) if (ancestorsOf(dirname(path)).some((each) => links.has(each))) links.delete(path)
     return links
   }
+}
+
+function isOwnTypeScript(file: string): boolean {
+  return TYPESCRIPT.test(file) && installedPackageOf(file) === null
 }
 
 /** Returns null for a built-in module, and for one that is optional or that only the compiler can resolve. */
