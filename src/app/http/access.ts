@@ -6,7 +6,7 @@ import { invalidArgument } from '../../common/base/arguments.js'
 import { HoldfastError } from '../../common/base/errors.js'
 import { expectCaller } from '../model/entity/definition.js'
 import { watchForChanges } from '../model/entity/isolation/shared-objects.js'
-import type { Visitor } from '../model/entity/visitor.js'
+import type { ExpectedRun, Visitor } from '../model/entity/visitor.js'
 import { runNotFound } from '../model/workflow/commands.js'
 import { onceStarted } from '../runtime/caller/await-start.js'
 import type { Feed } from './admission/account.js'
@@ -69,7 +69,7 @@ export class Access {
   caller: string | null = null
   #expiresAtMs = Number.POSITIVE_INFINITY
   #principal: Principal | undefined
-  /** A run's owner never changes, so a stream reads it only once. */
+  /** A run's owner never changes, so a stream reads it only once. `expectedRun` keeps it from a later run. */
   #run: { readonly id: string; readonly owner: string | null } | undefined
   readonly #exchange: RequestSource
   readonly #policy: AccessPolicy
@@ -166,6 +166,11 @@ export class Access {
   /** The owner of the runs that this caller starts. */
   get runOwner(): string | null {
     return this.caller ?? (this.#policy.authenticate === undefined ? null : ANONYMOUS_OWNER)
+  }
+
+  /** Describes the run for which this request has been authorized. */
+  get expectedRun(): ExpectedRun {
+    return { owner: this.#run?.owner }
   }
 
   /** Treats a run as the caller's, because the request first starts it with that owner, which fails if it has another. */

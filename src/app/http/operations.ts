@@ -5,7 +5,7 @@ import type { App } from '../model/app-types.js'
 import type { EntityDefinition } from '../model/entity/definition.js'
 import { validateArguments } from '../model/entity/schema.js'
 import type { ViewDefinition } from '../model/entity/view.js'
-import type { OutputEvent, OutputOptions, Run } from '../model/workflow/run-types.js'
+import type { OutputEvent, OutputOptions } from '../model/workflow/run-types.js'
 import type { AnyHandleOptions } from '../runtime/caller/handle.js'
 import type { OutputBatch } from '../runtime/caller/output.js'
 import type { RunHandle } from '../runtime/caller/run.js'
@@ -52,23 +52,30 @@ export function callerHandle({ app, access: { caller, visitor } }: OperationCont
   return caller === null ? handle : handle.as(caller)
 }
 
+/** Returns a handle of the run for which the request has been authorized, and of no later one with another owner. */
+export function authorizedRun({ app, access }: OperationContext, workflow: string, id: string): RunHandle {
+  return (app.getRun(workflow, id) as RunHandle).expecting(access.expectedRun)
+}
+
 /** Opens the output of a run that the caller may read, or of the descendant to which `child` leads. */
 export async function openOutput(
-  { app }: OperationContext,
+  context: OperationContext,
   workflow: string,
   { id, child, ...options }: OutputOptions & { id: string; child: string | undefined },
 ): Promise<{ batches: AsyncGenerator<OutputBatch>; links: readonly string[] }> {
   const links = child?.split('.', LINKS_MAX + 1) ?? []
-  let run = app.getRun(workflow, id)
-  for (const link of links) run = app.getRun(...(await childAt(run, link)))
-  return { batches: (run as RunHandle).outputBatches(options), links }
+  let run = authorizedRun(context, workflow, id)
+  for (const link of links) run = await childAt(context, run, link)
+  return { batches: run.outputBatches(options), links }
 }
 
 /** Finds a child in its parent's stream. A client can thus reach only the descendants of a run that it may read. */
-async function childAt(parent: Run, link: string): Promise<[workflow: string, id: string]> {
-  const event = await (parent as RunHandle).outputEventAt(link)
+async function childAt({ app, access }: OperationContext, parent: RunHandle, link: string): Promise<RunHandle> {
+  const event = await parent.outputEventAt(link)
   if (event?.type !== 'child') throw invalidArgument('child', link, 'the field "child" of an event of this stream')
-  return [event.workflow, event.id]
+  // The link outlives the child, whose id another run can then take. A child has the owner of its parent.
+  const child = app.getRun(event.workflow, event.id) as RunHandle
+  return child.expecting({ ...access.expectedRun, parent: `${parent.workflow}/${parent.id}` })
 }
 
 /** What a client learns about an event other than a chunk. It gets a link to a child, instead of the child's id. */

@@ -137,9 +137,10 @@ export interface HttpOptions extends HttpHandlerOptions {
    */
   readonly http?: string | undefined
   /**
-   * Handles the requests that match no exposed route or asset, such as logins and webhooks. They are not authenticated
-   * first. A body can have 2 MiB. If the function throws, the client gets the status that an exposed route would give.
-   * For an Express app, or for larger bodies, pass the result of {@link fromNodeHandler}.
+   * Handles the requests that match no exposed route or asset, such as logins and webhooks. The function decides who
+   * may do what: nobody is authenticated first, and its calls pass no `authorize`. If it throws, the client gets the
+   * status that an exposed route would give. A body can have 2 MiB. For an Express app, or for larger bodies, pass the
+   * result of {@link fromNodeHandler}.
    * @defaultValue responds with 404
    * @example
    * ```ts

@@ -17,7 +17,7 @@ import type { RunHandle } from '../runtime/caller/run.js'
 import type { Access, Action } from './access.js'
 import type { ExposeWorkflowOptions } from './expose.js'
 import { callAccessHook, validateCopy } from './hooks.js'
-import type { OperationContext } from './operations.js'
+import { authorizedRun, type OperationContext } from './operations.js'
 import { generatedRunId } from './run-ids.js'
 
 /** How long one request waits for the answer to an update, unless it says otherwise. */
@@ -74,7 +74,8 @@ export async function prepareStart(
       if (signalAction !== undefined) await access.authorize(signalAction)
       return access.change({ operation: 'start', id, input }, async () => {
         const labels = labelsHook && (await callLabelsHook(access, () => labelsHook({ caller, id, input })))
-        return run.start(given, { ...options, labels })
+        const started = (await run.start(given, { ...options, labels })) as RunHandle
+        return started.expecting(access.expectedRun)
       })
     },
   }
@@ -115,12 +116,12 @@ export async function queueUpdate(
  * is false while there is no value, and if only the run has ended.
  */
 export async function* followPublished(
-  { app }: OperationContext,
+  context: OperationContext,
   { type, id, name }: { type: string; id: string; name: string },
   signal: AbortSignal,
 ): AsyncGenerator<PublishedReply & { readonly hasChanged: boolean }> {
   let seen = 0
-  for await (const reply of (app.getRun(type, id) as RunHandle).followPublished(name, signal)) {
+  for await (const reply of authorizedRun(context, type, id).followPublished(name, signal)) {
     yield { ...reply, hasChanged: reply.version !== seen && reply.version !== 0 }
     if (reply.isFinal) return
     seen = reply.version
@@ -177,10 +178,10 @@ function parse({ shared }: Access, what: string, schema: Schema | undefined, val
 
 /** A run recognizes a repeated change by itself. Its successor does not, so where ids are reused, their entity must. */
 function handleFor(
-  { app }: OperationContext,
+  context: OperationContext,
   { workflow, reuseId = 'never' }: ExposedWorkflow,
   { id, key }: Change,
 ): RunHandle {
-  const run = app.getRun(workflow.type, id) as RunHandle
+  const run = authorizedRun(context, workflow.type, id)
   return reuseId === 'never' ? run : run.withCallKey(key)
 }

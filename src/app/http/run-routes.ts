@@ -10,9 +10,9 @@ import { journalToJson } from '../model/workflow/functions/journal-file.js'
 import { parseLabels } from '../model/workflow/labels.js'
 import type { Run, RunSummary } from '../model/workflow/run-types.js'
 import type { RunStatus } from '../model/workflow/types.js'
-import type { RunHandle } from '../runtime/caller/run.js'
 import { toErrorResponse } from './errors.js'
 import { type Exposure, operationsOf, RUN_PERMISSIONS, type RunOperation } from './expose.js'
+import { authorizedRun } from './operations.js'
 import { serveOutput } from './output-route.js'
 import { servePublished } from './published-route.js'
 import { idempotencyKeyOf, parseValue } from './request.js'
@@ -130,8 +130,8 @@ function repairRoute(
       const { value, ...named } = input as { step: string; value?: unknown; force?: boolean }
       if (takesForce) expectOptions(named, { step: 'a string or undefined', force: 'true or false or undefined' })
       else expectOptions(named, { step: endsRun ? 'a string or undefined' : 'a string' })
-      const run = app.getRun(workflow.type, id)
       const call = () => {
+        const run = authorizedRun({ app, access }, workflow.type, id)
         if (endsRun) return run[operation]()
         if (operation === 'retry') return run.retry(named.step, { force: named.force })
         if (operation === 'restart') return run.restart(named.step, { value, force: named.force })
@@ -234,9 +234,9 @@ async function serveResult(context: RunContext): Promise<void> {
   await access.admit()
   const waitMs = waitMsOf(context)
   await access.authorize({ operation: 'result', id }, { waitMs })
-  const run = app.getRun(workflow.type, id)
+  const run = authorizedRun({ app, access }, workflow.type, id)
   if (waitMs > 0) return sendResult(context, run, waitMs)
-  const status = await (run as RunHandle).readStatus()
+  const status = await run.readStatus()
   return status === 'running' ? exchange.sendJson(202, { id }) : sendResult(context, run)
 }
 
@@ -258,7 +258,7 @@ async function serveRead(
 ) {
   await access.admit()
   await access.authorize({ operation, id }, { waitMs: 0 })
-  const run = app.getRun(workflow.type, id)
+  const run = authorizedRun({ app, access }, workflow.type, id)
   const body = operation === 'journal' ? journalToJson(await run.journal()) : valueToJson(await run[operation]())
   await exchange.sendJson(200, body)
 }

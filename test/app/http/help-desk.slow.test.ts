@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished
 import { z } from 'zod'
 import { exposed, serveFile, sla, Ticket } from '../../../docs/snippets/http/help-desk.js'
 import { generatedRunId } from '../../../src/app/http/run-ids.js'
-import { entity, expose, exposeList, type RunningApp } from '../../../src/app/index.js'
+import { entity, expose, exposeList, fromNodeHandler, type RunningApp } from '../../../src/app/index.js'
 import { table } from '../../../src/client/tables/index.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
 import { scenario } from '../runtime/entities/fixtures.js'
@@ -134,6 +134,20 @@ describe('an attachment', () => {
   it('over the limit is refused with a way to accept it', async () => {
     const response = await request(CUSTOMER, '/files/acme%3A1/film', { method: 'PUT', body: Buffer.alloc(3 << 20) })
     expect([response.status, await response.text()]).toEqual([413, expect.stringContaining('fromNodeHandler')])
+  })
+
+  it('over the limit is accepted in that way', async () => {
+    const files = cluster.db.bucket(['files'])
+    const upload = fromNodeHandler(async (request, response) => {
+      await files.putStream('film', request)
+      response.end()
+    })
+    const gateway = await openApp(cluster, { ...GATEWAY, fetch: upload })
+    onTestFinished(() => gateway.close())
+    const body = randomBytes(6 << 20)
+    await fetch(`${gateway.url}/film`, { method: 'PUT', body })
+    const stored = await new Response((await files.getStream('film'))!.toReadableStream()).arrayBuffer()
+    expect(body.equals(Buffer.from(stored))).toBe(true)
   })
 })
 

@@ -9,7 +9,7 @@ import { EditWriter, NO_EDIT, replacementText } from '../../model/entity/patch/e
 import type { WorkflowDefinition } from '../../model/workflow/definition.js'
 import type { Action } from '../access.js'
 import { type Exposure, operationsOf, RUN_PERMISSIONS } from '../expose.js'
-import { openOutput, publicFieldsOf } from '../operations.js'
+import { authorizedRun, openOutput, publicFieldsOf } from '../operations.js'
 import {
   cancelRun,
   type ExposedWorkflow,
@@ -83,7 +83,7 @@ async function serveUpdate(request: SocketRequest, exposed: ExposedWorkflow): Pr
 async function serveQuery(request: SocketRequest): Promise<unknown> {
   const { type, id, name } = targetOf(request)
   await request.access.authorize(publishedActionOf(request))
-  return request.app.getRun(type, id).query(name)
+  return authorizedRun(request, type, id).query(name)
 }
 
 /**
@@ -94,6 +94,8 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
   await request.authorizeStream(publishedActionOf(request))
   let sent: unknown
   for await (const { value, hasChanged } of followPublished(request, targetOf(request), request.signal)) {
+    // The page's value is that of an earlier run, or from before a restore. It must drop that, as for a successor.
+    if (!hasChanged && request.updates === 0 && request.message.hasValue === true) return request.pushJson('[]', false)
     if (!hasChanged) continue
     request.hold(sizeOf(value, Number.POSITIVE_INFINITY))
     await request.untilWritable()
@@ -112,10 +114,16 @@ async function serveWatch(request: SocketRequest, { reuseId = 'never' }: Exposed
 /** A successor that has already ended with the same value makes no difference to the watch. */
 async function hasSuccessor(request: SocketRequest, lastValue: unknown): Promise<boolean> {
   request.session.ticket.admitCall()
-  for await (const { isFinal, value } of followPublished(request, targetOf(request), request.signal)) {
-    if (!isFinal || !isEqualValue(value, lastValue)) return true
+  try {
+    for await (const { isFinal, value } of followPublished(request, targetOf(request), request.signal)) {
+      if (!isFinal || !isEqualValue(value, lastValue)) return true
+    }
+    return false
+  } catch (error) {
+    const hasOtherOwner = error instanceof RejectedError && error.code === 'FINISHED'
+    if (!hasOtherOwner) throw error
+    return true
   }
-  return false
 }
 
 function publishedActionOf(request: SocketRequest): Action {
@@ -130,12 +138,12 @@ function serveCancel(request: SocketRequest, exposed: ExposedWorkflow): Promise<
 }
 
 async function serveResult(request: SocketRequest): Promise<unknown> {
-  const { app, access, signal } = request
+  const { access, signal } = request
   const { type, id } = targetOf(request)
   const action = { operation: 'result', id } as const
   await access.authorize(action)
   while (!signal.aborted) {
-    const [outcome] = await Promise.allSettled([app.getRun(type, id).result({ timeout: RESULT_WAIT_MS })])
+    const [outcome] = await Promise.allSettled([authorizedRun(request, type, id).result({ timeout: RESULT_WAIT_MS })])
     await access.renew(action)
     if (outcome.status === 'fulfilled') return outcome.value
     const error = outcome.reason as HoldfastError | RejectedError

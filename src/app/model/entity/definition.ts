@@ -19,6 +19,7 @@ import { type PresenceDefinition, presenceDefinition } from './presence.js'
 import { schemaMap } from './schema.js'
 import type { Commands, Context, Entity, EntityBehavior, EntityModel, LiveTypes, Reducers, Views } from './types.js'
 import { type ViewDefinition, viewMap } from './view.js'
+import type { ExpectedRun } from './visitor.js'
 
 /** A user-supplied function (command, reducer, view, timer handler or migration) with its types erased. */
 export type Handler = (...args: unknown[]) => unknown
@@ -62,6 +63,8 @@ export interface EntityDefinition {
   readonly salt?: string
   /** For a workflow, returns `RunState.generation`. */
   readonly generationOf?: (state: unknown) => number | undefined
+  /** For a workflow, returns a rejection if the state has another run than a call expects. */
+  readonly checkExpectedRun?: (state: unknown, id: string, expected: ExpectedRun) => Outcome | null
   readonly events: ReadonlyMap<string, Handler>
   readonly commands: ReadonlyMap<string, Handler>
   readonly commandSchemas: ReadonlyMap<string, readonly Schema[]>

@@ -45,7 +45,7 @@ import type { ListingChange } from './shard-summary.js'
 import { NO_USES } from './use-counts.js'
 import { decode, decodeArguments, encode, encodeChecked, encodeStrictly, expectSynchronous } from './values.js'
 import { callView, type TimeLimit, type ViewCall } from './view.js'
-import type { Visitor } from './visitor.js'
+import type { ExpectedRun, Visitor } from './visitor.js'
 
 interface CallGuards {
   /** The call fails with this error instead of running. */
@@ -84,6 +84,7 @@ export interface Call {
   /** Whether the outcome is kept as a receipt, or the call only releases an earlier one. See receipts.ts. */
   readonly receipt?: 'keep' | 'release'
   readonly visitor?: Visitor
+  readonly expectedRun?: ExpectedRun
 }
 
 /** The end of a log: the last snapshot, and the commits after it, oldest first. */

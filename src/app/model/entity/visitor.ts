@@ -17,6 +17,16 @@ export type Visitor = readonly [
   networkCpuMsPerSecond: number,
 ]
 
+/**
+ * The workflow run for which a visitor's request was authorized. Its host checks this, because the run may have been
+ * deleted since, and its id taken by somebody else's. A missing field matches any run.
+ */
+export interface ExpectedRun {
+  readonly owner?: string | null | undefined
+  /** The `type/id` of the run whose link the visitor has followed. */
+  readonly parent?: string
+}
+
 /** A visitor has used up its quota on an entity's host, so its request has not run. */
 export class ThrottledError extends HoldfastError {
   constructor(message: string) {

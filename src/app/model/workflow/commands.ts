@@ -375,6 +375,10 @@ export function runNotFound(id: string): RejectedError {
   return rejection('NOT_FOUND', `run ${id} was never started, or was deleted after its retention period`)
 }
 
+export function runReplaced(id: string): RejectedError {
+  return rejection('FINISHED', `run ${id} has ended, and a new run has replaced it and its result`)
+}
+
 export function requireRun(ctx: RunContext): RunState {
   if (ctx.state.run === undefined) throw runNotFound(ctx.id)
   return ctx.state.run as RunState

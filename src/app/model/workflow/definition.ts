@@ -27,7 +27,7 @@ import { childEnded, childStuck, childSucceededLate, childWrote, onSettled, retr
 import { LargeStarts } from './large-start.js'
 import { COLLECTED_BYTES_MAX, encodeRunValue, isLargeValue } from './large-values.js'
 import { listingOf } from './listing.js'
-import { ownerOf } from './owner.js'
+import { ownerOf, unexpectedRunOutcome } from './owner.js'
 import { permitGranted } from './permits.js'
 import { reducers } from './reducers.js'
 import type { RunEntityState } from './run.js'
@@ -155,6 +155,8 @@ export function defineWorkflow(
     warningOf: (event, data, id) => warningOf(`${name}/${id}`, event, data),
     traceparentOf: (state) => (state as RunEntityState).run?.traceparent,
     generationOf: (state) => (state as RunEntityState).run?.generation,
+    checkExpectedRun: (state, id, expectedRun) =>
+      unexpectedRunOutcome({ id, expectedRun }, (state as RunEntityState).run),
     listing: listingOf as NonNullable<EntityDefinition['listing']>,
     retentionMs: retentionMs('retention', retention),
     runLimits,

@@ -10,7 +10,7 @@ import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
 import type { Commit } from '../entity/rows.js'
 import { NO_USES, withUse } from '../entity/use-counts.js'
 import type { ParentLink } from './child-protocol.js'
-import { type RunContext, rejection, requireRun } from './commands.js'
+import { type RunContext, rejection, requireRun, runReplaced } from './commands.js'
 import { isUndone, stepsNotUndone } from './compensation.js'
 import { hashOfHeldValue } from './digest.js'
 import { indexOf } from './node-index.js'
@@ -73,5 +73,5 @@ export function replacesRun({ events }: Commit): boolean {
 /** Returns a rejection if the run that started at this time has given way to another. */
 export function replacedOutcome(id: string, { run }: RunEntityState, startedAt: number | undefined): Outcome | null {
   if (startedAt === undefined || run === undefined || run.startedAt === startedAt) return null
-  return rejectionOutcome(rejection('FINISHED', `run ${id} has ended, and a new run has replaced it and its result`))
+  return rejectionOutcome(runReplaced(id))
 }

@@ -56,7 +56,7 @@ export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
 
 /** Precedes a run's first output. The message is delivered before the run's outcome, because messages keep their order. */
 function maybeTellParent(ctx: RunContext, { hasOutput, parent }: RunState): void {
-  // The tag of a run's child is the number of its step. A schedule has no stream.
-  if (hasOutput || typeof parent?.tag !== 'number') return
+  // A schedule gives its runs no tag, and has no stream.
+  if (hasOutput || parent === undefined || parent.tag === null) return
   HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, name: 'childWrote', args: [parent.tag] })
 }

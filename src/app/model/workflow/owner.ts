@@ -1,14 +1,30 @@
 import { expectCaller } from '../entity/definition.js'
-import { type RunContext, rejection } from './commands.js'
+import { type Outcome, rejectionOutcome } from '../entity/outcome.js'
+import type { ExpectedRun } from '../entity/visitor.js'
+import { type RunContext, rejection, runReplaced } from './commands.js'
+import type { RunState } from './run.js'
 
 /** The view that HTTP services read before they authorize a client. It is undefined if the run does not exist. */
 export function ownerOf({ run }: RunContext['state']): string | null | undefined {
   return run === undefined ? undefined : (run.owner ?? null)
 }
 
+export function isExpectedRun({ owner, parent }: RunState, expected: ExpectedRun | undefined): boolean {
+  if (expected?.owner !== undefined && expected.owner !== (owner ?? null)) return false
+  return expected?.parent === undefined || (parent !== undefined && expected.parent === `${parent.type}/${parent.id}`)
+}
+
+/** Returns a rejection if the id now belongs to another run than the one for which a request was authorized. */
+export function unexpectedRunOutcome(
+  { id, expectedRun }: { readonly id: string; readonly expectedRun?: ExpectedRun | undefined },
+  run: RunState | undefined,
+): Outcome | null {
+  return run === undefined || isExpectedRun(run, expectedRun) ? null : rejectionOutcome(runReplaced(id))
+}
+
 /**
- * Returns the owner of the run that a start makes. An id keeps its owner when it is reused, because HTTP services read
- * that only once for a request. Nor may a repeated start make a caller believe that somebody else's run is its own.
+ * Returns the owner of the run that a start makes. An id keeps its owner when it is reused, so that nobody can replace
+ * another caller's run. Nor may a repeated start make a caller believe that somebody else's run is its own.
  */
 export function ownerForStart({ id, state }: RunContext, owner: string | null | undefined): string | null | undefined {
   if (typeof owner === 'string') expectCaller(owner)

@@ -8,7 +8,7 @@ import type { MessagePosition } from '../../model/entity/message.js'
 import { messageOf } from '../../model/entity/outcome.js'
 import type { RestoreRules } from '../../model/entity/restore.js'
 import type { ViewInvocation } from '../../model/entity/view.js'
-import type { Visitor } from '../../model/entity/visitor.js'
+import type { ExpectedRun, Visitor } from '../../model/entity/visitor.js'
 import type { StepKeys } from '../../model/workflow/causes.js'
 import type { JobId } from '../../model/workflow/jobs.js'
 import type { LargeValue, ValueKey } from '../../model/workflow/large-values.js'
@@ -188,8 +188,12 @@ export interface ViewUpdate {
   readonly steps: readonly ViewStep[]
 }
 
+export interface RunAddress extends EntityAddress {
+  readonly expectedRun?: ExpectedRun
+}
+
 /** A reader's long poll for a run's output. The reply is the outcome of an `OutputPage`. */
-export interface OutputRequest extends EntityAddress {
+export interface OutputRequest extends RunAddress {
   readonly op: 'output'
   /** Identifies the run that `after` belongs to. Null if the reader has not seen any of it. */
   readonly startedAt: number | null
@@ -209,7 +213,7 @@ export interface OutputPage {
 }
 
 /** Long-polls a run. It returns after a few seconds at most, and must then be repeated. */
-export type WaitRequest = EntityAddress &
+export type WaitRequest = RunAddress &
   (
     | { readonly op: 'result'; readonly offset: number; readonly startedAt?: number | undefined }
     | { readonly op: 'answer'; readonly update: string }

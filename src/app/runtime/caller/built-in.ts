@@ -12,7 +12,7 @@ import {
 } from '../../model/entity/definition.js'
 import type { EntityTypeRow } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'
-import type { EntityAddress, HostRequest } from '../base/messages.js'
+import type { HostRequest, RunAddress } from '../base/messages.js'
 import type { Directory } from '../routing/directory.js'
 import type { StoredEntityType } from '../storage/inspect/lists.js'
 import type { HandleContext } from './handle.js'
@@ -57,7 +57,7 @@ export async function requireEntityType(
 /** Calls a built-in command of a workflow run or consumer partition. The arguments may be encoded already. */
 export async function callBuiltIn(
   context: AppContext,
-  target: EntityAddress & {
+  target: RunAddress & {
     readonly category: EntityCategory
     readonly createsEntity?: boolean
     readonly key?: IdempotencyKey | undefined
@@ -65,12 +65,19 @@ export async function callBuiltIn(
   name: string,
   values: readonly unknown[] | Uint8Array,
 ): Promise<unknown> {
-  const { category, type, createsEntity, key } = target
+  const { category, type, createsEntity, key, expectedRun } = target
   const args = values instanceof Uint8Array ? values : encodeChecked('the data', values, context.limits)
   // Check the category first, because an ordinary entity type could have a command with the same name.
   if (context.directory.entityTypes.get(type)?.category !== category) await requireEntityType(context, category, type)
   const id = key === undefined ? context.newCallId() : callIdOf(key, `${INTERNAL_CALLER}/${name}`)
-  const call = { id, issuedAt: key?.issuedAt ?? context.nowMs(), name, caller: INTERNAL_CALLER, args }
+  const call = {
+    id,
+    issuedAt: key?.issuedAt ?? context.nowMs(),
+    name,
+    caller: INTERNAL_CALLER,
+    args,
+    ...(expectedRun && { expectedRun }),
+  }
   return context.requests.call(target, createsEntity ? { ...call, createsEntity } : call, context.timeoutMs)
 }
 

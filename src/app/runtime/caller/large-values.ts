@@ -6,13 +6,13 @@ import { decode } from '../../model/entity/values.js'
 import { hashOfBytes } from '../../model/workflow/digest.js'
 import { encodeRunValue, INLINE_INPUT_BYTES_MAX, INPUT_SCOPE, isLargeValue } from '../../model/workflow/large-values.js'
 import { VALUES_BYTES_MAX } from '../../model/workflow/run.js'
-import type { EntityAddress, ResultChunk } from '../base/messages.js'
+import type { ResultChunk, RunAddress } from '../base/messages.js'
 import { retryTransient } from '../base/timing.js'
 import { type PendingValue, pendingValue, ValueStorage } from '../storage/values/storage.js'
 import { type AppContext, requireEntityType } from './built-in.js'
 
 /** Returns the input in the form in which it must be stored before the start, or null if the call can carry it. */
-export function largeInputOf({ type, id }: EntityAddress, input: unknown): PendingValue | null {
+export function largeInputOf({ type, id }: RunAddress, input: unknown): PendingValue | null {
   if (typeof input !== 'object' && typeof input !== 'string') return null
   const bytes = encodeRunValue('the input', input)
   if (!isLargeValue(input) && bytes.length <= INLINE_INPUT_BYTES_MAX) return null
@@ -60,7 +60,7 @@ export async function uploadInput(context: AppContext, workflow: string, pending
  * Turns the reply to a `result` request into the result. A large one comes from the run's owner in chunks, because a
  * caller may lack the permission to read the store.
  */
-export async function completeResult(context: AppContext, run: EntityAddress, first: unknown): Promise<unknown> {
+export async function completeResult(context: AppContext, run: RunAddress, first: unknown): Promise<unknown> {
   if (!isLargeValue(first)) return first
   const { size, chunk: firstChunk } = first as ResultChunk
   const bytes = new Uint8Array(size)

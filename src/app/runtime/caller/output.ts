@@ -11,7 +11,7 @@ import {
 } from '../../model/workflow/output-rows.js'
 import type { OutputEvent, OutputOptions } from '../../model/workflow/run-types.js'
 import type { RunStatus } from '../../model/workflow/types.js'
-import type { EntityAddress, OutputPage, OutputRequest } from '../base/messages.js'
+import type { OutputPage, OutputRequest, RunAddress } from '../base/messages.js'
 import { onceStarted } from './await-start.js'
 import { type AppContext, requireEntityType } from './built-in.js'
 import { awaitPoll } from './poll.js'
@@ -27,7 +27,7 @@ export interface OutputBatch {
 /** Implements `run.output`. It long-polls the run's current owner whenever the reader has consumed a batch. */
 export async function* readOutput(
   context: AppContext,
-  run: EntityAddress,
+  run: RunAddress,
   options: OutputOptions,
 ): AsyncGenerator<OutputBatch> {
   expectOptions(options, { after: 'a string or undefined', signal: 'an AbortSignal or undefined' })
@@ -86,7 +86,7 @@ function parsePosition(text: string | undefined): Pick<OutputRequest, 'startedAt
 /** Returns the event at a position, if there is one. It does not wait for new events. */
 export async function readOutputEvent(
   context: AppContext,
-  run: EntityAddress,
+  run: RunAddress,
   position: string,
 ): Promise<OutputEvent | undefined> {
   const {

@@ -4,7 +4,7 @@ import { expectOptions } from '../../../common/base/arguments.js'
 import { HoldfastError } from '../../../common/base/errors.js'
 import { expectName } from '../../model/entity/definition.js'
 import type { PublishedReply } from '../../model/workflow/functions/reads.js'
-import type { EntityAddress } from '../base/messages.js'
+import type { RunAddress } from '../base/messages.js'
 import { onceStarted } from './await-start.js'
 import type { AppContext } from './built-in.js'
 import { awaitPoll } from './poll.js'
@@ -12,7 +12,7 @@ import { awaitPoll } from './poll.js'
 /** Waits for the answer to an update that the run has queued, so no error may suggest that it had no effect. */
 export async function awaitAnswer(
   context: AppContext,
-  request: EntityAddress & { update: string },
+  request: RunAddress & { update: string },
   timeoutMs: number | null,
 ): Promise<unknown> {
   const unknown = (reason: string, cause?: unknown) => {
@@ -33,7 +33,7 @@ export async function awaitAnswer(
   }
 }
 
-export function readPublished(context: AppContext, run: EntityAddress, name: string): Promise<PublishedReply> {
+export function readPublished(context: AppContext, run: RunAddress, name: string): Promise<PublishedReply> {
   const { clock, requests, timeoutMs } = context
   expectName('the name of the published value', name)
   const request = { op: 'published', ...run, name, after: null } as const
@@ -46,7 +46,7 @@ export function readPublished(context: AppContext, run: EntityAddress, name: str
 
 export async function* watchPublished(
   context: AppContext,
-  run: EntityAddress,
+  run: RunAddress,
   name: string,
   options: { readonly signal?: AbortSignal | undefined },
 ): AsyncGenerator<unknown> {
@@ -61,7 +61,7 @@ export async function* watchPublished(
 /** Yields the first reply at once, and then one for each change and for the end of the run. */
 export async function* followPublished(
   context: AppContext,
-  run: EntityAddress,
+  run: RunAddress,
   name: string,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<PublishedReply> {

@@ -12,12 +12,15 @@ import { expectId } from '../../model/entity/definition.js'
 import { RejectedError } from '../../model/entity/outcome.js'
 import { type EntityKey, shardNumber } from '../../model/entity/rows.js'
 import { encodeChecked } from '../../model/entity/values.js'
+import type { ExpectedRun } from '../../model/entity/visitor.js'
 import { expectPriority } from '../../model/limit/priority.js'
+import { runReplaced } from '../../model/workflow/commands.js'
 import { workflowOf } from '../../model/workflow/definition.js'
 import type { PublishedReply } from '../../model/workflow/functions/reads.js'
 import { isStalePlan } from '../../model/workflow/functions/restart.js'
 import { checkGraph } from '../../model/workflow/graph.js'
-import { hasResult, isFinished } from '../../model/workflow/run.js'
+import { isExpectedRun } from '../../model/workflow/owner.js'
+import { hasResult, isFinished, type RunState } from '../../model/workflow/run.js'
 import type {
   InvokeOptions,
   OutputEvent,
@@ -31,6 +34,7 @@ import type {
 } from '../../model/workflow/run-types.js'
 import { RUN_OPTION_TYPES, runOptionsOf } from '../../model/workflow/start-options.js'
 import type { HistoryEvent, Journal, RunGraph, RunOptions, RunStatus } from '../../model/workflow/types.js'
+import type { RunAddress } from '../base/messages.js'
 import { readRestartPlan } from '../storage/inspect/functions.js'
 import { readGraph, readHistory, readJournal, readOpenGraph, readRun, readWithRun } from '../storage/inspect/runs.js'
 import { onceStarted } from './await-start.js'
@@ -112,6 +116,7 @@ export class RunHandle implements Run {
   readonly #context: AppContext
   /** Set if the id is being reused, so that `result` cannot return that of a later run. */
   #startedAt: number | undefined
+  #address: RunAddress
   #callKey: IdempotencyKey | undefined
 
   constructor(context: AppContext, workflow: unknown, id: string, startedAt?: number) {
@@ -119,13 +124,14 @@ export class RunHandle implements Run {
     this.workflow = builtInTypeName('workflow', workflow)
     expectId('the id', id)
     this.id = id
+    this.#address = { type: this.workflow, id }
     this.#context = context
   }
 
   async result(options: Parameters<Run['result']>[0] = {}): Promise<unknown> {
     const waitMs = resultTimeoutMs(this.#context, options)
     const result = await onceStarted(this.#context.clock, waitMs, (elapsedMs) => this.#awaitResult(waitMs, elapsedMs))
-    return completeResult(this.#context, { type: this.workflow, id: this.id }, result)
+    return completeResult(this.#context, this.#address, result)
   }
 
   async *output(options: OutputOptions = {}): AsyncGenerator<OutputEvent> {
@@ -136,29 +142,36 @@ export class RunHandle implements Run {
 
   /** Like `output`, for transports. The methods from here to `readStatus` are not part of the public `Run`. */
   outputBatches(options: OutputOptions): AsyncGenerator<OutputBatch> {
-    return readOutput(this.#context, { type: this.workflow, id: this.id }, options)
+    return readOutput(this.#context, this.#address, options)
   }
 
   outputEventAt(position: string): Promise<OutputEvent | undefined> {
-    return readOutputEvent(this.#context, { type: this.workflow, id: this.id }, position)
+    return readOutputEvent(this.#context, this.#address, position)
   }
 
   /** Like `watch`, but also tells that there is no value yet, and that the run has ended. */
   followPublished(name: string, signal: AbortSignal): AsyncGenerator<PublishedReply> {
-    return followPublished(this.#context, { type: this.workflow, id: this.id }, name, signal)
+    return followPublished(this.#context, this.#address, name, signal)
   }
 
   /** The first half of `update`. It returns the second, which waits for the answer. */
   async queueUpdate(name: string, data: unknown, idempotencyKey = this.#context.newCallId()) {
     expectId('idempotencyKey', idempotencyKey)
     const update = (await this.#call('update', name, data, idempotencyKey)) as string
-    return (waitMs: number | null) => awaitAnswer(this.#context, { type: this.workflow, id: this.id, update }, waitMs)
+    return (waitMs: number | null) => awaitAnswer(this.#context, { ...this.#address, update }, waitMs)
   }
 
   /** Returns a handle whose change is recognized as a repeat even after another run has taken over the id. */
   withCallKey(key: IdempotencyKey | undefined): RunHandle {
-    const handle = new RunHandle(this.#context, this.workflow, this.id)
+    const handle = this.#copy()
     handle.#callKey = key
+    return handle
+  }
+
+  /** Returns a handle that neither reads nor changes any other run with this id. It throws `FINISHED` instead. */
+  expecting(expectedRun: ExpectedRun): RunHandle {
+    const handle = this.#copy()
+    handle.#address = { ...this.#address, expectedRun }
     return handle
   }
 
@@ -168,14 +181,14 @@ export class RunHandle implements Run {
 
   /** Unlike `graph`, this does not read the journal. A function that has returned counts as completed. */
   async readStatus(): Promise<RunStatus> {
-    const run = await readRun(this.#context.db, await this.#key())
+    const run = this.#expect(await readRun(this.#context.db, await this.#key()))
     return hasResult(run) ? 'completed' : run.status
   }
 
   async #awaitResult(waitMs: number | null, elapsedMs: number): Promise<unknown> {
     const { requests, polls } = this.#context
     const pending = requests.query(
-      { op: 'result', type: this.workflow, id: this.id, offset: 0, startedAt: this.#startedAt },
+      { op: 'result', ...this.#address, offset: 0, startedAt: this.#startedAt },
       waitMs && Math.max(1, waitMs - elapsedMs),
     )
     const end = () =>
@@ -221,11 +234,11 @@ export class RunHandle implements Run {
 
   async query(name: string, ...extra: unknown[]): Promise<unknown> {
     expectNoExtraArguments('run.query', extra, 'a published value has no parameters')
-    return (await readPublished(this.#context, { type: this.workflow, id: this.id }, name)).value
+    return (await readPublished(this.#context, this.#address, name)).value
   }
 
   watch(name: string, options: Parameters<Run['watch']>[1] = {}): AsyncIterable<unknown> {
-    return watchPublished(this.#context, { type: this.workflow, id: this.id }, name, options)
+    return watchPublished(this.#context, this.#address, name, options)
   }
 
   async override(name: string, data: unknown, ...extra: unknown[]): Promise<void> {
@@ -274,7 +287,7 @@ export class RunHandle implements Run {
     const { db } = this.#context
     const key = await this.#key()
     for (let attempt = 1; ; attempt++) {
-      const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, run, step))
+      const plan = await readWithRun(db, key, (run) => readRestartPlan(db, key, this.#expect(run), step))
       try {
         await this.#call('restart', plan, options.force)
         return
@@ -302,15 +315,15 @@ export class RunHandle implements Run {
   }
 
   async graph(): Promise<RunGraph> {
-    return readGraph(this.#context.db, await this.#key())
+    return this.#read(readGraph)
   }
 
   async history(): Promise<HistoryEvent[]> {
-    return readHistory(this.#context.db, await this.#key())
+    return this.#read(readHistory)
   }
 
   async journal(): Promise<Journal> {
-    return readJournal(this.#context.db, await this.#key())
+    return this.#read(readJournal)
   }
 
   /** Unlike `graph`, this leaves out the steps that are only in a function's journal. */
@@ -318,13 +331,29 @@ export class RunHandle implements Run {
     return readOpenGraph(this.#context.db, await this.#key())
   }
 
+  /** Checks the run after the read, since it could be replaced after an earlier check. */
+  async #read<T>(read: (db: AppContext['db'], key: EntityKey) => Promise<T>): Promise<T> {
+    const { db } = this.#context
+    const key = await this.#key()
+    const result = await read(db, key)
+    if (this.#address.expectedRun?.owner !== undefined) this.#expect(await readRun(db, key))
+    return result
+  }
+
+  #expect(run: RunState): RunState {
+    if (!isExpectedRun(run, this.#address.expectedRun)) throw runReplaced(this.id)
+    return run
+  }
+
+  #copy(): RunHandle {
+    const handle = new RunHandle(this.#context, this.workflow, this.id, this.#startedAt)
+    handle.#address = this.#address
+    handle.#callKey = this.#callKey
+    return handle
+  }
+
   #call(command: string, ...args: unknown[]): Promise<unknown> {
-    return callBuiltIn(
-      this.#context,
-      { category: 'workflow', type: this.workflow, id: this.id, key: this.#callKey },
-      command,
-      args,
-    )
+    return callBuiltIn(this.#context, { category: 'workflow', ...this.#address, key: this.#callKey }, command, args)
   }
 
   async #key(): Promise<EntityKey> {

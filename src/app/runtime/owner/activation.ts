@@ -938,6 +938,10 @@ export class Activation implements ActiveEntity {
       this.shard.commits.add([receiptRow(this.key, String(decodeArguments(call.args)[0]), null)])
       return encode({})
     }
+    // This is not committed, because the log belongs to another caller's run.
+    const misdirected =
+      call.expectedRun && machine.definition.checkExpectedRun?.(machine.state, this.key.id, call.expectedRun)
+    if (misdirected) return encode(misdirected)
     const { cpuQuotas } = this.shard.host
     const accounts = cpuAccountsOf(call.caller, call.visitor)
     const throttled = cpuQuotas.maybeRefuse(accounts)

@@ -95,13 +95,14 @@ export class CallerGuard {
    * Makes a call from an untrusted user safe. The id is scoped to the user, who therefore can neither read other users'
    * outcomes nor suppress their calls as duplicates. `createsEntity` is dropped, because it skips the load.
    */
-  #sanitizeCall({ id, issuedAt, name, caller, args, traceparent, visitor }: Call): Call {
+  #sanitizeCall({ id, issuedAt, name, caller, args, traceparent, visitor, expectedRun }: Call): Call {
     const latest = this.#directory.nowMs() + this.#limits.callTimeAheadMsMax
     if (issuedAt > latest)
       throw new HoldfastError('UNAVAILABLE', `the time of a call is ${issuedAt}, expected at most ${latest}`)
     const scopedId = userScopedCallId(id, this.#principal.user)
     if (scopedId.length > TEXT_LENGTH_MAX) throw new HoldfastError('TOO_LARGE', 'the id of a call is too long')
-    return withTraceparent({ id: scopedId, issuedAt, name, caller, args, ...(visitor && { visitor }) }, traceparent)
+    const restrictions = { ...(visitor && { visitor }), ...(expectedRun && { expectedRun }) }
+    return withTraceparent({ id: scopedId, issuedAt, name, caller, args, ...restrictions }, traceparent)
   }
 
   /** Checks permissions again after a long poll, whose reply could reveal changes made after they were revoked. */

@@ -47,6 +47,10 @@ function byOp(
 const isRate: Validator = (value) => typeof value === 'number' && value > 0
 const isVisitor = tupleOf(isText, isRate, isRate)
 const isOptionalVisitor = anyOf(exactly(undefined), isVisitor)
+const isExpectedRun = anyOf(
+  exactly(undefined),
+  objectOf({ owner: anyOf(exactly(undefined), orNull(isText)), parent: anyOf(exactly(undefined), isText) }),
+)
 
 const isCall = objectOf({
   id: isText,
@@ -57,6 +61,7 @@ const isCall = objectOf({
   traceparent: isTraceparent,
   receipt: anyOf(exactly(undefined), exactly('keep'), exactly('release')),
   visitor: isOptionalVisitor,
+  expectedRun: isExpectedRun,
   createsEntity: anyOf(exactly(undefined), exactly(true)),
 })
 
@@ -105,10 +110,20 @@ const hasFieldsOfRequest = byOp(
     },
     state: { revision: orNull(isCount) },
     report: { args: isValue },
-    result: { offset: isCount, startedAt: anyOf(exactly(undefined), isCount) },
-    answer: { update: isId },
-    published: { name: isId, after: orNull(isCount), startedAt: anyOf(exactly(undefined), isCount) },
-    output: { startedAt: orNull(isCount), after: tupleOf(isCount, isCount), isFirst: isFlag },
+    result: { offset: isCount, startedAt: anyOf(exactly(undefined), isCount), expectedRun: isExpectedRun },
+    answer: { update: isId, expectedRun: isExpectedRun },
+    published: {
+      name: isId,
+      after: orNull(isCount),
+      startedAt: anyOf(exactly(undefined), isCount),
+      expectedRun: isExpectedRun,
+    },
+    output: {
+      startedAt: orNull(isCount),
+      after: tupleOf(isCount, isCount),
+      isFirst: isFlag,
+      expectedRun: isExpectedRun,
+    },
     eraseHistory: { revision: isCount },
     deleteRun: { revision: isCount, timeMs: isCount },
     resume: {},

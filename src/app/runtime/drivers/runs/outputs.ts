@@ -7,6 +7,7 @@ import { isCurrentJob, type JobReport } from '../../../model/workflow/jobs.js'
 import { isWriter, openOutput } from '../../../model/workflow/output.js'
 import { isOutputEvent, outputNameOf, outputOfEvent } from '../../../model/workflow/output-events.js'
 import { type ChunkBatch, STREAM_START } from '../../../model/workflow/output-rows.js'
+import { unexpectedRunOutcome } from '../../../model/workflow/owner.js'
 import { nodeAt, type RunEntityState, type RunState, workerNodeAt } from '../../../model/workflow/run.js'
 import type { NodeState, WorkerNode } from '../../../model/workflow/steps/node.js'
 import { runsOnWorker } from '../../../model/workflow/steps/status.js'
@@ -66,10 +67,11 @@ export class RunOutputs {
 
   read(activation: Activation, request: OutputRequest, respond: Respond): void {
     const run = runOf(activation)
+    const refusal = unexpectedRunOutcome(request, run)
     // A position in a deleted run means nothing in a later run with the same id.
-    if (run !== undefined && (request.startedAt ?? run.startedAt) === run.startedAt)
+    if (refusal === null && run !== undefined && (request.startedAt ?? run.startedAt) === run.startedAt)
       return this.#streamOf(activation).readers.serve(run, withinRun(activation, request), respond)
-    const outcome: Outcome = rejectionOutcome(runNotFound(request.id))
+    const outcome: Outcome = refusal ?? rejectionOutcome(runNotFound(request.id))
     this.#shard.afterConfirmedCommit(() => respond({ type: 'outcomes', outcomes: [encode(outcome)] }))
   }
 

@@ -5,6 +5,7 @@ import { workflowOf } from '../../../model/workflow/definition.js'
 import { journalKeys } from '../../../model/workflow/functions/journal.js'
 import { forgottenAnswer, publishedOutcome, updateOutcome } from '../../../model/workflow/functions/reads.js'
 import { replacedOutcome } from '../../../model/workflow/id-reuse.js'
+import { unexpectedRunOutcome } from '../../../model/workflow/owner.js'
 import { type FunctionRun, isFunctionRun, type RunEntityState } from '../../../model/workflow/run.js'
 import { expectDeclared } from '../../../model/workflow/run-schemas.js'
 import { runOutcome } from '../../../model/workflow/run-views.js'
@@ -66,6 +67,7 @@ export class RunWaiters {
   #maybeRespond({ key, machine }: Activation, { request, respond, commitMs }: Waiter): boolean {
     const state = machine?.state as RunEntityState
     const { run } = state
+    if (this.#maybeSend(unexpectedRunOutcome(request, run), respond)) return true
     if (request.op !== 'answer' && this.#maybeSend(replacedOutcome(key.id, state, request.startedAt), respond))
       return true
     if (request.op === 'result' || run === undefined)
