@@ -13,6 +13,9 @@ export const eraseUser = workflow('erase-user', { retention: '1m' }, async (ctx,
     await ctx.call(Auction, id).forget(user)
     await ctx.step(`erase ${id}`, ({ app }) => app.eraseHistory(Auction, id))
   }
-  // While a payment is under way, this step fails and is retried.
-  await ctx.step('delete payments', ({ app }) => app.listRuns({ workflow: payment, labels: { user } }).delete())
+  // While a payment is under way, this step fails. A stuck one may take days, so the retries go on for weeks.
+  const retries = { maxAttempts: 750, backoff: { max: '1h' } } as const
+  await ctx.step('delete payments', retries, ({ app }) =>
+    app.listRuns({ workflow: payment, labels: { user } }).delete(),
+  )
 })
