@@ -69,7 +69,7 @@ export function nextSuite(): void {
   })
 
   it('has tests that pass', async () => {
-    expect(await run('npm test')).toMatch(/Tests +3 passed/)
+    expect(await run('npm test')).toMatch(/Tests +6 passed/)
   })
 
   describe.each([
