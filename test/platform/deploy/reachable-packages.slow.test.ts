@@ -111,11 +111,22 @@ it.each([
   expect(await isDeployed({ 'app.ts': code, 'jobs/a.ts': '' }, 'jobs/a.ts')).toBe(true)
 })
 
-it('sources that the app bundles by itself get no stubs', async () => {
-  expect(await isDeployed({ 'app.ts': "build('web/main.ts')", 'web/main.ts': '', 'web/a.ts': '' }, 'web/a.js')).toBe(
-    false,
-  )
+it.each<[string, string, Files, boolean]>([
+  ['a module that nothing names', 'web/a.js', { 'web/a.ts': '' }, true],
+  ['one whose stub is ignored', 'web/a.js', { 'web/a.ts': '', '.holdfastignore': '/web/**/*.js' }, false],
+  ["a tool's configuration", 'vite.config.js', { 'vite.config.ts': '' }, false],
+  ["the app's configuration", 'config/db.config.js', { 'config/db.config.ts': '' }, true],
+])('%s has the stub %s only if a loader could miss it', async (_, stub, files, expected) => {
+  expect(await isDeployed(files, stub)).toBe(expected)
 })
+
+it.each(['jobs/keys.ts', 'jobs/keys.js'])(
+  'a rule that compiles a folder does not deploy the ignored %s',
+  async (path) => {
+    const files = { 'jobs/keys.ts': '', '.gitignore': 'keys.ts', '.holdfastignore': '!/jobs/*.ts' }
+    expect(await isDeployed(files, path)).toBe(false)
+  },
+)
 
 it.each<[string, Files, boolean]>([
   ['does not exist', {}, true],

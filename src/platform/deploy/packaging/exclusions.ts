@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
 import { homedir } from 'node:os'
-import { basename, dirname, join, relative, resolve } from 'node:path'
+import { basename, dirname, extname, join, relative, resolve } from 'node:path'
 import ignore, { type Ignore } from 'ignore'
 import { ancestorsOf, emittedPathOf, isWithin, locate } from './paths.js'
 
@@ -71,7 +71,8 @@ export class Exclusions {
   /** Whether a rule such as `!jobs/*.ts` selects a TypeScript file. One such as `!src/**` only deploys it. */
   asksToCompile(source: string): boolean {
     const isRequested = (path: string) => this.#isListed(IGNORE_FILE, path, false) === false
-    return isRequested(source) && !isRequested(emittedPathOf(source))
+    const anySibling = join(dirname(source), `*${extname(source)}`)
+    return isRequested(anySibling) && !isRequested(emittedPathOf(anySibling))
   }
 
   #verdictOf(path: string): Verdict {
@@ -86,7 +87,9 @@ export class Exclusions {
     const isFolder = locate(path)?.stats.isDirectory() ?? false
     if (typeof inherited !== 'string') return inherited
     const isListed = this.#isListed(IGNORE_FILE, path, isFolder)
-    if (isListed !== undefined) return isListed ? { path, reason: `is in ${IGNORE_FILE}`, isExplicit: true } : 'forced'
+    if (isListed === true) return { path, reason: `is in ${IGNORE_FILE}`, isExplicit: true }
+    // Whoever asks to compile a folder does not mean to deploy the secrets in it.
+    if (isListed === false && !this.asksToCompile(path)) return 'forced'
     const reason = isFolder ? folderRisk(path) : fileRisk(path)
     if (reason !== null) return { path, reason, isExplicit: false }
     if (inherited === 'forced' || !this.#isIgnoredByGit(path, isFolder)) return inherited

@@ -39,6 +39,7 @@ const SCRIPT = /\.([cm]?[jt]s|[jt]sx)$/
 /** Hosts have source maps enabled for the app's sake, and would otherwise parse those of every package. */
 const SOURCE_MAP = /\.[cm]?[jt]s\.map$/
 const TYPESCRIPT = /(?<!\.d|\.test|\.spec)\.[cm]?tsx?$/
+const TOOL_CONFIG = /\.config\.[cm]?ts$/
 const PATH_LENGTH_MAX = 256
 
 /** All paths are absolute. */
@@ -198,15 +199,16 @@ class Selector {
   }
 
   #createStubs(): Map<string, Uint8Array> {
-    // The app may pass such a file to a bundler of its own, which would prefer the stubs around it to their sources.
-    const readAsSource = [...this.#named.keys()].filter(isOwnTypeScript).map((file) => dirname(file))
-    const sourceFolders = readAsSource.filter((folder) => !isWithin(this.#app.source, folder))
     const stubs = new Map<string, Uint8Array>()
     for (const file of this.#files) {
       if (!isOwnTypeScript(file) || file === this.#app.source) continue
       const path = emittedPathOf(file)
-      const isTaken = this.#app.outputs.has(path) || (locate(path) !== null && this.#exclusions.of(path) === null)
-      if (isTaken || this.#files.has(path) || sourceFolders.some((folder) => isWithin(file, folder))) continue
+      const exclusion = this.#exclusions.of(path)
+      const isTaken =
+        this.#app.outputs.has(path) || this.#files.has(path) || (exclusion === null && locate(path) !== null)
+      // Vite and Next.js would prefer the stub to their configuration in TypeScript.
+      const configuresTool = TOOL_CONFIG.test(file) && this.#files.has(join(dirname(file), 'package.json'))
+      if (isTaken || configuresTool || exclusion?.isExplicit) continue
       const project = ancestorsOf(file).find((folder) => this.#projects.has(folder)) ?? this.#root
       stubs.set(path, Buffer.from(stubOf(file, project)))
     }

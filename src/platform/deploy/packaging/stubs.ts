@@ -5,6 +5,7 @@
  */
 import { dirname, extname, join, relative } from 'node:path'
 import { IGNORE_FILE } from './exclusions.js'
+import { emittedPathOf } from './paths.js'
 
 /** Returns the stub of a TypeScript file in `project`. It is valid both as CommonJS and as an ES module. */
 export function stubOf(source: string, project: string): string {
@@ -13,5 +14,6 @@ export function stubOf(source: string, project: string): string {
   const pattern = join('/', folder, `*${extname(name)}`)
   const problem = `${name} was not compiled under this name, because the deploy could not tell that the app loads it`
   const advice = `write !${pattern} in the ${IGNORE_FILE} of its package, and deploy again`
-  return `throw new Error(${JSON.stringify(`${problem}; ${advice}`)})\n`
+  const optOut = `If a tool such as Vite compiles it when the app runs, write ${emittedPathOf(pattern)} instead`
+  return `throw new Error(${JSON.stringify(`${problem}; ${advice}. ${optOut}`)})\n`
 }
