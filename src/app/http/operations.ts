@@ -75,7 +75,7 @@ async function childAt({ app, access }: OperationContext, parent: RunHandle, lin
   if (event?.type !== 'child') throw invalidArgument('child', link, 'the field "child" of an event of this stream')
   // The link outlives the child, whose id another run can then take. A child has the owner of its parent.
   const child = app.getRun(event.workflow, event.id) as RunHandle
-  return child.expecting({ ...access.expectedRun, parent: `${parent.workflow}/${parent.id}` })
+  return child.expecting({ ...access.expectedRun, startedAt: event.startedAt })
 }
 
 /** What a client learns about an event other than a chunk. It gets a link to a child, instead of the child's id. */

@@ -23,8 +23,7 @@ export type Visitor = readonly [
  */
 export interface ExpectedRun {
   readonly owner?: string | null | undefined
-  /** The `type/id` of the run whose link the visitor has followed. */
-  readonly parent?: string
+  readonly startedAt?: number | undefined
 }
 
 /** A visitor has used up its quota on an entity's host, so its request has not run. */

@@ -44,7 +44,7 @@ export function maybeReplace(ctx: RunContext, policy: IdReuse | undefined): bool
     throw rejection('INVALID_STATE', `${ctx.id} has ended, but a child of it is still open; ${advice}`)
   }
   const inputs = withUse(predecessor?.inputs ?? NO_USES, hashOfHeldValue(run.input))
-  ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput === true, inputs })
+  ctx.emit('replaced', { startedAt: run.startedAt, revision, hasOutput: run.hasOutput !== undefined, inputs })
   return true
 }
 

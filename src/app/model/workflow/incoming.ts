@@ -78,9 +78,9 @@ export function childEnded(ctx: RunContext, outcome: ChildOutcome, tag: ChildTag
 }
 
 /** The command with which a child reports that it has begun to write output. */
-export function childWrote(ctx: RunContext, tag: ChildTag): void {
+export function childWrote(ctx: RunContext, tag: ChildTag, startedAt?: number): void {
   const event = openChildEvent(ctx, tag, ctx.caller ?? '')
-  if (event !== null) linkChildOutput(ctx, event)
+  if (event !== null) linkChildOutput(ctx, event, startedAt)
 }
 
 /** The command with which a child reports whether it is stuck. */

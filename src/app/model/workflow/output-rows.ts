@@ -22,7 +22,13 @@ export interface ChunkBatch {
 export type OutputContent = { readonly step: string } & (
   | ({ readonly type: 'chunks' } & ChunkBatch)
   | { readonly type: 'reset' }
-  | { readonly type: 'child'; readonly workflow: string; readonly id: string; readonly item?: number }
+  | {
+      readonly type: 'child'
+      readonly workflow: string
+      readonly id: string
+      readonly item?: number
+      readonly startedAt?: number
+    }
   /** Stands for the events up to this position, which have been deleted. */
   | { readonly type: 'trimmed' }
 )

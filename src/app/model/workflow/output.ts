@@ -6,6 +6,7 @@
  * written, and nothing else.
  */
 import { HandlerContext } from '../entity/context.js'
+import { isReusableId } from './causes.js'
 import type { RunContext } from './commands.js'
 import { indexOf } from './node-index.js'
 import { outputNameOf, resetOf } from './output-events.js'
@@ -36,12 +37,22 @@ export function openOutput(ctx: RunContext, node: number, writer: OutputWriter):
 }
 
 /** Adds a link to a child's stream. */
-export function linkChildOutput(ctx: RunContext, child: { node: number; item: number; child: string }): void {
+export function linkChildOutput(
+  ctx: RunContext,
+  child: { node: number; item: number; child: string },
+  startedAt: number | undefined,
+): void {
   const run = ctx.state.run as RunState
   const node = nodeAt(run, child.node)
   const item = node.spec.type === 'child' ? {} : { item: child.item }
   maybeTellParent(ctx, run)
-  ctx.emit('childWrote', { step: outputNameOf(run, node), workflow: node.spec.target, id: child.child, ...item })
+  ctx.emit('childWrote', {
+    step: outputNameOf(run, node),
+    workflow: node.spec.target,
+    id: child.child,
+    ...item,
+    ...(startedAt !== undefined && { startedAt }),
+  })
 }
 
 /** Tells readers to discard what a step has written, if it has written anything. */
@@ -55,8 +66,10 @@ export function resetRestartedSteps(ctx: RunContext, run: RunState): void {
 }
 
 /** Precedes a run's first output. The message is delivered before the run's outcome, because messages keep their order. */
-function maybeTellParent(ctx: RunContext, { hasOutput, parent }: RunState): void {
+function maybeTellParent(ctx: RunContext, { hasOutput, parent, startedAt }: RunState): void {
   // A schedule gives its runs no tag, and has no stream.
-  if (hasOutput || parent === undefined || parent.tag === null) return
-  HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, name: 'childWrote', args: [parent.tag] })
+  if (hasOutput === true || parent === undefined || parent.tag === null) return
+  // A chosen id can belong to several runs in turn.
+  const args = isReusableId(ctx.id) ? [parent.tag, startedAt] : [parent.tag]
+  HandlerContext.senderOf(ctx).send({ type: parent.type, to: parent.id, name: 'childWrote', args })
 }

@@ -9,9 +9,9 @@ export function ownerOf({ run }: RunContext['state']): string | null | undefined
   return run === undefined ? undefined : (run.owner ?? null)
 }
 
-export function isExpectedRun({ owner, parent }: RunState, expected: ExpectedRun | undefined): boolean {
+export function isExpectedRun({ owner, startedAt }: RunState, expected: ExpectedRun | undefined): boolean {
   if (expected?.owner !== undefined && expected.owner !== (owner ?? null)) return false
-  return expected?.parent === undefined || (parent !== undefined && expected.parent === `${parent.type}/${parent.id}`)
+  return expected?.startedAt === undefined || expected.startedAt === startedAt
 }
 
 /** Returns a rejection if the id now belongs to another run than the one for which a request was authorized. */

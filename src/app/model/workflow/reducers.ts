@@ -82,7 +82,7 @@ export const reducers = {
       cause: e.cause,
       // This time identifies the run, so it must differ even if its predecessor started in the same millisecond.
       startedAt: state.predecessor === undefined ? at : Math.max(at, state.predecessor.startedAt + 1),
-      ...(state.predecessor?.hasOutput && { hasOutput: true }),
+      ...(state.predecessor?.hasOutput && { hasOutput: 'inherited' }),
       bytes,
       nodes,
       result,

@@ -260,6 +260,8 @@ export type OutputEvent = {
       readonly id: string
       /** The index of the item, if the step is a map. */
       readonly item?: number
+      /** If the child's id was chosen, the `startedAt` of its graph. A later run with that id has another. */
+      readonly startedAt?: number
     }
 )
 

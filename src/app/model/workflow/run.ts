@@ -162,8 +162,8 @@ export interface RunState {
   readonly keyOrigin?: KeyOrigin
   /** Set if the run is that of a workflow function. */
   readonly function?: FunctionState
-  /** The run may have rows of output. */
-  hasOutput?: true
+  /** The run may have rows of output. They are `inherited` while all are those of the runs that it has replaced. */
+  hasOutput?: true | 'inherited'
   /** See `ValueOwner`. */
   readonly parentScope?: ValueKey
   stop?: Stop

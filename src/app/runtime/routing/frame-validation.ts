@@ -49,7 +49,7 @@ const isVisitor = tupleOf(isText, isRate, isRate)
 const isOptionalVisitor = anyOf(exactly(undefined), isVisitor)
 const isExpectedRun = anyOf(
   exactly(undefined),
-  objectOf({ owner: anyOf(exactly(undefined), orNull(isText)), parent: anyOf(exactly(undefined), isText) }),
+  objectOf({ owner: anyOf(exactly(undefined), orNull(isText)), startedAt: anyOf(exactly(undefined), isCount) }),
 )
 
 const isCall = objectOf({

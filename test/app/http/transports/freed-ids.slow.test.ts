@@ -1,7 +1,8 @@
 // A deletion frees a run's id. Whatever was authorized for that run must not reach the next one, of another caller.
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
 import { expose, fn, type RunningApp, workflow } from '../../../../src/app/index.js'
+import { Shard } from '../../../../src/app/runtime/owner/shard.js'
 import { connect } from '../../../../src/browser/index.js'
 import { storeOf } from '../../../../src/browser/view-store.js'
 import { type LocalCluster, startLocalCluster } from '../../../../src/testing/index.js'
@@ -12,6 +13,9 @@ import { TAB_PARTS, tab } from './tab.js'
 
 const render = fn('render', { shards: 1 }, ({ write }, text: string) => void write(text))
 const report = workflow('report', { shards: 1 }, (ctx, id: string) => ctx.child(render, 'by Eve', { id }))
+const drafts = workflow('drafts', { shards: 1 }, async (ctx, id: string) => {
+  for (const text of ['first', 'second']) await ctx.child(render, text, { id, reuseId: 'ifEnded' })
+})
 const OPERATIONS = [
   'result',
   'output',
@@ -29,7 +33,7 @@ let app: RunningApp
 
 beforeAll(async () => {
   cluster = await startLocalCluster({ nodes: 1 })
-  app = await openApp(cluster, { modules: [tab, render, report] })
+  app = await openApp(cluster, { modules: [tab, render, report, drafts] })
 })
 afterAll(async () => {
   await app.close()
@@ -48,6 +52,7 @@ async function visitAsEve(whileAuthorizing = async () => {}): Promise<Visitor> {
     expose: [
       expose(tab, { ...TAB_PARTS, operations: OPERATIONS, authorize }),
       expose(report, { operations: ['output'] }),
+      expose(drafts, { operations: ['output'] }),
     ],
   })
   onTestFinished(() => gateway.close())
@@ -110,6 +115,35 @@ it.each(['ann', 'eve', null])('the link to a deleted child does not lead to a la
   await app.getRun(render, id).delete()
   await app.invoke(render, 'a secret', { id, owner })
   expect(await follow()).toMatchObject({ code: 'FINISHED' })
+})
+
+it('the link to a replaced child does not lead to the next child of the same parent', async () => {
+  const parent = await app.start(drafts, 'draft', { id: 'd', owner: 'eve' })
+  await parent.result()
+  const eve = await visitAsEve()
+  const links = await take(2, parent.output())
+  const answers = await Promise.all(
+    links.map(({ position }) => eve.stream(`/-/runs/drafts/d/output?child=${position}`)),
+  )
+  expect(answers).toMatchObject([{ code: 'FINISHED' }, { code: 'OK' }])
+})
+
+it("a slow read of stored output does not return the next run's", async () => {
+  const options = { name: 'stored', modules: [render] }
+  const first = await openApp(cluster, options)
+  await first.invoke(render, 'by Eve', { id: 'a' })
+  await first.close()
+  const host = await openApp(cluster, options)
+  onTestFinished(() => host.close())
+  const readLast = vi.spyOn(Shard.prototype, 'readLast').mockImplementationOnce(() => {})
+  onTestFinished(() => readLast.mockRestore())
+  const events = take(1, host.getRun(render, 'a').output())
+  await expect.poll(() => readLast).toHaveBeenCalled()
+
+  await host.getRun(render, 'a').delete()
+  await host.invoke(render, 'a secret', { id: 'a' })
+  Shard.prototype.readLast.apply(readLast.mock.contexts[0], readLast.mock.calls[0]!)
+  await expect(events).rejects.toThrow('NOT_FOUND')
 })
 
 it('a page drops a preloaded value that the current run has not published', async () => {

@@ -346,11 +346,11 @@ export class RunsDriver implements ShardDriver, TaskSource {
     }
     if (!commit.events?.some(([name]) => name === 'continued')) return
     const journal = { run: activation.key, startedAt: run.startedAt, round }
-    this.#journals.onNewRound({ ...journal, hasOutput: run.hasOutput === true })
+    this.#journals.onNewRound({ ...journal, hasOutput: run.hasOutput !== undefined })
   }
 
   #onReplaced({ key }: Activation, { startedAt, hasOutput }: RunState): void {
-    this.#journals.onNewRound({ run: key, startedAt, round: 0, hasOutput: hasOutput === true })
+    this.#journals.onNewRound({ run: key, startedAt, round: 0, hasOutput: hasOutput !== undefined })
     this.#shard.commits.afterCommit(() => this.#dispatcher.valueSweeper.onRunsErased())
   }
 

@@ -1,7 +1,7 @@
 import type { EntityKey } from '../../../model/entity/rows.js'
 import { encode } from '../../../model/entity/values.js'
 import { comparePositions, type Position } from '../../../model/workflow/output-rows.js'
-import { isFinished, type RunState } from '../../../model/workflow/run.js'
+import { isFinished, type RunEntityState, type RunState } from '../../../model/workflow/run.js'
 import type { RunStatus } from '../../../model/workflow/types.js'
 import { failureOf, type HostReply, type OutputPage, type OutputRequest, type Respond } from '../../base/messages.js'
 import type { Shard } from '../../owner/shard.js'
@@ -81,11 +81,17 @@ export class OutputReaders {
       this.#catchingUp.delete(group.after.join())
       respondAll(group.callers, reply)
     }
+    // The rows may be those of a later run, if this one has been deleted meanwhile. The reader's next poll finds that out.
+    const finishIfCurrent = async (reply: HostReply) => {
+      const { machine } = await shard.load(this.#key.id)
+      const { run } = (machine?.state ?? {}) as RunEntityState
+      finish(run?.startedAt === this.#startedAt ? reply : this.#replyOf([], group.after))
+    }
     // The reply says that there are no other events up to `cachedAfter`. A replaced owner cannot know that, because it may
     // have loaded a revision under which its successor is still writing.
     shard.afterConfirmedCommit(() =>
       shard.readLast(() => readRows(shard.host.ports.db, this.#key, span), {
-        done: ({ rows, upTo }) => finish(this.#replyOf(rows, upTo)),
+        done: ({ rows, upTo }) => void finishIfCurrent(this.#replyOf(rows, upTo)),
         failed: (error) => finish(failureOf(error)),
       }),
     )
