@@ -9,5 +9,5 @@ edits:
       if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })
     replacement: |-
       if (uncaught === undefined && run.stop === undefined) withEffects(ctx, () => ctx.emit('timedOut', { at: ctx.nowMs }))
-      if (!isCurrentJob(run, report.jobId)) return
+      if (!isCurrentJob(run, jobId)) return
       if (!abandonsSteps) ctx.emit('jobEnded', { at: ctx.nowMs, hasFailed: true })

@@ -4,6 +4,15 @@ killedBy:
   test: test/app/runtime/workflows/journal
   title: passes on the input and the unread signals
 edits:
+  - file: src/app/runtime/worker/functions/open-steps.ts
+    text: |-
+      get size(): number {
+    replacement: |-
+      values(): Iterable<OpenStep> {
+        return this.#byName.values()
+      }
+
+      get size(): number {
   - file: src/app/runtime/worker/functions/execution.ts
     text: |-
       isOpen(step: string): boolean {
