@@ -1,8 +1,8 @@
 breaks: suspending a function never rejects its promises
 standsFor: catch and finally blocks that run whenever a function waits
 killedBy:
-  test: test/app/runtime/workflows/journal
-  title: passes on the input and the unread signals
+  test: test/app/runtime/workflows/cleanup
+  title: does not run a catch block because the function is suspended
 edits:
   - file: src/app/runtime/worker/functions/open-steps.ts
     text: |-

@@ -1,8 +1,8 @@
 breaks: a run that stops unwinds all its branches
 standsFor: a finally block that is skipped because another branch of Promise.all was rejected first
 killedBy:
-  simulation: functions
-  seed: 1
+  test: test/app/runtime/workflows/cleanup
+  title: finishes a cleanup of several steps in one branch, although another has already rejected the function
 edits:
   - file: src/app/model/workflow/functions/advance.ts
     text: |-

@@ -55,6 +55,35 @@ it('finishes the cleanup of a loser that first takes a lock, although the functi
     },
   ))
 
+it('does not run a catch block because the function is suspended', () =>
+  withProgram(
+    (ctx, { effects }) => ctx.waitForSignal('go').catch(() => effects.push('caught')),
+    async ({ run, effects, pause }) => {
+      await pause(5_000)
+      await run.signal('go', 'resumed')
+      expect([await run.result(), effects]).toEqual(['resumed', []])
+    },
+  ))
+
+it('finishes a cleanup of several steps in one branch, although another has already rejected the function', () =>
+  withProgram(
+    (ctx) => {
+      async function release() {
+        await ctx.sleep('drain', 100)
+        await ctx.run(note, 'release')
+      }
+      return Promise.all([
+        ctx.sleep('first', '1d'),
+        ctx.sleep('second', '1d').finally(() => ctx.nonCancellable(release)),
+      ])
+    },
+    async ({ run, effects }) => {
+      await run.cancel()
+      await untilEnded(run)
+      expect(effects).toEqual(['release'])
+    },
+  ))
+
 it('simulate() prints the warnings of runs', async () => {
   const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
