@@ -60,4 +60,13 @@ describe('the size of a Raft log', () => {
     size.truncated(at(22))
     expect(size.bytesAbove(at(22))).toBe(500)
   })
+
+  it('leaves out truncated entries, even for a replica that never got them', () => {
+    const size = new RaftLogSize(at(10), 500)
+    size.append(entries(10))
+    size.mark(at(20))
+    size.truncated(at(20))
+    size.append(entries(1))
+    expect(size.bytesAbove(at(12))).toBe(100)
+  })
 })

@@ -23,9 +23,10 @@ export class RaftLogSize {
     if (index > this.#marks.at(-1)!.index) this.#marks.push({ index, total: this.#total })
   }
 
-  /** The bytes appended since the last sample at or below `index`. */
+  /** The bytes appended since the last sample at or below `index`. A dead replica's index may be below the whole log. */
   bytesAbove(index: LogIndex): number {
-    return this.#total - (this.#marks.findLast((mark) => mark.index <= index)?.total ?? 0)
+    const sample = this.#marks.findLast((mark) => mark.index <= index) ?? this.#marks[0]!
+    return this.#total - sample.total
   }
 
   truncated(index: LogIndex): void {
