@@ -3,7 +3,7 @@ import { runSuite } from '../entities/suite.js'
 import { randomWorkflowPlan, smallLimits } from './simulation.js'
 
 const HISTORY_EVENT_TYPES =
-  'started signaled timerFired completed failed skipped reassigned noWorker discarded retried overridden restart terminated rejected'
+  'started signaled timerFired completed failed skipped reassigned noWorker discarded retried overridden restarted terminated rejected'
 
 await runSuite({
   name: 'workflows',
