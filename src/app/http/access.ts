@@ -69,7 +69,7 @@ export class Access {
   caller: string | null = null
   #expiresAtMs = Number.POSITIVE_INFINITY
   #principal: Principal | undefined
-  /** A run's owner never changes, so a stream reads it only once. `expectedRun` keeps it from a later run. */
+  /** A run's owner never changes, so a stream reads it only once. The host checks it with every request. */
   #run: { readonly id: string; readonly owner: string | null } | undefined
   readonly #exchange: RequestSource
   readonly #policy: AccessPolicy

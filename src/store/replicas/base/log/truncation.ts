@@ -23,7 +23,7 @@ export class RaftLogSize {
     if (index > this.#marks.at(-1)!.index) this.#marks.push({ index, total: this.#total })
   }
 
-  /** The bytes appended since the last sample at or below `index`. A dead replica's index may be below the whole log. */
+  /** The bytes appended since the last sample at or below `index`. For a truncated index, the size of the retained log. */
   bytesAbove(index: LogIndex): number {
     const sample = this.#marks.findLast((mark) => mark.index <= index) ?? this.#marks[0]!
     return this.#total - sample.total
