@@ -1,6 +1,5 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { diff } from '../../src/app/model/entity/patch/diff.js'
 import { valueFromJson, valueToJson } from '../../src/client/data/value-json.js'
 import { decodeValue, encodeValue } from '../../src/client/data/values.js'
 import { isSafeMsgpack } from '../../src/common/base/msgpack.js'
@@ -31,12 +30,5 @@ describe('maps and sets', () => {
     expect([...encodeValue(new Map([[1, 2]]), 'msgpack')]).toEqual([0x93, 0xd4, 0x48, 0, 1, 2])
     expect([...encodeValue(new Set([7]), 'msgpack')]).toEqual([0x92, 0xd4, 0x48, 1, 7])
     expect(isSafeMsgpack(Uint8Array.of(0x92, 7, 0xd4, 0x48, 1), 'value')).toBe(false)
-  })
-
-  it('appear in a patch only if they have changed', () => {
-    const valueWith = (n: number) => ({ same: new Set([1]), other: new Map([['a', { n }]]) })
-    expect(diff(valueToJson(valueWith(1)), valueToJson(valueWith(2)))).toEqual([
-      { op: 'replace', path: '/other/$map/0/1/n', value: 2 },
-    ])
   })
 })

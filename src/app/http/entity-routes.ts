@@ -1,6 +1,6 @@
 import { valueToJson } from '../../client/data/value-json.js'
 import { type EntityDefinition, handlerOf } from '../model/entity/definition.js'
-import { sendStream, streamModeOf } from './event-stream.js'
+import { sendStream } from './event-stream.js'
 import type { Exposure } from './expose.js'
 import { callerHandle, prepareCommand, prepareView } from './operations.js'
 import { idempotencyKeyOf, parseArguments, wantsStream } from './request.js'
@@ -30,7 +30,6 @@ export function entityRoutes(definition: EntityDefinition, { commands = [], view
     description: {
       operationId: `${type}.query.${name}`,
       summary: `Query or watch the view ${name}`,
-      parameters: ['mode'],
       viewArguments: handlerOf(definition, 'views', name).schemas ?? [],
       statuses: [200],
       stream: 'view',
@@ -54,7 +53,6 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   const args = parseArguments('args', query.get('args') ?? '')
   const action = await prepareView(context, handlerOf(definition, 'views', name), { id, args })
   await access.authorize(action)
-  const mode = streamModeOf(query)
   const view = [name, ...args] as const
   const handle = callerHandle(context, definition.type, id)
   if (!wantsStream(exchange.request)) {
@@ -66,5 +64,5 @@ async function serveView(context: RouteContext, definition: EntityDefinition, na
   await handle.query(...view)
   // The first value is linearizable, so Last-Event-ID is not needed. After a restore it may even lie in the future.
   const options = { view, signal: exchange.signal, visitor: exchange.ticket.visitor }
-  await sendStream(exchange, { updates: handle.watch(options), mode, access, action })
+  await sendStream(exchange, { updates: handle.watch(options), access, action })
 }

@@ -1,6 +1,4 @@
 import { objectToJson, valueToJson } from '../../client/data/value-json.js'
-import { invalidArgument } from '../../common/base/arguments.js'
-import { type DiffOptions, diff, sizeOf } from '../model/entity/patch/diff.js'
 import { every } from '../runtime/base/timing.js'
 import type { Access, Action } from './access.js'
 import type { ErrorResponse } from './errors.js'
@@ -14,10 +12,6 @@ export const END_ID = 'end'
 
 const jsonForms = new WeakMap<object, unknown>()
 
-/** What the events of a view's stream carry. `patches` are plain RFC 6902, and `splices` may also use `splice`. */
-const STREAM_MODES = ['values', 'patches', 'splices'] as const
-export type StreamMode = (typeof STREAM_MODES)[number]
-
 interface EventStream {
   /** Each text has any number of formatted events. The iteration must end when the exchange is interrupted. */
   readonly texts: AsyncIterable<string>
@@ -27,29 +21,27 @@ interface EventStream {
 
 export interface ViewStream extends Omit<EventStream, 'texts'> {
   readonly updates: AsyncIterable<{ revision: number; value: unknown }>
-  readonly mode: StreamMode
 }
 
 /** Streams view updates as server-sent events. A slow client skips values. */
 export function sendStream(exchange: Exchange, stream: ViewStream): Promise<void> {
-  const format = createValueFormatter(exchange, stream.mode)
+  const format = createValueFormatter(exchange)
   async function* texts() {
     for await (const { revision, value } of stream.updates) yield format(revision, value)
   }
   return sendEvents(exchange, { ...stream, texts: texts() })
 }
 
-export function streamModeOf(query: URLSearchParams): StreamMode {
-  const mode = STREAM_MODES.find((it) => it === (query.get('mode') ?? 'values'))
-  if (mode === undefined) throw invalidArgument('mode', query.get('mode'), 'values, patches or splices')
-  return mode
-}
-
 /** Returns a function that formats each value of one stream as an event. */
-export function createValueFormatter(exchange: Exchange, mode: StreamMode): (id: number, value: unknown) => string {
-  const dataOf =
-    mode === 'values' ? createSerializer(exchange) : createDiffer(exchange, { isStandard: mode === 'patches' })
-  return (id, value) => `id: ${id}\ndata: ${dataOf(jsonFormOf(value))}\n\n`
+export function createValueFormatter(exchange: Exchange): (id: number, value: unknown) => string {
+  let heldBytes = 0
+  return (id, value) => {
+    const text = JSON.stringify(jsonFormOf(value))
+    // The stream keeps its last value in memory, because the entity's host sends only edits to it.
+    exchange.trackMemory(text.length - heldBytes)
+    heldBytes = text.length
+    return `id: ${id}\ndata: ${text}\n\n`
+  }
 }
 
 /** Sends server-sent events. The next text is pulled only after the previous one is written, so no buffer grows. */
@@ -101,38 +93,9 @@ function begin(exchange: Exchange): Promise<void> {
   return exchange.send('write', `retry: ${RETRY_MS}\n\n`)
 }
 
-/** Watched values are frozen, and share their unchanged parts. Their JSON forms do too, so that a diff skips those. */
+/** Watched values are frozen, and share their unchanged parts. So only the parts that have changed are converted. */
 function jsonFormOf(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return valueToJson(value)
   if (!jsonForms.has(value)) jsonForms.set(value, objectToJson(value, jsonFormOf))
   return jsonForms.get(value)
-}
-
-/** A stream of whole values keeps its last one too, because the host sends only edits. */
-function createSerializer(exchange: Exchange): (json: unknown) => string {
-  let heldBytes = 0
-  return (json) => {
-    const text = JSON.stringify(json)
-    exchange.trackMemory(text.length - heldBytes)
-    heldBytes = text.length
-    return text
-  }
-}
-
-/** Returns a function that diffs each JSON form against the previous one. Its paths include wrappers such as `$object`. */
-function createDiffer(exchange: Exchange, options: DiffOptions): (json: unknown) => string {
-  let base: unknown
-  let bytes = { measured: 0, added: 0 }
-  return (json) => {
-    const patch = diff(base, json, options)
-    base = json
-    bytes.added += sizeOf(patch, Number.POSITIVE_INFINITY)
-    // Measure the value only when it may have doubled, so that the time follows the size of the patches.
-    if (bytes.added >= bytes.measured) {
-      const measured = sizeOf(json, Number.POSITIVE_INFINITY)
-      exchange.trackMemory(measured - bytes.measured)
-      bytes = { measured, added: 0 }
-    }
-    return JSON.stringify(patch)
-  }
 }

@@ -7,7 +7,6 @@ const STRING = { type: 'string' }
 const PARAMETERS = {
   id: { in: 'path', required: true, description: 'The id of the entity or run.' },
   'Idempotency-Key': { in: 'header', description: 'Any string. Requests with the same key take effect once.' },
-  mode: { in: 'query', description: 'What a stream carries.', schema: { enum: ['values', 'patches', 'splices'] } },
   cursor: { in: 'query', description: 'The "cursor" of the previous page.' },
   wait: { in: 'query', description: 'How long to wait for the result, such as 30s. At most 1m.' },
   status: { in: 'query', description: 'Lists only the runs with this status.' },

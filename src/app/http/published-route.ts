@@ -1,17 +1,17 @@
 /** Serves a published value of a run, once or as server-sent events. */
 import { valueToJson } from '../../client/data/value-json.js'
-import { createValueFormatter, END_ID, sendEvents, streamModeOf } from './event-stream.js'
+import { createValueFormatter, END_ID, sendEvents } from './event-stream.js'
 import { authorizedRun } from './operations.js'
 import { wantsStream } from './request.js'
 import type { RouteContext } from './route.js'
 import { followPublished } from './run-operations.js'
 
 export async function servePublished(context: RouteContext, type: string, name: string): Promise<void> {
-  const { exchange, access, id, query } = context
+  const { exchange, access, id } = context
   const action = { operation: 'published', id, name } as const
   await access.admit()
   await access.authorize(action)
-  const format = createValueFormatter(exchange, streamModeOf(query))
+  const format = createValueFormatter(exchange)
   if (exchange.request.headers.get('last-event-id') === END_ID) return exchange.sendNoContent()
   // A stream also queries first, so that an error gets its HTTP status.
   const current = await authorizedRun(context, type, id).query(name)

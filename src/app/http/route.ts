@@ -34,7 +34,6 @@ export interface RouteDescription {
   readonly summary: string
   readonly parameters?: readonly (
     | 'Idempotency-Key'
-    | 'mode'
     | 'cursor'
     | 'wait'
     | 'status'
@@ -64,7 +63,15 @@ export function expectKnownParameters(
   query: URLSearchParams,
   own: readonly string[] = [],
 ): void {
-  const { parameters = [], viewArguments } = description
+  const { parameters = [], viewArguments, stream } = description
+  // A client that asks for patches would misread whole values, so this holds even if `own` has a parameter of this name.
+  const mode = query.get('mode')
+  if (stream === 'view' && (mode === 'patches' || mode === 'splices'))
+    throw invalidArgument(
+      'mode',
+      mode,
+      'no mode: a stream carries whole values, and holdfast/browser gets only changes',
+    )
   const inQuery = parameters.filter((name) => name !== 'Idempotency-Key' && name !== 'Last-Event-ID')
   const known: string[] = viewArguments === undefined ? inQuery : ['args', ...inQuery]
   for (const name of query.keys()) {

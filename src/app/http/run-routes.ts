@@ -203,7 +203,6 @@ function publishedRoute({ type, runSchemas }: WorkflowDefinition, name: string):
     path: `/:id/published/${name}`,
     operationId: `published.${name}`,
     summary: `Query or watch the published value ${name}`,
-    parameters: ['mode'],
     statuses: [200, 204],
     output: runSchemas.published.get(name),
     stream: 'view',

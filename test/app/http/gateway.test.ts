@@ -22,7 +22,6 @@ import { type ErrorCode, HoldfastError } from '../../../src/common/base/errors.j
 import { toLeveledLogger } from '../../../src/common/base/logger.js'
 import { silentLogger } from '../../../src/common/base/ports.js'
 import { type LocalCluster, startLocalCluster } from '../../../src/testing/index.js'
-import { applyPatch } from '../../support/json-patch.js'
 
 const Box = entity(
   'box',
@@ -292,25 +291,10 @@ describe('server-sent events', () => {
     expect(await events(1)).toEqual([['1', 'a']])
   })
 
-  it('carry patches that apply to the JSON form of the value', async () => {
-    const events = await listen('/box/patches/value?mode=patches')
-    await events(1)
-    for (const value of [{ a: 1 }, { a: 1, $b: 1n }, { a: 2, $b: 1n }]) await app.entity(Box, 'patches').set(value)
-    const patches = (await events(4)).map(([, patch]) => patch)
-    expect(patches[3]).toEqual([{ op: 'replace', path: '/$object/a', value: 2 }])
-    expect(applyPatch(undefined, patches.flat())).toEqual((await fetchJson('GET /box/patches/value')).json)
-  })
-
-  it.each([
-    ['patches', { op: 'replace', path: '', value: `${'a'.repeat(500)}b` }],
-    ['splices', { op: 'splice', path: '', start: 500, deleteCount: 0, value: 'b' }],
-  ])('extend a text with splice only if asked to: %s', async (mode, operation) => {
-    const box = app.entity(Box, `text-${mode}`)
-    await box.set('a'.repeat(500))
-    const events = await listen(`/box/text-${mode}/value?mode=${mode}`)
-    await events(1)
-    await box.set(`${'a'.repeat(500)}b`)
-    expect((await events(2))[1]![1]).toEqual([operation])
+  it.each(['patches', 'splices'])('are refused to a client that expects %s instead of values', async (mode) => {
+    const { status, json } = await fetchJson(`GET /box/a/value?mode=${mode}`, { headers: STREAM })
+    expect(status).toBe(400)
+    expect(json).toMatchObject({ message: expect.stringMatching(`mode is "${mode}".*whole values`) })
   })
 
   it('end with a failure event that clears the id, so that reconnecting gets the error status', async () => {

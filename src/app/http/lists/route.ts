@@ -1,7 +1,7 @@
 import { valueToJson } from '../../../client/data/value-json.js'
 import type { ViewChange } from '../../runtime/caller/view-change.js'
 import { viewPollerOf } from '../../runtime/host/app.js'
-import { sendStream, streamModeOf } from '../event-stream.js'
+import { sendStream } from '../event-stream.js'
 import { parseArguments, wantsStream } from '../request.js'
 import type { Route, RouteContext } from '../route.js'
 import type { ListDefinition } from './definition.js'
@@ -17,7 +17,7 @@ export function listRoute(list: ListDefinition): Route {
     description: {
       operationId: `${type}.list.${list.name}`,
       summary: `Query or watch a page of the list ${list.name}`,
-      parameters: ['cursor', 'mode'],
+      parameters: ['cursor'],
       viewArguments: list.schemas,
       statuses: [200],
       stream: 'view',
@@ -33,14 +33,13 @@ async function serveList(context: RouteContext, list: ListDefinition): Promise<v
   const { args, cursor } = splitListArguments(list, parseArguments('args', query.get('args') ?? ''))
   const { action, target, read } = await prepareList(context, list, { args, cursor: query.get('cursor') ?? cursor })
   await access.authorize(action)
-  const mode = streamModeOf(query)
   // A stream also reads first, so that an error gets its HTTP status.
   const page = await read()
   exchange.admit()
   if (!wantsStream(exchange.request)) return exchange.sendJson(200, valueToJson(page))
   const watcher = { caller: access.caller, visitor: access.visitor, signal: exchange.signal }
   const updates = valuesOf(viewPollerOf(app).watch({ ...target, ...watcher }))
-  return sendStream(exchange, { updates, mode, access, action })
+  return sendStream(exchange, { updates, access, action })
 }
 
 /** A list has no revision, so its events are just counted. A stream that resumes starts with the current page. */

@@ -10,7 +10,7 @@ import { formatArgument, invalidArgument } from '../../../common/base/arguments.
 import { HoldfastError } from '../../../common/base/errors.js'
 import type { Random } from '../../../common/base/ports.js'
 import type { App } from '../../model/app-types.js'
-import { sizeOf } from '../../model/entity/patch/diff.js'
+import { sizeOf } from '../../model/entity/patch/json-size.js'
 import { every } from '../../runtime/base/timing.js'
 import type { Tracer } from '../../runtime/base/tracing.js'
 import { Access, type AccessPolicy } from '../access.js'

@@ -2,7 +2,6 @@
 
 import { isBuffer } from '../../../client/data/buffers.js'
 import { bytesEqual } from '../../../common/base/bytes.js'
-import { pointerTo } from './patch/json-patch.js'
 
 export function isEqualValue(a: unknown, b: unknown): boolean {
   return findDifference(a, b) === null
@@ -34,10 +33,10 @@ function findInArrays(a: readonly unknown[], b: readonly unknown[]): string | nu
 function findInRecords(a: Record<string, unknown>, b: Record<string, unknown>): string | null {
   for (const name of Object.keys(a)) {
     const inner = Object.hasOwn(b, name) ? findDifference(a[name], b[name]) : ''
-    if (inner !== null) return pointerTo('', name) + inner
+    if (inner !== null) return pointerTo(name) + inner
   }
   const added = Object.keys(b).find((name) => !Object.hasOwn(a, name))
-  return added === undefined ? null : pointerTo('', added)
+  return added === undefined ? null : pointerTo(added)
 }
 
 function isEqualLeaf(a: unknown, b: unknown): boolean {
@@ -46,4 +45,9 @@ function isEqualLeaf(a: unknown, b: unknown): boolean {
   if ((a instanceof Map && b instanceof Map) || (a instanceof Set && b instanceof Set))
     return a.size === b.size && isEqualValue([...a], [...b])
   return false
+}
+
+/** Returns the JSON Pointer (RFC 6901) of a property. */
+function pointerTo(name: string): string {
+  return `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`
 }

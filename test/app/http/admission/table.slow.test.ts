@@ -319,9 +319,9 @@ it.each(COMMANDS)("a large body in %s counts toward its client's memory", async 
   expect(code).toBe('OVERLOADED')
 })
 
-it.each(['values', 'patches'])("the value of a stream of %s counts toward its client's memory", async (mode) => {
+it("the value of a stream counts toward its client's memory", async () => {
   const { visitor } = await startGateway({ clientLimits: { perCaller: { memoryMb: 1 } } })
-  const { message } = await firstRefusal(() => visitor('eve').stream(`/sheet/a/large?mode=${mode}`))
+  const { message } = await firstRefusal(() => visitor('eve').stream('/sheet/a/large'))
   expect(message).toContain('perCaller.memoryMb')
 })
 

@@ -160,11 +160,11 @@ describe.each(Object.entries(TRANSPORTS))('%s', (_, transport) => {
   })
 })
 
-it('streams the change of a list as a patch', async () => {
-  const events = eventsOf(await get({ user: 'ann@new', name: 'own', page: { mode: 'patches' } }, STREAM))
+it('streams the new page when a list changes', async () => {
+  const events = eventsOf(await get({ user: 'ann@new', name: 'own' }, STREAM))
   await events.next()
   await app.entity(Ticket, 'new-1').file('new', 1)
-  expect(await take(1, events)).toMatchObject([[{ path: expect.stringContaining('/rows') }]])
+  expect(await take(1, events)).toMatchObject([{ rows: [expect.anything()] }])
 })
 
 it('says that an index is not ready, but not which entity holds it up', async () => {
@@ -181,7 +181,7 @@ it('says that an index is not ready, but not which entity holds it up', async ()
 
 it('refuses a query parameter that a view does not take', async () => {
   const response = await fetch(`${app.url}/ticket/acme-1/rank?user=ann&cursor=a`)
-  expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(/cursor.*args, mode/)])
+  expect([response.status, await response.text()]).toEqual([400, expect.stringMatching(/cursor.*expected args;/)])
 })
 
 describe('holdfast index', () => {

@@ -2,10 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { findDifference } from '../../../../src/app/model/entity/equality.js'
 import { applyEdit, reuseEqualParts } from '../../../../src/app/model/entity/patch/apply-edit.js'
-import { diff } from '../../../../src/app/model/entity/patch/diff.js'
 import { EditWriter, NO_EDIT } from '../../../../src/app/model/entity/patch/edit-writer.js'
 import { valueFromJson, valueToJson } from '../../../../src/client/data/value-json.js'
-import { applyPatch } from '../../../support/json-patch.js'
 
 /** Unlike `toStrictEqual`, this form also shows the order of properties, entries and members. */
 const textOf = (value: unknown) => JSON.stringify(valueToJson(value))
@@ -16,15 +14,9 @@ function expectRoundTrip(before: unknown, after: unknown): void {
   const edit = new EditWriter().between(before, after)
   expect(textOf(edit === NO_EDIT ? before : applyEdit(before, valueFromJson(JSON.parse(edit))))).toBe(textOf(after))
   expect(textOf(reuseEqualParts(before, after))).toBe(textOf(after))
+  expect(textOf(before)).toBe(original)
+  // JSON escapes half of a surrogate pair, which the codec would reject.
   expect(edit).not.toMatch(/\\ud[89a-f]/)
-  for (const isStandard of [false, true]) {
-    const patch = diff(valueToJson(before), valueToJson(after), { isStandard })
-    expect(JSON.stringify(applyPatch(valueToJson(before), patch))).toBe(textOf(after))
-    expect(textOf(before)).toBe(original)
-    if (isStandard) expect(patch.map(({ op }) => op)).not.toContain('splice')
-    // JSON escapes half of a surrogate pair, which the codec would reject.
-    expect(textOf(patch)).not.toMatch(/\\ud[89a-f]/)
-  }
 }
 
 describe('a patch rebuilds the new value, and leaves the old one alone', () => {
@@ -129,8 +121,6 @@ describe('a patch costs about the size of the change', () => {
   ])('for %s', (_change, before, after, changeBytes) => {
     expectRoundTrip(before, after)
     expect(new EditWriter().between(before, after).length).toBeLessThanOrEqual(changeBytes + 100)
-    // Server-sent events carry patches of the JSON form.
-    expect(JSON.stringify(diff(valueToJson(before), valueToJson(after))).length).toBeLessThanOrEqual(changeBytes + 130)
   })
 
   it.each<[string, (cells: number[]) => unknown]>([
@@ -153,7 +143,7 @@ describe('a patch costs about the size of the change', () => {
 
   it('and replaces the whole value if that is smaller', () => {
     const [before, after] = [0, 1].map((item) => ({ ['x'.repeat(10_000)]: Array(1_000).fill(item) }))
-    expect(diff(before, after)).toHaveLength(1)
+    expect(new EditWriter().between(before, after).length).toBeLessThan(JSON.stringify(after).length + 100)
   })
 })
 

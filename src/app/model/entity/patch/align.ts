@@ -1,13 +1,5 @@
-/** Finds the parts of two versions of a sequence that correspond. A poor alignment makes a patch larger, but never wrong. */
-import { commonEnds, piecesOf, splitsPair } from '../delta/sequences.js'
-import { isEqualValue, isRecord } from '../equality.js'
-
-/** `count` items at `before` in the old sequence correspond to as many at `after` in the new one. */
-export interface Match {
-  readonly before: number
-  readonly after: number
-  readonly count: number
-}
+/** Finds what has changed between two versions of a text or of bytes. A poor result makes an edit larger, but never wrong. */
+import { commonEnds, splitsPair } from '../delta/sequences.js'
 
 /** The old sequence has `deleteCount` units at `start` where the new one has `value`. Earlier edits have been applied. */
 interface Edit<T extends string | Uint8Array> {
@@ -24,89 +16,6 @@ const DIVISIONS_MAX = 4
 const EDIT_LENGTH = 64
 /** Applying an edit copies the whole sequence. */
 const OVERWRITES_MAX = 256
-
-/**
- * Aligns the items of two arrays: by `id` if they have one, by key if they look like the entries of a map, and otherwise
- * by content. Returns ascending matches, and leaves out the equal items at both ends, which it counts instead.
- */
-export function alignItems(
-  before: readonly unknown[],
-  after: readonly unknown[],
-): { prefix: number; suffix: number; matches: Match[] } {
-  const sharedMax = Math.min(before.length, after.length)
-  let prefix = 0
-  while (prefix < sharedMax && isEqualValue(before[prefix], after[prefix])) prefix++
-  let suffix = 0
-  while (prefix + suffix < sharedMax && isEqualValue(before.at(-1 - suffix), after.at(-1 - suffix))) suffix++
-  if (prefix + suffix === sharedMax) return { prefix, suffix, matches: [] }
-
-  const keysOf = (items: readonly unknown[]) => items.slice(prefix, items.length - suffix).map(keyOf)
-  const pieces = piecesOf(keysOf(before), keysOf(after), prefix)
-  const matches: Match[] = []
-  let position = prefix
-  for (let at = 0; at < pieces.length; at++) {
-    const piece = pieces[at]!
-    const count = typeof piece === 'number' ? (pieces[++at] as number) : piece.length
-    if (typeof piece === 'number') matches.push({ before: piece, after: position, count })
-    position += count
-  }
-  return { prefix, suffix, matches: withoutMoves(matches) }
-}
-
-/** Keeps matches that are in the same order in both sequences, and prefers the long ones. */
-function withoutMoves(matches: readonly Match[]): Match[] {
-  const kept: Match[] = []
-  for (const match of matches.toSorted((a, b) => b.count - a.count)) {
-    const at = insertionPoint(kept, match)
-    const previous = kept[at - 1]
-    const start = Math.max(match.before, previous === undefined ? 0 : previous.before + previous.count)
-    const end = Math.min(match.before + match.count, kept[at]?.before ?? Number.POSITIVE_INFINITY)
-    if (start < end)
-      kept.splice(at, 0, { before: start, after: match.after + start - match.before, count: end - start })
-  }
-  return kept
-}
-
-function insertionPoint(matches: readonly Match[], { after }: Match): number {
-  let low = 0
-  let high = matches.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (matches[middle]!.after < after) low = middle + 1
-    else high = middle
-  }
-  return low
-}
-
-/** Returns what identifies an item across versions of an array. */
-export function keyOf(item: unknown): unknown {
-  if (Array.isArray(item) && item.length === 2 && isIdentifier(item[0])) return item[0]
-  if (isRecord(item) && isIdentifier(item.id)) return item.id
-  return typeof item === 'object' ? hashOf(item, 0) : item
-}
-
-function isIdentifier(value: unknown): boolean {
-  return typeof value === 'string' || typeof value === 'number'
-}
-
-/** FNV-1a over the leaves of a value. */
-function hashOf(value: unknown, seed: number): number {
-  let hash = seed
-  const mix = (unit: number) => {
-    hash = Math.imul(hash ^ unit, 0x01000193)
-  }
-  if (value instanceof Uint8Array) value.forEach(mix)
-  else if (value instanceof Date) hash = hashOf(value.getTime(), hash)
-  else if (typeof value === 'object' && value !== null) {
-    const parts = isRecord(value) ? Object.values(value) : (value as Iterable<unknown>)
-    for (const part of parts) hash = hashOf(part, hash)
-  } else {
-    const text = String(value)
-    for (let at = 0; at < text.length; at++) mix(text.charCodeAt(at))
-  }
-  mix(0xffff)
-  return hash
-}
 
 /** Returns the edits that turn one text or byte array into another. */
 export function alignUnits<T extends string | Uint8Array>(before: T, after: T): Edit<string | Uint8Array>[] {

@@ -3,7 +3,7 @@ import { valueFromJson, valueToJson } from '../../../../client/data/value-json.j
 import { isEqualValue } from '../equality.js'
 import { alignUnits } from './align.js'
 import { isSameType } from './apply-edit.js'
-import { sizeOf } from './diff.js'
+import { sizeOf } from './json-size.js'
 import { NEW, originsOfItems, originsOfKeys } from './origins.js'
 import { keysOf, partsOf } from './read-only.js'
 

@@ -1,5 +1,5 @@
 /** Finds the old position of each part of a container. A poor match makes an edit larger, but never wrong. */
-import { keyOf } from './align.js'
+import { isRecord } from '../equality.js'
 
 /** The origin of a part that is new. No other origin occurs twice, so a value grows by at most the size of its edit. */
 export const NEW = -1
@@ -140,4 +140,34 @@ class Matcher {
     this.#isTaken[origin] = 1
     this.#matches++
   }
+}
+
+/** Returns what identifies an item across versions of an array. */
+function keyOf(item: unknown): unknown {
+  if (Array.isArray(item) && item.length === 2 && isIdentifier(item[0])) return item[0]
+  if (isRecord(item) && isIdentifier(item.id)) return item.id
+  return typeof item === 'object' ? hashOf(item, 0) : item
+}
+
+function isIdentifier(value: unknown): boolean {
+  return typeof value === 'string' || typeof value === 'number'
+}
+
+/** FNV-1a over the leaves of a value. */
+function hashOf(value: unknown, seed: number): number {
+  let hash = seed
+  const mix = (unit: number) => {
+    hash = Math.imul(hash ^ unit, 0x01000193)
+  }
+  if (value instanceof Uint8Array) value.forEach(mix)
+  else if (value instanceof Date) hash = hashOf(value.getTime(), hash)
+  else if (typeof value === 'object' && value !== null) {
+    const parts = isRecord(value) ? Object.values(value) : (value as Iterable<unknown>)
+    for (const part of parts) hash = hashOf(part, hash)
+  } else {
+    const text = String(value)
+    for (let at = 0; at < text.length; at++) mix(text.charCodeAt(at))
+  }
+  mix(0xffff)
+  return hash
 }
